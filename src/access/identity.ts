@@ -140,11 +140,20 @@ export class Identity {
 
   /** Whether it may know of an index: as an admin, or if it may read some key with the prefix. */
   maySeeIndex(prefix: Uint8Array): boolean {
+    return this.#isAdminOrHasRightBelow('read', prefix);
+  }
+
+  /** A user who may only write sees the schema too, because its values must fit. */
+  maySeeSchema(prefix: Uint8Array): boolean {
+    return this.#isAdminOrHasRightBelow('read', prefix) || this.#isAdminOrHasRightBelow('write', prefix);
+  }
+
+  #isAdminOrHasRightBelow(right: KeyRight, prefix: Uint8Array): boolean {
     if (this.refusal() !== null) return false;
     const behind = successorOfPrefix(prefix);
     const overlaps = ({ start, end }: KeyRange): boolean =>
       (behind === null || compareBytes(start, behind) < 0) && (end === null || compareBytes(prefix, end) < 0);
-    return this.#grants!.allowsCluster('admin') || this.#grants!.rangesOf('read').some(overlaps);
+    return this.#grants!.allowsCluster('admin') || this.#grants!.rangesOf(right).some(overlaps);
   }
 
   follow(watch: FollowedWatch): void {

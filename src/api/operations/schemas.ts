@@ -68,11 +68,11 @@ export const SCHEMAS: HttpOperation = {
       path: PATH,
       right: 'user',
       operationId: 'listSchemas',
-      description: 'All schemas for the values under a prefix.',
+      description: 'The schemas of all prefixes under which the caller may read or write a key. An admin gets all.',
       responses: { 200: ok('by prefix', object({ items: array(prefixSchema) }), LIST_HEADERS) },
       handle: (target, _request, _query, { schemas }) =>
         answerLater(target, async (exchange) => {
-          const items = (await schemas.list()).map(schemaText);
+          const items = (await visibleSchemas(exchange, schemas)).map(schemaText);
           answerJson(exchange, 200, `{"items":[${items.join()}]}`);
         }),
     },
@@ -90,7 +90,9 @@ export const SCHEMAS: HttpOperation = {
       handle: (target, request, _query, { schemas }) =>
         answerLater(target, async (exchange) => {
           const prefix = prefixOf(request);
-          const found = (await schemas.list()).filter((each) => prefix.startsWith(each.prefix)).at(-1);
+          const found = (await visibleSchemas(exchange, schemas))
+            .filter((each) => prefix.startsWith(each.prefix))
+            .at(-1);
           if (found?.prefix !== prefix) throw noSchema(prefix, found);
           answerJson(exchange, 200, schemaText(found));
         }),
@@ -142,6 +144,15 @@ export const SCHEMAS: HttpOperation = {
     },
   ],
 };
+
+/** A schema reveals a prefix and the members of its values, so it is absent for users without a right there. */
+async function visibleSchemas({ identity }: Exchange, schemas: SchemaCalls): Promise<PrefixSchema[]> {
+  const all = await schemas.list();
+  // A token that has ended meanwhile must get its error, and not an empty list.
+  const refusal = identity?.refusal() ?? null;
+  if (refusal !== null) throw refusal;
+  return all.filter(({ prefix }) => identity === null || identity.maySeeSchema(keyBytes(prefix)));
+}
 
 function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, { schemas }: DataCalls): void {
   const prefix = prefixOf(request);
