@@ -1,50 +1,36 @@
 // The process of one plugin, and its composition root. A node starts it with the arguments
 // `<pid of the node> <name of the plugin>`, and sends everything else in its first message.
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import modules from 'node:module';
 import { Worker } from 'node:worker_threads';
 import type { LogMessage, StartMessage } from '../src/base/plugin-messages.js';
-import { CairnClient, type ClientOptions, type Token } from '../src/client/index.js';
 import { NodeClock } from '../src/platform/node-clock.js';
 import { NodeRandom } from '../src/platform/node-random.js';
 import { channelToNode } from '../src/platform/plugin-channel.js';
 import { killGroup } from '../src/platform/process-group.js';
-import { readTokenFile } from '../src/platform/token-file.js';
-import { decodeAsciiFormat } from '../src/platform/user-text.js';
 import { SMALL_HEAP } from '../src/platform/worker-heap.js';
-import type { SharedClient } from '../src/plugin/caller-clients.js';
 import { pluginLog } from '../src/plugin/plugin-log.js';
 import { PluginRuntime } from '../src/plugin/plugin-runtime.js';
+import { ThreadLocks } from '../src/plugin/triggers/thread-locks.js';
+import { newClient, newOwnClient } from './plugin-clients.js';
 import { resolve } from './plugin-imports.js';
 import type { WatchdogJob } from './plugin-watchdog.js';
 
 const IMPORT_HOOK = new URL('./plugin-imports.js', import.meta.url);
+const LOCK_THREAD = new URL('./plugin-locks.js', import.meta.url);
 const WATCHDOG = new URL('./plugin-watchdog.js', import.meta.url);
 /** Beside twice its heap, a process may have this much for code, threads, Buffers and WebAssembly. */
 const EXTRA_RESIDENT_MB = 512;
 const MAX_LOG_BACKLOG_BYTES = 32 << 20;
 
-class NodeClient extends CairnClient implements SharedClient {
-  override close(): Promise<void> {
-    return Promise.resolve();
-  }
-
-  disconnect(): Promise<void> {
-    return super.close();
-  }
-}
-
-/** The node forwards calls to their leaders, so a client needs one connection and one name to trust. */
-function newClient({ name, endpoint, tls }: StartMessage, token: Token): SharedClient {
-  const options: ClientOptions<Token> = { endpoints: [endpoint], routing: false, clientName: `plugin ${name}`, token };
-  if (tls === null) return new NodeClient(options);
-  const { caFile, serverName } = tls;
-  const trust = {
-    ...(caFile !== '' && { ca: decodeAsciiFormat(readFileSync(caFile), caFile) }),
-    ...(serverName !== '' && { serverName }),
-  };
-  return new NodeClient({ ...options, tls: trust });
+/** The thread starts with the first lock, so a plugin without triggers does not pay for it. */
+function threadLocks(start: StartMessage): ThreadLocks {
+  let thread: Worker | undefined;
+  return new ThreadLocks((job) => {
+    thread ??= new Worker(LOCK_THREAD, { workerData: start, resourceLimits: SMALL_HEAP, execArgv: [] });
+    thread.postMessage(job, [job.port]);
+  });
 }
 
 function startWatchdog(nodePid: number): void {
@@ -90,12 +76,12 @@ function run(start: StartMessage): PluginRuntime {
   const clock = new NodeClock();
   const isBehind = (): boolean => channel.backlogBytes > MAX_LOG_BACKLOG_BYTES;
   const log = pluginLog(start.logLevel, { send: sendLine, isBehind }, clock);
-  const ownToken = start.tokenFile === '' ? '' : () => readTokenFile(start.tokenFile, 'token-file');
   const started = new PluginRuntime(start, {
     clock,
     random: new NodeRandom(),
     log,
-    ownClient: newClient(start, ownToken),
+    ownClient: newOwnClient(start),
+    locks: threadLocks(start),
     newClient: (token) => newClient(start, token),
     importModule: (url) => import(url) as Promise<object>,
     send: (message) => channel.send(message),

@@ -14,6 +14,8 @@ export interface StartMessage {
   /** The URL of the module. */
   readonly module: string;
   readonly options: Readonly<Record<string, unknown>>;
+  /** The limit of the heap. */
+  readonly memoryMb: number;
   /** The file with the token of `plugin.cairn`, or ''. */
   readonly tokenFile: string;
   /** The node's client port, as `host:port`. */
@@ -55,6 +57,8 @@ export interface ReadyMessage {
 export interface FailedMessage {
   readonly type: 'failed';
   readonly error: string;
+  /** Another start would fail in the same way. */
+  readonly isPermanent?: true;
 }
 
 /** `json` is the result with status 200. Otherwise `problem` says what went wrong. */

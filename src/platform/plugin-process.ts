@@ -56,6 +56,7 @@ export class NodePluginProcesses implements PluginProcesses {
         name,
         module: this.#modules.get(name)!,
         options,
+        memoryMb,
         tokenFile: tokenFile === '' ? '' : path.resolve(tokenFile),
         endpoint: `${localAddress(host)}:${clientPort}`,
         tls: certificates === null ? null : pluginTrust(certificates),

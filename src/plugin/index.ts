@@ -1,4 +1,4 @@
-/** The published entry `cairn-kv/plugin`: the types of a plugin, and the errors that its clients throw. */
+/** The published entry `cairn-kv/plugin`: the types of a plugin, and the errors that it and its clients throw. */
 export type {
   Change,
   LogMethod,
@@ -12,6 +12,7 @@ export type {
   TriggerHandler,
   TriggerOptions,
 } from './types.js';
+export { OptionsError } from './options-error.js';
 export {
   AuthError,
   ClientError,

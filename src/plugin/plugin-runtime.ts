@@ -4,14 +4,16 @@
 
 import { setMaxListeners } from 'node:events';
 import type { Logger } from '../base/logger.js';
-import type { FromPlugin, StartMessage, ToPlugin } from '../base/plugin-messages.js';
+import type { FailedMessage, FromPlugin, StartMessage, ToPlugin } from '../base/plugin-messages.js';
 import { found } from '../client/found.js';
 import type { Clock } from '../ports/clock.js';
 import type { Random } from '../ports/random.js';
 import { CallerClients, type SharedClient } from './caller-clients.js';
+import { OptionsError } from './options-error.js';
 import { RouteCalls } from './route-calls.js';
 import { checkedRouteError } from './route-error.js';
 import { Router } from './router.js';
+import type { TriggerLocks } from './triggers/thread-locks.js';
 import { Trigger } from './triggers/trigger.js';
 import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.js';
 
@@ -26,6 +28,7 @@ export interface RuntimePorts {
   readonly log: Logger & PluginLogger;
   /** This becomes `plugin.cairn`. */
   readonly ownClient: SharedClient;
+  readonly locks: TriggerLocks;
   readonly newClient: (token: string) => SharedClient;
   readonly importModule: (url: string) => Promise<{ readonly default?: unknown }>;
   readonly send: (message: FromPlugin) => void;
@@ -48,7 +51,7 @@ export class PluginRuntime {
     this.#start = start;
     this.#ports = ports;
     this.#clients = new CallerClients(ports.newClient);
-    this.#calls = new RouteCalls(this.#router, this.#clients, ports.log, ports.send);
+    this.#calls = new RouteCalls(this.#router, this.#clients, ports.log, ports.send, start.memoryMb);
     setMaxListeners(0, this.#shutdown.signal);
   }
 
@@ -61,7 +64,8 @@ export class PluginRuntime {
     try {
       await setup?.(this.#plugin());
     } catch (error) {
-      this.fail('the setup has failed', error);
+      if (error instanceof OptionsError) this.#end(error.message, { isPermanent: true });
+      else this.fail('the setup has failed', error);
     }
     limit.cancel();
     if (this.#state !== 'setup') return;
@@ -140,10 +144,10 @@ export class PluginRuntime {
     if (this.#triggers.size === MAX_TRIGGERS) {
       throw new TypeError(`plugin.trigger: expected at most ${MAX_TRIGGERS} triggers, found one more: ${found(name)}`);
     }
-    const { ownClient: cairn, clock, random, log } = this.#ports;
+    const { ownClient: cairn, locks, clock, random, log } = this.#ports;
     const { signal } = this.#shutdown;
     const plugin = this.#start.name;
-    this.#triggers.set(name, new Trigger({ plugin, name, options, handler, cairn, clock, random, log, signal }));
+    this.#triggers.set(name, new Trigger({ plugin, name, options, handler, cairn, locks, clock, random, log, signal }));
   }
 
   #triggerStatus(): ReturnType<Trigger['status']>[] {
@@ -160,10 +164,10 @@ export class PluginRuntime {
     this.#end(null);
   }
 
-  #end(failure: string | null): void {
+  #end(failure: string | null, kind: Pick<FailedMessage, 'isPermanent'> = {}): void {
     if (this.#state === 'ended') return;
     this.#state = 'ended';
-    if (failure !== null) this.#ports.send({ type: 'failed', error: failure.slice(0, MAX_REASON_LENGTH) });
+    if (failure !== null) this.#ports.send({ type: 'failed', error: failure.slice(0, MAX_REASON_LENGTH), ...kind });
     this.#ports.exit(failure === null ? 0 : 1);
   }
 }

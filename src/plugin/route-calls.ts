@@ -1,6 +1,7 @@
 import type { Logger } from '../base/logger.js';
 import type { AnswerMessage, CallMessage, PluginProblem } from '../base/plugin-messages.js';
 import { AuthError, ClientError, LockHeldError, LockLostError } from '../client/errors.js';
+import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../json/container-limit.js';
 import { answerJson } from './answer-json.js';
 import { Call, CallRequest } from './call.js';
 import type { CallerClients } from './caller-clients.js';
@@ -22,14 +23,22 @@ export class RouteCalls {
   readonly #clients: CallerClients;
   readonly #log: Logger;
   readonly #send: (answer: AnswerMessage) => void;
+  readonly #memoryMb: number;
   readonly #underWay = new Map<number, Call>();
   #onIdle: (() => void) | null = null;
 
-  constructor(router: Router, clients: CallerClients, log: Logger, send: (answer: AnswerMessage) => void) {
+  constructor(
+    router: Router,
+    clients: CallerClients,
+    log: Logger,
+    send: (answer: AnswerMessage) => void,
+    memoryMb: number,
+  ) {
     this.#router = router;
     this.#clients = clients;
     this.#log = log;
     this.#send = send;
+    this.#memoryMb = memoryMb;
   }
 
   /** Never rejects. */
@@ -43,6 +52,7 @@ export class RouteCalls {
       const { route, params } = this.#router.find(message.method, message.path);
       const { name, handler } = route;
       routeName = name;
+      if (typeof message.body === 'string') checkContainers(message.body, this.#memoryMb);
       const json = answerJson(await handler(new CallRequest(call, message, params)), 'the result');
       answer = isTooLarge(json) ? { type: 'answer', id, problem: tooLarge(json) } : { type: 'answer', id, json };
     } catch (error) {
@@ -78,6 +88,13 @@ export class RouteCalls {
     }
     return FAILED;
   }
+}
+
+function checkContainers(body: string, memoryMb: number): void {
+  const limit = memoryMb * MAX_CONTAINERS_PER_HEAP_MB;
+  if (!hasMoreContainers(body, limit)) return;
+  const problem = `expected a body with at most ${limit} objects and arrays, found more`;
+  throw new RouteError(413, 'too_large', `${problem}; send less at once, or raise memory-mb of the plugin`);
 }
 
 /** Returns null for an error whose text is not meant for the caller. */

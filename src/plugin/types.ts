@@ -88,9 +88,11 @@ export interface TriggerOptions {
   readonly prefix: string;
   /** Only values that match. One that stops matching gives a change of the type `leave`. */
   readonly filter?: Filter;
+  /** The most changes in one list, from 1 to 1,000. The default is 100. */
+  readonly maxChanges?: number;
 }
 
-/** Gets up to 100 changes in the order of their revisions. After an error it gets the same list again. */
+/** Gets a list of changes in the order of their revisions. After an error it gets the same list again. */
 export type TriggerHandler<Value = unknown> = (changes: readonly Change<Value>[]) => unknown;
 
 /**

@@ -179,6 +179,10 @@ test('the processes of plugins', { concurrency: true }, async (all) => {
         /unexported\.mjs: expected `export default .* found no default export/,
       ],
       unloadable: ['export default (', /unloadable\.mjs can't be loaded .*node --check.*SyntaxError/],
+      misconfigured: [
+        'import { OptionsError } from "cairn-kv/plugin"; export default () => { throw new OptionsError("no rate"); };',
+        /^no rate/,
+      ],
       misrouted: ['export default async (p) => p.route("GET", "a", () => 1);', /setup has failed: .*with a slash/],
     };
     const plugins = Object.fromEntries(Object.entries(mistakes).map(([name, [source]]) => [name, { source }]));
@@ -192,6 +196,29 @@ test('the processes of plugins', { concurrency: true }, async (all) => {
     }
   });
 
+  const busy = all.test('Rule busy-triggers-keep-their-lock: two triggers block their thread in turn', async (t) => {
+    // Each call outlasts the lock's ttl, and both together outlast the silence that the node allows.
+    const source = `export default (plugin) => {
+      for (const name of ['a', 'b']) plugin.trigger(name, { prefix: 'job' }, () => {
+        plugin.log.warn('a call begins');
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5600);
+      });
+    };`;
+    const node = await startPluginNode({ plugins: { busy: { source } }, flags: FLAGS });
+    afterwards(t, () => node.close());
+    const reach = (goal: number): Promise<void> =>
+      until('both triggers advance', async () =>
+        (await statusOf(node, 'busy')).triggers.every(({ revision }) => revision >= goal),
+      );
+    const client = node.client();
+    const locks = (): Promise<unknown> => client.getMany(['lock:{triggers/busy/a}', 'lock:{triggers/busy/b}']);
+    await reach(1);
+    const before = await locks();
+    await reach((await client.put('job', 1)).revision);
+    assert.deepEqual(await locks(), before);
+    assert.equal(node.lines.filter((line) => line.includes('a call begins')).length, 2);
+  });
+
   const none = all.test('a node without plugins has no child process', async (t) => {
     const node = await startPluginNode({ plugins: {}, flags: FLAGS });
     afterwards(t, () => node.close());
@@ -199,5 +226,5 @@ test('the processes of plugins', { concurrency: true }, async (all) => {
     assert.deepEqual([await node.plugins(), childrenOf(node)], [[], []]);
   });
 
-  await Promise.all([faults, orphans, wrongModules, none]);
+  await Promise.all([faults, orphans, wrongModules, busy, none]);
 });

@@ -36,12 +36,13 @@ class Process {
   constructor(setup: PluginSetup) {
     const start = { name: 'p', module: 'p.mjs', options: {}, tokenFile: '', endpoint: '', tls: null, logLevel: '' };
     this.runtime = new PluginRuntime(
-      { type: 'start', ...start },
+      { type: 'start', memoryMb: 1, ...start },
       {
         clock: this.clock,
         random: new NodeRandom(),
         log: { debug() {}, info() {}, warn() {}, error: () => void this.loggedErrors++ },
         ownClient: new IdleClient(),
+        locks: new IdleClient(),
         newClient: (token) => this.clients.set(token, new IdleClient()).get(token)!,
         importModule: () => Promise.resolve({ default: setup }),
         send: (message) => this.sent.push(message),
@@ -57,9 +58,9 @@ class Process {
     return started;
   }
 
-  async call(path: string, token = ''): Promise<number> {
+  async call(path: string, token = '', body: string | null = null): Promise<number> {
     const id = ++this.#lastId;
-    this.runtime.receive({ type: 'call', id, method: 'GET', path, query: '', body: null, user: null, token });
+    this.runtime.receive({ type: 'call', id, method: 'GET', path, query: '', body, user: null, token });
     await nextTurn();
     return id;
   }
@@ -169,4 +170,19 @@ test('a stop aborts the signal of the plugin, and ends the process after the las
   await held.open();
   assert.deepEqual(process.sent.at(-1), { type: 'answer', id, json: '["object",true]' });
   assert.deepEqual([process.exitCode, process.clients.get('')!.isDisconnected], [0, true]);
+});
+
+test('a body with too many objects and arrays for the heap is refused, and brackets in strings do not count', async () => {
+  const started = await Process.start((plugin) => plugin.route('GET', '/a', () => 1));
+  const bodies = [Array(11_999).fill({}), [`"${'{['.repeat(20_000)}`], ['\\', Array(11_999).fill([])]];
+  for (const body of bodies) await started.call('/a', '', JSON.stringify(body));
+  const statuses = started.sent.slice(1).map((answer) => ('problem' in answer ? answer.problem.status : 200));
+  assert.deepEqual(statuses, [200, 200, 413]);
+});
+
+test('a misspelt option is a permanent failure, and another TypeError of a setup is not', async () => {
+  const options = { prefix: '', maxChange: 1 };
+  const misspelt = await Process.start((plugin) => plugin.trigger('a', options, () => undefined));
+  const offline = await Process.start(() => Promise.reject(new TypeError('fetch failed')));
+  assert.deepEqual(['isPermanent' in misspelt.sent[0]!, 'isPermanent' in offline.sent[0]!], [true, false]);
 });

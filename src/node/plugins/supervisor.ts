@@ -1,6 +1,7 @@
 // A plugin may throw, loop, exit or fill its heap, and the node must go on. So each plugin runs in a
 // process of its own, and a supervisor keeps that process alive: it pings it, kills it when it is
-// silent, and starts it again after pauses that grow while it keeps failing.
+// silent, and starts it again after pauses that grow while it keeps failing. Only a mistake in its
+// options ends a plugin for good, because the node reads the options once.
 
 import type { CallDone, PluginCall, ServedPlugin } from '../../api/operations/plugins.js';
 import { CairnError } from '../../base/errors.js';
@@ -45,6 +46,7 @@ export class Supervisor implements ServedPlugin {
   #error: string | null = null;
   #routes: readonly string[] = [];
   #triggers: readonly TriggerJson[] = [];
+  #hasFailedPermanently = false;
   #isStopping = false;
   #onStopped: (() => void) | null = null;
 
@@ -159,6 +161,7 @@ export class Supervisor implements ServedPlugin {
         logger.info({ plugin: this.#plugin.name, routes: message.routes }, 'a plugin is running');
         break;
       case 'failed':
+        this.#hasFailedPermanently = message.isPermanent === true;
         this.#fail(message.error);
     }
   }
@@ -179,6 +182,10 @@ export class Supervisor implements ServedPlugin {
     this.#triggers = this.#triggers.map(({ name, revision }) => ({ name, runsHere: false, revision }));
     this.#calls.loseAll();
     if (this.#isStopping) return this.#onStopped?.();
+    if (this.#hasFailedPermanently) {
+      this.#error = `${this.#error}. The plugin stays stopped: correct the option, and restart the node`;
+      return logger.error({ plugin: this.#plugin.name, reason: this.#error }, 'a plugin has a wrong option');
+    }
     if (clock.monotonicMs() - this.#runsSinceMs >= STABLE_MS) this.#pauseMs = FIRST_PAUSE_MS;
     this.#runsSinceMs = Infinity;
     const pauseMs = this.#pauseMs;

@@ -9,10 +9,13 @@ import { found } from '../../client/found.js';
 import type { RawEntry } from '../../client/results.js';
 import { Matcher } from '../../json/filter/matcher.js';
 import { parseFilterText } from '../../json/filter/parse-filter.js';
+import { OptionsError } from '../options-error.js';
 import type { TriggerOptions } from '../types.js';
 
 const NAME = /^[A-Za-z0-9][\w.:-]{0,127}$/;
 const MAX_PREFIX_BYTES = 4096;
+const DEFAULT_LIST_CHANGES = 100;
+const MAX_LIST_CHANGES = 1000;
 /** The checkpoints of all triggers, and the keys of their locks. */
 const BOOKKEEPING = /^(?:triggers\/[^/]+\/[^/]+$|lock(?:-queue)?:\{triggers\/[^/]+\/[^/]+\})/;
 const FIRST_BYTES = new Set(Buffer.from('tl'));
@@ -23,6 +26,7 @@ export class Definition {
   readonly prefix: string;
   /** As JSON text. The author's object may change later. */
   readonly filter: Uint8Array | undefined;
+  readonly maxChanges: number;
   /** Differs for another prefix or filter. A filter can be too long to save it every second. */
   readonly selection: string;
   /** The rights that the user of the plugin must have, as a sentence. */
@@ -41,6 +45,7 @@ export class Definition {
     this.key = `triggers/${plugin}/${name}`;
     this.prefix = options.prefix;
     this.filter = filter === null ? undefined : Buffer.from(filter.text);
+    this.maxChanges = options.maxChanges ?? DEFAULT_LIST_CHANGES;
     this.#matcher = filter?.matcher ?? null;
     const selected = JSON.stringify([this.prefix, filter?.text ?? null]);
     this.selection = createHash('sha256').update(selected).digest('hex').slice(0, 16);
@@ -69,9 +74,15 @@ function checkOptions(options: TriggerOptions, where: string): void {
   if (typeof options !== 'object' || options === null) {
     throw new TypeError(`${where}: expected { prefix, filter }, found ${found(options)}`);
   }
-  const unknown = Object.keys(options).find((member) => member !== 'prefix' && member !== 'filter');
-  if (unknown !== undefined) throw new TypeError(`${where}: expected prefix or filter, found ${found(unknown)}`);
-  const { prefix } = options;
+  const unknown = Object.keys(options).find((member) => !['prefix', 'filter', 'maxChanges'].includes(member));
+  if (unknown !== undefined) {
+    throw new OptionsError(`${where}: expected prefix, filter or maxChanges, found ${found(unknown)}`);
+  }
+  const { prefix, maxChanges = DEFAULT_LIST_CHANGES } = options;
+  if (!Number.isInteger(maxChanges) || maxChanges < 1 || maxChanges > MAX_LIST_CHANGES) {
+    const expected = `an integer from 1 to ${MAX_LIST_CHANGES}`;
+    throw new OptionsError(`${where}.maxChanges: expected ${expected}, found ${found(maxChanges)}`);
+  }
   if (typeof prefix !== 'string' || !prefix.isWellFormed() || Buffer.byteLength(prefix) > MAX_PREFIX_BYTES) {
     const expected = `a text of at most ${MAX_PREFIX_BYTES} bytes, or '' for all keys`;
     throw new TypeError(`${where}.prefix: expected ${expected}, found ${found(prefix)}`);

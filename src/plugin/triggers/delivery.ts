@@ -62,7 +62,7 @@ export class Delivery {
     const { cairn, clock, definition, timings } = this.#context;
     const { revision } = this.#position;
     const endMs = clock.monotonicMs() + timings.stateSliceMs;
-    const pending = new PendingChanges();
+    const pending = new PendingChanges(definition.maxChanges);
     const goOnAt = (key: Uint8Array): Position => ({
       revision,
       state: { ...state, from: Buffer.from(key).toString('base64') },
@@ -84,8 +84,8 @@ export class Delivery {
 
   /** Returns when the handler has had the changes up to `upTo`. */
   async #deliverChanges(upTo: number): Promise<void> {
-    const { prefix, filter } = this.#context.definition;
-    const pending = new PendingChanges();
+    const { prefix, filter, maxChanges } = this.#context.definition;
+    const pending = new PendingChanges(maxChanges);
     const reaching = (revision: number): Position => ({
       ...this.#position,
       revision: Math.max(revision, this.#position.revision),

@@ -6,7 +6,7 @@ import type { RawFilteredWatchEvent } from '../../client/results.js';
 import { parsedEvent } from '../../client/watch.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Change, TriggerHandler } from '../types.js';
-import { pauseAfter, type TriggerContext } from './context.js';
+import { pause, pauseAfter, type TriggerContext } from './context.js';
 
 /** A change with the stored bytes. */
 export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
@@ -14,12 +14,16 @@ export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
 }
 
 const MAX_ERROR_CHARACTERS = 500;
+/** After the thread was busy for so long, it is left to other work for `YIELD_MS`. */
+const BUSY_MS = 1000;
+const YIELD_MS = 50;
 
 export class HandlerCalls {
   /** Why the handler has not taken its list yet. */
   problem: string | null = null;
   readonly #context: TriggerContext;
   readonly #handler: TriggerHandler;
+  #lastCallMs = 0;
 
   constructor(context: TriggerContext, handler: TriggerHandler) {
     this.#context = context;
@@ -31,12 +35,10 @@ export class HandlerCalls {
    * only between calls, so that calls do not overlap.
    */
   async deliver(list: readonly RawChange[], signal: AbortSignal): Promise<void> {
-    const { clock, log } = this.#context;
-    // Lists that have arrived together would else follow each other without a turn of the event
-    // loop. Then a handler that computes would starve the routes and the renewal of the lock.
-    await new Promise<void>((resolve) => clock.defer(resolve));
+    const { log } = this.#context;
     try {
       for (let failures = 1; ; failures++) {
+        await this.#yieldThread(signal);
         signal.throwIfAborted();
         try {
           await this.#call(list);
@@ -55,9 +57,26 @@ export class HandlerCalls {
     }
   }
 
+  /**
+   * Calls of handlers that compute must not follow each other directly, whether they are of one
+   * trigger or of several. Routes, the node's pings and the save of a checkpoint would starve.
+   */
+  async #yieldThread(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#context;
+    let busyMs = this.#lastCallMs;
+    do {
+      const beganMs = clock.monotonicMs();
+      if (busyMs >= BUSY_MS) await pause(clock, YIELD_MS, signal);
+      else await new Promise<void>((resolve) => clock.defer(resolve));
+      // The wait is long if another handler has computed meanwhile.
+      busyMs = clock.monotonicMs() - beganMs;
+    } while (busyMs >= BUSY_MS);
+  }
+
   /** Nothing can end a call. One that takes too long is left behind, and its result is ignored. */
   async #call(list: readonly RawChange[]): Promise<void> {
     const { clock, log, stop, timings } = this.#context;
+    const beganMs = clock.monotonicMs();
     const timers: Timer[] = [];
     let giveUp!: (reason: unknown) => void;
     const givenUp = new Promise<never>((_, reject) => (giveUp = reject));
@@ -74,6 +93,7 @@ export class HandlerCalls {
       // The call has no `this`, which would show this object to the handler.
       await Promise.race([this.#handler.call(undefined, list.map(changeOf)), givenUp]);
     } finally {
+      this.#lastCallMs = clock.monotonicMs() - beganMs;
       stop.removeEventListener('abort', onStop);
       for (const timer of timers) timer.cancel();
     }

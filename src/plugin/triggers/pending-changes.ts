@@ -1,13 +1,17 @@
 import type { RawChange } from './handler-calls.js';
 
-const MAX_LIST_CHANGES = 100;
 /** As much as a transaction may write. A larger value comes alone. */
 const MAX_LIST_BYTES = 4 << 20;
 
 /** The changes that have arrived and are in no list yet: at most one list and one more change. */
 export class PendingChanges {
   readonly #changes: RawChange[] = [];
+  readonly #maxChanges: number;
   #bytes = 0;
+
+  constructor(maxChanges: number) {
+    this.#maxChanges = maxChanges;
+  }
 
   get first(): RawChange | undefined {
     return this.#changes[0];
@@ -16,7 +20,7 @@ export class PendingChanges {
   /** True if they are too many for one list. */
   get overflows(): boolean {
     const { length } = this.#changes;
-    return length > MAX_LIST_CHANGES || (length > 1 && this.#bytes > MAX_LIST_BYTES);
+    return length > this.#maxChanges || (length > 1 && this.#bytes > MAX_LIST_BYTES);
   }
 
   add(change: RawChange): void {

@@ -78,7 +78,7 @@ export class Tenure {
       position = state === undefined || bugPlanted('trigger-state-not-resumed') ? { revision } : { revision, state };
     }
     this.#unsaved = position;
-    await this.#save(timings.lockTtlMs);
+    await this.#save(timings.saveMs);
     this.#listener.began(position);
     return position;
   }
@@ -111,7 +111,7 @@ export class Tenure {
       if (signal.aborted) return;
       const isOld = clock.monotonicMs() - this.#savedMs >= timings.idleCheckpointMs;
       const isDue = this.#hasHandled || (isOld && !bugPlanted('trigger-idle-unsaved'));
-      if (isDue && this.#unsaved !== null) await this.#save(timings.lockTtlMs);
+      if (isDue && this.#unsaved !== null) await this.#save(timings.saveMs);
       else await this.#key.check(signal);
     }
   }

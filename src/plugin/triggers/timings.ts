@@ -5,6 +5,8 @@ export interface TriggerTimings {
   readonly checkpointMs: number;
   /** Without changes it is still saved this often, so that it stays inside the history window. */
   readonly idleCheckpointMs: number;
+  /** The deadline of a save. A handler may block the thread for 10 seconds while the answer waits. */
+  readonly saveMs: number;
   /** The state is read at one revision for this long. Then the changes since that revision come first. */
   readonly stateSliceMs: number;
   /** The pause after a failure doubles from the first value to the second. */
@@ -22,6 +24,7 @@ export const TIMINGS: TriggerTimings = {
   lockTtlMs: 5000,
   checkpointMs: 1000,
   idleCheckpointMs: 10_000,
+  saveMs: 15_000,
   stateSliceMs: 30_000,
   firstPauseMs: 100,
   lastPauseMs: 30_000,

@@ -18,6 +18,7 @@ import { pause, pauseAfter, type TriggerContext } from './context.js';
 import { Definition } from './definition.js';
 import { HandlerCalls, messageOf } from './handler-calls.js';
 import { Tenure } from './tenure.js';
+import type { TriggerLocks } from './thread-locks.js';
 import { TIMINGS, type TriggerTimings } from './timings.js';
 
 export interface TriggerSetup {
@@ -27,6 +28,8 @@ export interface TriggerSetup {
   readonly options: TriggerOptions;
   readonly handler: TriggerHandler;
   readonly cairn: BinaryClient;
+  /** Acquires and renews the lock. The default is `cairn`. */
+  readonly locks?: TriggerLocks;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -41,6 +44,7 @@ export interface TriggerSetup {
 export class Trigger {
   readonly #name: string;
   readonly #holder: string | undefined;
+  readonly #locks: TriggerLocks;
   readonly #context: TriggerContext;
   readonly #calls: HandlerCalls;
   /** The lock, from its grant until the handler has returned for the last time. */
@@ -62,6 +66,7 @@ export class Trigger {
     }
     this.#name = name;
     this.#holder = setup.holder;
+    this.#locks = setup.locks ?? cairn;
     this.#context = {
       definition,
       cairn,
@@ -103,7 +108,7 @@ export class Trigger {
 
   /** A failure releases the lock, as another node may be able to go on. */
   async #contend(): Promise<void> {
-    const { cairn, definition, log, stop, timings } = this.#context;
+    const { definition, log, stop, timings } = this.#context;
     const options: LockOptions = {
       ttlSeconds: timings.lockTtlMs / 1000,
       signal: stop,
@@ -112,7 +117,7 @@ export class Trigger {
     };
     while (!stop.aborted) {
       try {
-        await cairn.lock(definition.key, options, (lock) => this.#hold(lock));
+        await this.#locks.lock(definition.key, options, (lock) => this.#hold(lock));
       } catch (error) {
         if (stop.aborted) return;
         this.#isQueued = false;

@@ -169,3 +169,13 @@ test('a stop before the start or between two starts leaves nothing to run', asyn
   }
   assert.deepEqual([early.processes.length, paused.processes.length], [0, 1]);
 });
+
+test('a plugin with a wrong option is not started again, and its status has the remedy', async () => {
+  const world = pluginWorld();
+  world.processes[0]!.say({ type: 'failed', error: 'options: found "scores"', isPermanent: true });
+  world.processes[0]!.exit('its process exited with code 1');
+  await world.scheduler.runFor(100_000);
+  assert.deepEqual([statusOf(world).state, world.processes.length], ['failed', 1]);
+  assert.match(statusOf(world).error!, /"scores".*stays stopped.*restart the node/);
+  await world.plugins.stop(1000);
+});

@@ -24,6 +24,9 @@ test('bad options of a trigger are a TypeError that names the trigger and the mi
     [{ prefix: '', filter: { a: undefined } }, /options.filter at \/a/],
     [{ prefix: '', filter: { a: { $near: 1 } } }, /options.filter: .*\$near/],
     [{ prefix: '', filter: { a: { $regex: '(' } } }, /options.filter: /],
+    [{ prefix: '', maxChanges: 0 }, /maxChanges: expected an integer from 1 to 1000/],
+    [{ prefix: '', maxChanges: 1001 }, /maxChanges: /],
+    [{ prefix: '', maxChanges: '5' }, /maxChanges: /],
     [{ prefix: '', filter: null }, /options.filter: /],
     [{ prefix: '', filter: Buffer.from('{') }, /options.filter: /],
   ];

@@ -6,7 +6,7 @@ const MIB = 1 << 20;
 
 /** The lengths of the lists for transactions with these numbers of keys. */
 function listsOf(transactions: readonly number[], valueBytes = 1): number[] {
-  const pending = new PendingChanges();
+  const pending = new PendingChanges(100);
   const bytes = new Uint8Array(valueBytes);
   const lengths: number[] = [];
   for (const [i, count] of transactions.entries()) {

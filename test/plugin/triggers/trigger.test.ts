@@ -84,6 +84,21 @@ test('a state goes on between keys that are not UTF-8, and raw values come as by
   );
 });
 
+test('maxChanges limits the lists of the state and of the changes, and a new value causes no reset', async (t) => {
+  const world = await worldOf(t);
+  world.options = { prefix: 'k', maxChanges: 2 };
+  await world.run(world.write(keys(5)));
+  await world.startPlugins();
+  world.options = { prefix: 'k', maxChanges: 120 };
+  await world.run(world.stopGracefully(world.holder!));
+  await world.run(world.write(keys(130)));
+  await world.catchUp();
+  assert.deepEqual(
+    world.calls.map(({ length }) => length),
+    [2, 2, 1, 120, 10],
+  );
+});
+
 test('a failed list comes again unchanged after growing pauses, whatever the handler did to it', async (t) => {
   const world = await worldOf(t);
   await world.startPlugins();

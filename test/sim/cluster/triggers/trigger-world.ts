@@ -31,6 +31,7 @@ export const SHORT_TIMINGS: TriggerTimings = {
   lockTtlMs: 1000,
   checkpointMs: 100,
   idleCheckpointMs: 1000,
+  saveMs: 1000,
   stateSliceMs: 500,
   firstPauseMs: 20,
   lastPauseMs: 400,

@@ -1,0 +1,35 @@
+// The clients with which the threads of a plugin's process reach their node.
+
+import { readFileSync } from 'node:fs';
+import type { StartMessage } from '../src/base/plugin-messages.js';
+import { CairnClient, type ClientOptions, type Token } from '../src/client/index.js';
+import { readTokenFile } from '../src/platform/token-file.js';
+import { decodeAsciiFormat } from '../src/platform/user-text.js';
+import type { SharedClient } from '../src/plugin/caller-clients.js';
+
+class NodeClient extends CairnClient implements SharedClient {
+  override close(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  disconnect(): Promise<void> {
+    return super.close();
+  }
+}
+
+/** The node forwards calls to their leaders, so a client needs one connection and one name to trust. */
+export function newClient({ name, endpoint, tls }: StartMessage, token: Token): SharedClient {
+  const options: ClientOptions<Token> = { endpoints: [endpoint], routing: false, clientName: `plugin ${name}`, token };
+  if (tls === null) return new NodeClient(options);
+  const { caFile, serverName } = tls;
+  const trust = {
+    ...(caFile !== '' && { ca: decodeAsciiFormat(readFileSync(caFile), caFile) }),
+    ...(serverName !== '' && { serverName }),
+  };
+  return new NodeClient({ ...options, tls: trust });
+}
+
+/** A client with the token in the plugin's `token-file`. */
+export function newOwnClient(start: StartMessage): SharedClient {
+  return newClient(start, start.tokenFile === '' ? '' : () => readTokenFile(start.tokenFile, 'token-file'));
+}

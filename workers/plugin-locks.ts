@@ -1,0 +1,9 @@
+// The thread that holds the locks of a plugin's triggers. `src/plugin/triggers/thread-locks.ts` says why.
+
+import { parentPort, workerData } from 'node:worker_threads';
+import type { StartMessage } from '../src/base/plugin-messages.js';
+import { holdLock, type LockJob } from '../src/plugin/triggers/thread-locks.js';
+import { newOwnClient } from './plugin-clients.js';
+
+const cairn = newOwnClient(workerData as StartMessage);
+parentPort!.on('message', (job: LockJob) => void holdLock(cairn, job));
