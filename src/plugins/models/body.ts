@@ -1,8 +1,13 @@
+import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../json/container-limit.js';
 import { found, isObject, Refusal } from './refusal.js';
+
+/** The limit that a body with the content type of JSON has at the default `memory-mb`. */
+const MAX_CONTAINERS = 256 * MAX_CONTAINERS_PER_HEAP_MB;
+const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 /** The body of a request as an object with no other members than these. `curl -d` sends JSON under another type. */
 export function objectOf(body: unknown, members: readonly string[]): Readonly<Record<string, unknown>> {
-  const json = body instanceof Uint8Array ? parsed(body) : body;
+  const json = body instanceof Uint8Array ? parseJsonBytes(body) : body;
   const expected = `expected a JSON object with ${members.map(found).join(' or ')}`;
   if (!isObject(json)) throw new Refusal('invalid_request', `${expected}, found ${found(json)}`);
   const unknown = Object.keys(json).find((member) => !members.includes(member));
@@ -10,10 +15,15 @@ export function objectOf(body: unknown, members: readonly string[]): Readonly<Re
   return json;
 }
 
-function parsed(bytes: Uint8Array): unknown {
+/** Some clients send their JSON with another content type. `hint` explains bytes that are not JSON. */
+export function parseJsonBytes(bytes: Uint8Array, hint?: string): unknown {
   try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
+    const text = UTF8.decode(bytes);
+    if (!hasMoreContainers(text, MAX_CONTAINERS)) return JSON.parse(text);
   } catch (error) {
-    throw new Refusal('invalid_request', `expected a body of JSON, found other bytes: ${(error as Error).message}`);
+    const cause = hint ?? (error as Error).message;
+    throw new Refusal('invalid_request', `expected a body of JSON in UTF-8, found other bytes: ${cause}`);
   }
+  const problem = `expected a body with at most ${MAX_CONTAINERS} objects and arrays, found more`;
+  throw new Refusal('too_large', `${problem}; send less at once`);
 }

@@ -2,6 +2,7 @@
 // protocol is `invalid_request`, and data that does not fit its own shape or datatype is
 // `invalid_input`. Whether the tensors fit the model is checked when it runs.
 
+import { parseJsonBytes } from './body.js';
 import { found, invalidInput, isObject, Refusal } from './refusal.js';
 import { DATATYPES, isDatatype, shapeText, tensorOf, type Tensor, type Tensors } from './tensor.js';
 
@@ -17,25 +18,15 @@ export interface InferenceRequest {
 
 type JsonObject = Readonly<Record<string, unknown>>;
 
-const UTF8 = new TextDecoder('utf-8', { fatal: true });
+const NO_BINARY = 'binary tensor data and compression are not supported (tritonclient: binary_data=False)';
 
 /** Throws a Refusal. Clients write `null` for optional members, so it counts as absent. */
 export function readInferenceRequest(body: unknown): InferenceRequest {
-  const request = body instanceof Uint8Array ? parse(body) : body;
+  const request = body instanceof Uint8Array ? parseJsonBytes(body, NO_BINARY) : body;
   if (!isObject(request)) throw malformed('the body', 'an object with "inputs"', request);
   const id = request['id'] ?? undefined;
   if (id !== undefined && typeof id !== 'string') throw malformed('id', 'a string', id);
   return { id, inputs: readInputs(request['inputs']), outputNames: readOutputNames(request['outputs'] ?? []) };
-}
-
-/** Some clients send their JSON with another content type, or with none. */
-function parse(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(UTF8.decode(bytes));
-  } catch {
-    const binary = 'binary tensor data and compression are not supported (tritonclient: binary_data=False)';
-    throw new Refusal('invalid_request', `expected a body of JSON in UTF-8; ${binary}`);
-  }
 }
 
 function readInputs(list: unknown): Tensors {

@@ -1,5 +1,6 @@
 import type { CairnClient } from '../../client/index.js';
 import type { InputSpec } from './model-json.js';
+import { hasIndependentRows } from './predict/row-independence.js';
 import { found, invalidInput, Refusal } from './refusal.js';
 import type { ModelFile } from './runtime/lane.js';
 import type { Runtime } from './runtime/runtime.js';
@@ -18,6 +19,8 @@ export interface ModelDescription {
   readonly inputs: readonly InputSpec[];
   readonly outputs: readonly TensorSpec[];
 }
+
+const independenceOfFiles = new WeakMap<ModelFile, boolean>();
 
 /** One version of a model, opened for one call. */
 export class Model implements ModelDescription {
@@ -38,6 +41,13 @@ export class Model implements ModelDescription {
     this.#file = file;
     this.#runtime = runtime;
     this.#caller = caller;
+  }
+
+  /** Whether a row gets the same outputs in a batch as alone. The graph is read once for each loaded file. */
+  get hasIndependentRows(): boolean {
+    const file = this.#file;
+    if (!independenceOfFiles.has(file)) independenceOfFiles.set(file, hasIndependentRows(file.bytes, this.inputs));
+    return independenceOfFiles.get(file)!;
   }
 
   /** Without `outputNames` it gives all outputs. */

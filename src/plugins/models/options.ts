@@ -1,7 +1,7 @@
 // The options come from the operator's configuration file. A mistake ends the start of the plugin,
 // with a message that `cairn plugin list` shows.
 
-import type { PluginOptions } from '../../plugin/types.js';
+import { OptionsError, type PluginOptions } from '../../plugin/index.js';
 import { found, isObject } from './refusal.js';
 import { EXPECTED_NAME, isModelName, MODELS_PREFIX } from './store/keys.js';
 
@@ -25,7 +25,7 @@ export interface ModelsOptions {
   readonly score: readonly ScoreOptions[];
 }
 
-/** Throws a TypeError. */
+/** Throws an OptionsError. */
 export function checkedOptions(options: PluginOptions): ModelsOptions {
   const { timeoutMs = DEFAULT_TIMEOUT_MS, score = [] } = membersOf(options, ['score', 'timeoutMs'], 'options');
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= MIN_TIMEOUT_MS && timeoutMs <= MAX_TIMEOUT_MS)) {
@@ -67,6 +67,6 @@ function membersOf(value: unknown, members: readonly string[], where: string): R
   return value;
 }
 
-function wrong(where: string, expected: string, what: string): TypeError {
-  return new TypeError(`${where}: expected ${expected}, found ${what}`);
+function wrong(where: string, expected: string, what: string): OptionsError {
+  return new OptionsError(`${where}: expected ${expected}, found ${what}`);
 }

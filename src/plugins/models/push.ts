@@ -13,6 +13,9 @@ import { writeVersion } from './store/write-version.js';
 import type { TensorSpec } from './tensor.js';
 
 const ZIPMAP = 'For a classifier of scikit-learn, export with the option zipmap=False';
+const EXTERNAL_WEIGHTS =
+  'expected a model in one file, found that its weights are in another file. In PyTorch, export with ' +
+  'external_data=False. Or merge the files in Python: onnx.save(onnx.load("model.onnx"), "merged.onnx")';
 
 /** Files that people push by mistake, by their first bytes. */
 const OTHER_FORMATS: readonly (readonly [start: string, what: string])[] = [
@@ -58,6 +61,7 @@ function fileOf(body: unknown): Uint8Array {
 async function inspect(runtime: Runtime, request: RouteRequest, id: string, bytes: Uint8Array): Promise<Signature> {
   const signature = await runtime.inspect({ id, bytes }, request).catch((error: unknown) => {
     if (!isRefusal(error, 'invalid_model')) throw error;
+    if (/external data/i.test(error.message)) throw new Refusal('invalid_model', EXTERNAL_WEIGHTS);
     throw new Refusal('invalid_model', `expected an ONNX file that the runtime can load, found: ${error.message}`);
   });
   const { outputs, unfitInputs, unfitOutputs } = signature;

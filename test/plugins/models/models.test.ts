@@ -130,6 +130,38 @@ test('each row gets what it would get alone, whatever the shapes of the model ar
   }
 });
 
+test('Rule rows-are-predicted-alone: an outlier does not change what a quantized model gives other rows', async () => {
+  const nodes = [
+    { op: 'DynamicQuantizeLinear', inputs: ['x'], outputs: ['q', 'scale', 'zero'] },
+    { op: 'DequantizeLinear', inputs: ['q', 'scale', 'zero'], outputs: ['y'] },
+  ];
+  for (const spec of [floats([-1, 1]), floats([4, 1])]) {
+    await models.push(
+      'quantized',
+      onnxModel({ inputs: [{ name: 'x', ...spec }], outputs: [{ name: 'y', ...spec }], nodes }),
+    );
+    assert.deepEqual(await models.ys('quantized', 255, 255_000), [[255], [255_000]]);
+  }
+});
+
+test('a body of 5 million empty objects is refused with each content type, and the plugin goes on', async () => {
+  const body = Buffer.from(`{"values":[${'{},'.repeat(5_000_000)}{}]}`);
+  for (const contentType of ['application/json', 'application/octet-stream']) {
+    const answer = await node.call('POST', '/models/v2/models/any/predict', body, { contentType });
+    assertProblem(answer, 413, 'too_large', /at most 3072000 objects and arrays/);
+  }
+});
+
+test('a model with its weights in another file is refused with a remedy', async () => {
+  const file = onnxModel({
+    inputs: [{ name: 'x', ...floats([1]) }],
+    outputs: [{ name: 'y', ...floats([1]) }],
+    constants: [{ name: 'w', datatype: 'FP32', shape: [1], data: [], file: 'model.onnx.data' }],
+    nodes: [{ op: 'Add', inputs: ['x', 'w'], outputs: ['y'] }],
+  });
+  assertProblem(await models.call('POST', '/split/versions', file), 422, 'invalid_model', /external_data=False/);
+});
+
 test('a row that makes the model fail does not fail the other rows', async () => {
   await models.push('table', tableModel(10));
   const [a, failed, b] = await models.ys('table', 1, 99, 3);

@@ -17,6 +17,8 @@ export interface Constant {
   readonly datatype: 'FP32' | 'INT64';
   readonly shape: readonly number[];
   readonly data: readonly number[] | Float32Array;
+  /** The name of another file that has the data. */
+  readonly file?: string;
 }
 
 export type Attribute =
@@ -74,7 +76,11 @@ const { root } = protobuf.parse(`
     optional string name = 1; optional int64 int = 3; optional string text = 4; optional Graph graph = 6;
     repeated float floats = 7; repeated int64 ints = 8; repeated string texts = 9; optional int32 type = 20;
   }
-  message Tensor { repeated int64 shape = 1; optional int32 type = 2; optional string name = 8; optional bytes raw = 9; }
+  message Tensor {
+    repeated int64 shape = 1; optional int32 type = 2; optional string name = 8; optional bytes raw = 9;
+    repeated Entry external = 13; optional int32 location = 14;
+  }
+  message Entry { optional string key = 1; optional string value = 2; }
   message ValueInfo { optional string name = 1; optional Type type = 2; }
   message Type { optional TensorType tensor = 1; optional SequenceType sequence = 4; }
   message SequenceType { optional Type element = 1; }
@@ -120,7 +126,11 @@ function valueFields({ name, datatype, shape, isSequence }: ValueInfo): object {
   return { name, type: isSequence ? { sequence: { element: type } } : type };
 }
 
-function constantFields({ name, datatype, shape, data }: Constant): object {
+function constantFields({ name, datatype, shape, data, file }: Constant): object {
   const { buffer } = datatype === 'FP32' ? Float32Array.from(data) : BigInt64Array.from([...data], BigInt);
-  return { name, shape, type: ELEMENT_TYPES[datatype], raw: new Uint8Array(buffer) };
+  const content =
+    file === undefined
+      ? { raw: new Uint8Array(buffer) }
+      : { location: 1, external: [{ key: 'location', value: file }] };
+  return { name, shape, type: ELEMENT_TYPES[datatype], ...content };
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { OptionsError } from '../../../src/plugin/index.js';
 import { checkedOptions } from '../../../src/plugins/models/options.js';
 
 const score = { model: 'churn', prefix: 'user:', into: 'score:' };
@@ -16,7 +17,10 @@ test('a wrong option is refused with its place', () => {
     [{ score: [score, { ...score, model: 'other' }] }, /score\[1\]\.into: .* overlap "score:user:"/],
     [{ score: [score, { ...score, prefix: 'score:', into: 'user:' }] }, /score\[1\]\.into: .* overlap "user:"/],
   ];
-  for (const [options, message] of cases) assert.throws(() => checkedOptions(options), message);
+  for (const [options, message] of cases) {
+    assert.throws(() => checkedOptions(options), message);
+    assert.throws(() => checkedOptions(options), OptionsError);
+  }
 });
 
 test('entries may share a source or a target, and score the scores of an earlier one', () => {

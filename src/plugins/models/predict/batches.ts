@@ -1,6 +1,7 @@
 // Runs rows through a model in as few batches as it allows, and gives each row its own outputs.
-// A row must get what it would get alone. So rows share a batch only if they have the same shapes
-// and each output has a part for each row, and a batch that fails is halved until the row is found.
+// A row must get what it would get alone (rule rows-are-predicted-alone). So rows share a batch only
+// if the model does not mix them, they have the same shapes, and each output has a part for each row.
+// A batch that fails is halved until the row is found.
 
 import type { OutcomeJson } from '../model-json.js';
 import type { Model } from '../model.js';
@@ -45,7 +46,8 @@ class Batches {
     this.#model = model;
     this.#fixedSize = fixedSizeOf(model);
     const isPerRow = model.outputs.every(({ shape }) => shape[0] === -1);
-    this.maxRows = this.#fixedSize ?? (isPerRow ? Number.MAX_SAFE_INTEGER : 1);
+    const capacity = this.#fixedSize ?? (isPerRow ? Number.MAX_SAFE_INTEGER : 1);
+    this.maxRows = model.hasIndependentRows ? capacity : 1;
   }
 
   async run(rows: readonly Row[]): Promise<void> {
@@ -86,7 +88,12 @@ class Batches {
   }
 
   #share(rows: readonly Row[], size: number, outputs: Tensors): void {
-    for (const { shape } of outputs.values()) this.#outputElements += elementCount(shape.map((length) => length || 1));
+    for (const { shape } of outputs.values()) {
+      const count = elementCount(shape.map((length) => length || 1));
+      checkCount(count, 'outputs');
+      // The outputs of the padding are dropped.
+      this.#outputElements += (count / size) * rows.length;
+    }
     checkCount(this.#outputElements, 'outputs');
     const parts = [...outputs].map(([name, tensor]) => [name, partsOf(tensor, size)] as const);
     rows.forEach((row, i) => {

@@ -12,6 +12,9 @@ const MAX_MESSAGE_CHARS = 500;
 
 const port = parentPort!;
 const { begun } = workerData as ThreadData;
+// A thread whose event loop is empty waits for all background tasks of V8. While another thread runs
+// a model, these tasks optimize the WebAssembly for seconds. The port keeps the loop alive.
+port.ref();
 const runtime = await OnnxRuntime.start();
 /** A file that does not load keeps its error here, for the tasks that come without the file. */
 const sessions = new Map<string, Promise<Session>>();
