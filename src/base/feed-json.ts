@@ -62,19 +62,6 @@ export interface FailedBatchJson {
   readonly keys: readonly string[];
 }
 
-/** Describes a batch without its keys. */
-export function batchText({ id, firstRevision, lastRevision, changes, bytes }: FailedBatchJson): string {
-  const span =
-    firstRevision === lastRevision ? `revision ${firstRevision}` : `revisions ${firstRevision} to ${lastRevision}`;
-  return `${id} (${span}, ${changes} ${changes === 1 ? 'change' : 'changes'}, ${bytes} bytes)`;
-}
-
-export function batchKeysText({ keys, changes }: FailedBatchJson): string | undefined {
-  if (keys.length === 0) return undefined;
-  const more = changes > keys.length ? ` and ${changes - keys.length} more` : '';
-  return keys.map((key) => JSON.stringify(key)).join(', ') + more;
-}
-
 export interface FeedJson {
   readonly name: string;
   readonly state: FeedState;

@@ -1,6 +1,5 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { batchText } from '../../base/feed-json.js';
 import { deleteFeed, resumeFeed, skipBatch, type Feed } from '../api/feeds.js';
 import { clusterNow, timeOf } from '../api/instants.js';
 import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/feed-snippets.js';
@@ -8,6 +7,7 @@ import { Confirm } from '../parts/confirm.js';
 import { clockTime } from '../parts/text.js';
 import { say } from '../parts/toasts.js';
 import { startOf, whyNoStart, type StartForm } from './feed-form.js';
+import { batchText } from './feed-row.js';
 import { StartFields } from './start-fields.js';
 
 interface FeedDialogProps {
@@ -66,7 +66,8 @@ export function SkipDialog({ feed: { name, failedBatch }, onChanged, onClose }: 
         say(`The feed ${name} has skipped the batch`);
       }}
     >
-      <p>The feed gives up the batch {batchText(batch)}, and goes on with the next change.</p>
+      <p>{batchText(batch)}</p>
+      <p>The feed gives up this batch, and goes on with the next change.</p>
     </Confirm>
   );
 }

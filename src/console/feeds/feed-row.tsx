@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { batchKeysText, batchText, type FeedState } from '../../base/feed-json.js';
+import type { FailedBatchJson, FeedState } from '../../base/feed-json.js';
 import { pauseFeed, resumeFeed, type Feed } from '../api/feeds.js';
 import { Button } from '../parts/button.js';
 import { duration, visible } from '../parts/text.js';
@@ -40,7 +40,7 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
         </div>
         <p>{visible(routeText(feed))}</p>
         <p class="note">{visible(factsText(feed))}</p>
-        {failedBatch && <p>{visible(`Failed batch ${batchText(failedBatch)} ${batchKeysText(failedBatch) ?? ''}`)}</p>}
+        {failedBatch && <p>{batchText(failedBatch)}</p>}
       </div>
       <div class="actions">
         {state === 'paused' && (
@@ -68,6 +68,15 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
       {error !== undefined && <p class="failure">{visible(error)}</p>}
     </div>
   );
+}
+
+export function batchText({ id, firstRevision, lastRevision, changes, keys }: FailedBatchJson): string {
+  const span =
+    changes === 1
+      ? `1 change at revision ${lastRevision}`
+      : `${changes} changes at revisions ${firstRevision} to ${lastRevision}`;
+  const named = keys.map((key) => JSON.stringify(key)).join(', ');
+  return visible(`Failed batch ${id} · ${span}${named && ` · first keys: ${named}`}`);
 }
 
 function routeText({ prefix, filter, sink }: Feed): string {

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { batchText, type SinkJson } from '../../../base/feed-json.js';
+import type { SinkJson } from '../../../base/feed-json.js';
 import { ConflictError } from '../../../client/errors.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import {
@@ -17,7 +17,7 @@ import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { jsonObject, printable, say, timeOf, warn, write, type Terminal } from '../../terminal/output.js';
-import { printFeed, printList, sinkText } from './print-feeds.js';
+import { batchText, printFeed, printList, sinkText } from './print-feeds.js';
 import { addSinkOptions, changesSink, hasSecret, sinkOf, type SinkOptions } from './sink-options.js';
 
 type StartOptions = ManagementOptions & { readonly since?: Moment; readonly initial?: true };

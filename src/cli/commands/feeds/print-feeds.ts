@@ -1,10 +1,4 @@
-import {
-  batchKeysText,
-  batchText,
-  type FeedJson,
-  type FeedListJson,
-  type ShownSinkJson,
-} from '../../../base/feed-json.js';
+import type { FailedBatchJson, FeedJson, FeedListJson, ShownSinkJson } from '../../../base/feed-json.js';
 import { JsonScanner } from '../../../codec/json-scan.js';
 import type { Answer, FeedAnswer } from '../../connect/feed-calls.js';
 import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
@@ -81,6 +75,19 @@ export function filterOf({ text }: FeedAnswer): string | undefined {
 export function troubleText({ name, state, lagSeconds, error }: FeedJson): string {
   const cause = error === undefined ? '' : `: ${error}`;
   return printable(`the feed ${name} is ${state}, and ${lagText(lagSeconds)} behind${cause}`);
+}
+
+/** Describes a batch without its keys. */
+export function batchText({ id, firstRevision, lastRevision, changes, bytes }: FailedBatchJson): string {
+  const span =
+    firstRevision === lastRevision ? `revision ${firstRevision}` : `revisions ${firstRevision} to ${lastRevision}`;
+  return `${id} (${span}, ${changes} ${changes === 1 ? 'change' : 'changes'}, ${bytes} bytes)`;
+}
+
+function batchKeysText({ keys, changes }: FailedBatchJson): string | undefined {
+  if (keys.length === 0) return undefined;
+  const more = changes > keys.length ? ` and ${changes - keys.length} more` : '';
+  return keys.map((key) => JSON.stringify(key)).join(', ') + more;
 }
 
 export function sinkText(sink: ShownSinkJson): string {

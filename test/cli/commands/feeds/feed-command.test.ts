@@ -306,3 +306,25 @@ test('a node of an earlier release is not taken for one that lacks the feed', as
   assert.equal(code, 1);
   assert.match(err, /found an earlier release; .*cairn cluster upgrade/);
 });
+
+// This test is the last one, as changes of feeds need a token from here on.
+test('the feeds of a user are paused when the call that deletes the user is answered', async () => {
+  const callAs = async (token: string, method: string, address: string, json?: object): Promise<{ token: string }> => {
+    const headers = { 'Content-Type': 'application/json', ...(token && { Authorization: `Bearer ${token}` }) };
+    const response = await fetch(`http://${management}/api/v1/${address}`, {
+      method,
+      headers,
+      ...(json && { body: JSON.stringify(json) }),
+    });
+    assert.ok(response.ok, `${address}: ${response.status}`);
+    return (await response.json()) as { token: string };
+  };
+  const login = { user: 'root', password: 'a long password' };
+  await callAs(fs.readFileSync(path.join(folder, 'data', 'admin-token'), 'utf8').trim(), 'POST', 'auth/init', login);
+  const { token } = await callAs('', 'POST', 'auth/login', login);
+  await callAs(token, 'PUT', 'auth/users/heir', { roles: ['admin'] });
+  await callAs(token, 'PUT', 'feeds/orphan', { prefix: 'orphan/', sink: { type: 'webhook', url: hook } });
+  await callAs(token, 'DELETE', 'auth/users/root');
+  const { state, error } = await statusOf('orphan');
+  assert.deepEqual([state, error], ['paused', 'its user "root" was deleted']);
+});
