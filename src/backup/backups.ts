@@ -221,6 +221,7 @@ export class Backups {
       writer: this.#writer,
       isOurs: (found) => isOurs(this.#writers, found),
       next: (before) => this.#nextLease(target.address, before),
+      jobHold: settings.role.jobHold,
       heard: () => this.#heardWriter,
       // The run ends only at the job's next tick. By then its target may be emptied and have another key.
       isStopped: () => this.#keys.hasAny && (this.#wanted === null || this.keyId !== owner.keyId),

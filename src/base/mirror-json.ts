@@ -18,6 +18,8 @@ export interface MirrorStatusJson {
   readonly name?: string;
   /** Why the mirror is offline or has diverged. */
   readonly error?: string;
+  /** What needs the attention of an operator. It is absent if there is nothing. */
+  readonly warnings?: readonly string[];
   /** The standbys for which a source keeps history. */
   readonly standbys?: readonly StandbyJson[];
   /** The source that a forced promotion of this cluster has left behind may still take writes. Otherwise it is absent. */

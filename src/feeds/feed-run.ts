@@ -8,6 +8,7 @@ import type { FailedBatchJson } from '../base/feed-json.js';
 import type { Logger } from '../base/logger.js';
 import { bugPlanted } from '../base/mutations.js';
 import type { Revision } from '../base/times.js';
+import type { JobHold } from '../cluster/mirror-role.js';
 import { crc32c } from '../codec/crc32c.js';
 import { backOffMs, succeedsWithin } from '../ports/backoff.js';
 import type { Random } from '../ports/random.js';
@@ -33,6 +34,7 @@ export interface FeedRunOptions extends BatchReaderOptions {
   readonly openSender: (feed: Feed) => Sender;
   /** Why the feed's user may not read now, or null. */
   readonly refusal: (feed: Feed) => CairnError | null;
+  readonly jobHold: JobHold;
   readonly countersOf: (feed: Feed) => FeedCounters;
   readonly random: Random;
   readonly logger: Logger;
@@ -155,6 +157,9 @@ export class FeedRun {
     this.#pending = batch;
     while (!this.#isStopped && this.#pending === batch) {
       try {
+        const { jobHold } = this.#options;
+        if (jobHold.isPossible) await jobHold.pass(this.#failures > 0);
+        if (this.#isStopped || this.#pending !== batch) return;
         const refusal = this.#options.refusal(this.feed);
         if (refusal !== null) throw refusal;
         await this.#sender.send(body, from, batch.position.batchRevision, batch.revisions);

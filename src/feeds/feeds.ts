@@ -235,6 +235,7 @@ export class Feeds {
       openWatch: (feed, watch) => this.#openWatch(feed, watch),
       openSender: (feed) => this.#openSender(feed),
       refusal: (feed) => readRefusal(this.#options.access.known, feed),
+      jobHold: this.#options.settings.role.jobHold,
       countersOf: (feed) => this.#countersOf(feed),
     });
   }

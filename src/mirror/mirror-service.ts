@@ -225,8 +225,9 @@ export class MirrorService implements Service {
   readiness(): Readiness {
     const readiness = this.#routed.readiness();
     if (!this.#role.isMirror) return readiness;
-    const { divergence } = this.#role.state;
-    const problem = divergence ?? this.#noMarkRefusal()?.message ?? this.stalenessRefusal()?.message ?? null;
+    // Without `--mirror-from` a source that was fenced by force never finds out that it has diverged.
+    const parted = this.#role.state.divergence ?? this.#role.jobHold.reason;
+    const problem = parted ?? this.#noMarkRefusal()?.message ?? this.stalenessRefusal()?.message ?? null;
     const check = { name: 'mirror', ok: problem === null, detail: problem ?? 'has a copy of its source' };
     return { ready: readiness.ready && check.ok, checks: [...readiness.checks, check] };
   }

@@ -25,6 +25,7 @@ import type { Role } from './role.js';
 import { SourceTime } from './source-time.js';
 import { Source } from './source.js';
 import { Staleness } from './staleness.js';
+import { SourceCheck } from './standby/source-check.js';
 import { isSealing } from './standby/stages.js';
 import type { StandbyList } from './standby/standby-list.js';
 import { Switchover } from './standby/switchover.js';
@@ -58,6 +59,7 @@ export class Mirror {
   readonly #contact: Contact;
   readonly #copied: CopiedSettings;
   readonly #switchover: Switchover;
+  readonly #sourceCheck: SourceCheck;
   #follower: { readonly term: number; readonly running: Follower } | null = null;
   #timers: readonly Timer[] = [];
   #isRunning = false;
@@ -79,6 +81,8 @@ export class Mirror {
     this.#contact = new Contact({ ...options, staleness, follower: () => this.#followerHere() });
     const beatNow = (): void => this.#follower?.running.beatNow();
     this.#switchover = new Switchover({ ...options, link, partitions: this.partitions, beatNow });
+    role.jobHold = this.#sourceCheck = new SourceCheck({ ...options, link });
+    options.standbys.onChanged = () => this.#sourceCheck.reconcile(this.#isRunning);
     this.source = new Source({
       ...options,
       fences: this.#switchover.fences,
@@ -122,8 +126,9 @@ export class Mirror {
   status(): MirrorStatusJson {
     const { host, mirrorFrom, standbys } = this.#options;
     const { isStandby, prefixes, mark, divergence, unfenced } = this.role.state;
-    const former = unfenced && { unfencedSource: true };
-    if (!this.role.isMirror) return { role: 'source', revision: host.now(), standbys: standbys.status(), ...former };
+    const warnings = this.#warnings();
+    const notes = { ...(unfenced && { unfencedSource: true }), ...(warnings.length > 0 && { warnings }) };
+    if (!this.role.isMirror) return { role: 'source', revision: host.now(), standbys: standbys.status(), ...notes };
     const error = divergence ?? this.#contact.error;
     return {
       role: isStandby ? 'standby' : 'edge',
@@ -132,7 +137,7 @@ export class Mirror {
       ...(mark !== null && { stalenessMs: this.#staleness.ms }),
       ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes }),
       ...(error !== null && { error }),
-      ...former,
+      ...notes,
     };
   }
 
@@ -149,6 +154,10 @@ export class Mirror {
   /** Ends the attempts to fence what a forced promotion has left behind. Rejects with `name_not_found`. */
   forgetFormerSource(): Promise<void> {
     return this.#switchover.formerSources.forget();
+  }
+
+  #warnings(): string[] {
+    return [this.#sourceCheck.replacement].filter((warning) => warning !== null);
   }
 
   #stateName(): MirrorStateName {
@@ -172,6 +181,7 @@ export class Mirror {
     this.#staleness.marked(mirrorView.position.isOn ? this.role.state.mark : null);
     this.#reconcileFollower();
     this.#switchover.reconcile(this.#isRunning);
+    this.#sourceCheck.reconcile(this.#isRunning);
     const isTicking = this.#isRunning && this.role.isMirror;
     if (isTicking === this.#timers.length > 0) return;
     for (const timer of this.#timers) timer.cancel();

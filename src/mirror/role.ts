@@ -6,6 +6,7 @@ import type { KeyRange } from '../base/key-ranges.js';
 import { REVISIONS_PER_MS, type Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
 import type { NodeIdentity } from '../cluster/members/node-identity.js';
+import { NO_JOB_HOLD, type JobHold } from '../cluster/mirror-role.js';
 import { isSettingInTail, type Setting, type Settings } from '../cluster/settings.js';
 import { sleep } from '../ports/backoff.js';
 import type { MirrorView } from '../reads/mirror-view.js';
@@ -38,6 +39,8 @@ export class Role {
   isSource = false;
   /** Is called after each change of the state. */
   onChanged: () => void = () => {};
+  /** `Mirror` sets it before any job starts. */
+  jobHold: JobHold = NO_JOB_HOLD;
   readonly #options: RoleOptions;
   #setting: Setting<MirrorState> | null = null;
   #isClosed = false;
@@ -89,7 +92,10 @@ export class Role {
   get heldFrom(): Revision {
     const { lacksSettings, historyWindowMs } = this.#options;
     if (!this.isKnown || lacksSettings()) return 0;
-    return this.isMirror ? (this.state.mark?.revision ?? 0) - historyWindowMs * REVISIONS_PER_MS : Infinity;
+    const { fence, divergence, mark } = this.state;
+    // The history may have the only copy of lost writes. It does not grow, as such a cluster stores no changes.
+    if (fence !== undefined || divergence !== null) return 0;
+    return this.isMirror ? (mark?.revision ?? 0) - historyWindowMs * REVISIONS_PER_MS : Infinity;
   }
 
   /** Reads the state linearizably. Rejects with `unavailable` while the meta group has no leader. */

@@ -16,6 +16,9 @@ export function shownRole(role: Role, engine: Pick<Engine, 'read'>): MirrorRole 
     get isSettled() {
       return role.setting.isSettled;
     },
+    get jobHold() {
+      return role.jobHold;
+    },
     confirm: () => (role.isKnown && role.state.epoch === 0 && !role.isMirror ? null : role.latest()),
     changeRefusal: (what) =>
       role.isMirror ? new CairnError('read_only', `this cluster is a mirror, so ${what} must go to its source`) : null,

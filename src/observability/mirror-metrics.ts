@@ -29,6 +29,10 @@ export function observeMirror(metrics: Metrics, clusterId: string, status: () =>
   metrics.gauge('cairn_mirror_unfenced_source', unfenced, ['cluster_id'], () => [
     { labels: { cluster_id: clusterId }, value: Number(status().unfencedSource === true) },
   ]);
+  const warnings = 'Number of warnings that `cairn mirror status` shows at this node';
+  metrics.gauge('cairn_mirror_warnings', warnings, ['cluster_id'], () => [
+    { labels: { cluster_id: clusterId }, value: status().warnings?.length ?? 0 },
+  ]);
   const standbyLag = 'Age of the revision up to which a standby has confirmed; from every node of its source';
   metrics.gauge('cairn_standby_lag_seconds', standbyLag, ['cluster_id', 'standby'], () =>
     (status().standbys ?? []).map(({ name, lagSeconds }) => ({

@@ -6,6 +6,7 @@
 // same lease fences an old job owner: it finds the id of its successor, and stops writing.
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
+import type { JobHold } from '../../cluster/mirror-role.js';
 import { sleep } from '../../ports/backoff.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
@@ -26,6 +27,8 @@ export interface LeaseOptions {
   readonly heard: () => string | null;
   /** While this is true, no file but the lease is written. */
   readonly isStopped?: () => boolean;
+  /** The lease is neither taken nor renewed during a hold, so no file is written or removed. */
+  readonly jobHold?: JobHold;
   readonly clock: Clock;
   readonly tuning: Pick<BackupTuning, 'beatMs' | 'stillMs'>;
 }
@@ -93,7 +96,8 @@ export class LeasedTarget implements BackupTarget {
    * written, and soon after `isOver` says so.
    */
   async take(isOver: () => boolean): Promise<void> {
-    const { writer, next, heard, clock, tuning } = this.#options;
+    const { writer, next, heard, jobHold, clock, tuning } = this.#options;
+    if (jobHold?.isPossible === true) await jobHold.pass(true);
     const found = await readLease(this);
     this.#before = found === null || bugPlanted('backup-copy-unnoticed') ? null : await this.#still(found, isOver);
     this.isLost = false;
@@ -125,6 +129,8 @@ export class LeasedTarget implements BackupTarget {
   }
 
   async #renew(): Promise<void> {
+    const { jobHold } = this.#options;
+    if (jobHold?.isPossible === true) await jobHold.pass(!this.isHeld);
     const startedMs = this.#options.clock.monotonicMs();
     await this.#check();
     try {

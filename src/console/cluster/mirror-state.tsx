@@ -25,6 +25,16 @@ export function MirrorState(): JSX.Element | null {
     <>
       {status.unfencedSource === true && <UnfencedSource />}
       <RoleCard status={status} />
+      {status.warnings !== undefined && (
+        <section class="card" aria-labelledby="mirror-warnings-title">
+          <h2 id="mirror-warnings-title">Warnings of this {status.role}</h2>
+          {status.warnings.map((warning) => (
+            <p key={warning} class="note warning">
+              {visible(quotingCommands(warning))}
+            </p>
+          ))}
+        </section>
+      )}
     </>
   );
 }
@@ -83,8 +93,9 @@ function Warning({ level, text }: { readonly level: string; readonly text: strin
   );
 }
 
-function lagSentence({ revision, stalenessMs }: MirrorStatusJson): string {
+function lagSentence({ state, revision, stalenessMs }: MirrorStatusJson): string {
   if (revision === 0) return 'It serves nothing until the first copy is whole.';
+  if (state === 'diverged') return `Its data is from ${clockTime(timeOf(revision))}.`;
   const lag =
     stalenessMs === undefined ? '' : `, and is at most ${duration(Math.ceil(stalenessMs / 1000) * 1000)} behind`;
   return `It has everything up to ${clockTime(timeOf(revision))}${lag}.`;

@@ -10,7 +10,7 @@
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
+import { revisionToMs, type Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../cluster/context.js';
 import type { ReadTimestamps } from '../../reads/timestamps/read-timestamps.js';
 import type { MirrorAnswer, MirrorFields, MirrorFrom } from '../link.js';
@@ -43,15 +43,17 @@ export class Fences {
 
   /** Answers a standby, on any node. A fence that is confirmed is stored, and is completed by `seal`. */
   async answer(caller: MirrorCaller, request: NonNullable<MirrorFields['fence']>): Promise<MirrorAnswer> {
-    const { role, logger } = this.#options;
+    const { role, clock, logger } = this.#options;
     const { standby: successor, historyId } = caller;
     const successorId = request.successorId ?? '';
     if (successor === '' || !HISTORY_ID.test(successorId)) {
       throw new CairnError('invalid_request', 'expected a fence to name a standby, and the id of its new history');
     }
-    const fence = { successor, successorId, isForced: request.isForced === true, lastRevision: 0 };
     const before = outcomeOf(await role.latest(), historyId, successorId);
     if (request.isCheck === true && before === 'ready') return this.#check(successor);
+    const isForced = request.isForced === true;
+    const currentAtMs = isForced ? this.#lastFollowedMs(successor) : clock.wallMs();
+    const fence = { successor, successorId, isForced, lastRevision: 0, currentAtMs };
     if (request.isCheck !== true) await role.setting.update((state) => state && fenced(state, historyId, fence));
     const outcome = outcomeOf(role.state, historyId, successorId);
     if (before === 'ready' && outcome === 'fenced') {
@@ -77,10 +79,17 @@ export class Fences {
       return;
     }
     const sealed = await partitions.seal(generation, { above: revision, highest: revision });
-    await change(() => ({
-      mark: { revision, indexes: sealed.map(({ index }) => index), currentAtMs: clock.wallMs() },
+    await change(({ currentAtMs = clock.wallMs() }) => ({
+      mark: { revision, indexes: sealed.map(({ index }) => index), currentAtMs },
     }));
     logger.info({ revision }, 'the fenced source has ended its last writes');
+  }
+
+  /** A forced fence may arrive days after the promotion. This is the last time that is known to be before it. */
+  #lastFollowedMs(successor: string): number {
+    const { role, standbys } = this.#options;
+    const listed = standbys.all.find(({ name }) => name === successor);
+    return listed?.markedAtMs ?? revisionToMs(listed?.heldFrom ?? role.state.history?.beganAt ?? 0);
   }
 
   async #lastRevision(isForced: boolean): Promise<Revision> {

@@ -14,6 +14,8 @@ export interface Fence {
   readonly isForced: boolean;
   /** The source has no write above this revision. It is 0 until it is chosen, and then becomes the mark. */
   readonly lastRevision: Revision;
+  /** By the wall clock: the successor took no write before this time. Release 1de8ec24 does not store it. */
+  readonly currentAtMs?: number;
 }
 
 /** A source that a forced promotion of this cluster has left behind, and that may still take writes. */

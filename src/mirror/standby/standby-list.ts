@@ -15,8 +15,6 @@ import type { Consumers } from '../../watch/consumer.js';
 const MAX_STANDBYS = 8;
 /** A mark is stored at most so often. That is a little less than the time between two beats. */
 const STORE_MS = 900;
-/** After a start the history of any age is held for this share of the limit, as for feeds. */
-const START_SHARE = 0.01;
 
 /** The clock of this node may be a little behind a mark that has come from another one. */
 const MAX_AHEAD_MS = 1000;
@@ -29,6 +27,8 @@ export interface ListedStandby {
   readonly revision: Revision;
   /** The mark, or a later revision from which a copy needs the history. */
   readonly heldFrom: Revision;
+  /** The time of the mark by the source's wall clock, which revisions may be ahead of. It may be absent. */
+  readonly markedAtMs?: number;
 }
 
 interface StoredList extends Versioned {
@@ -49,7 +49,7 @@ function isListedStandby({ name, revision, heldFrom }: ListedStandby): boolean {
   return typeof name === 'string' && Number.isSafeInteger(revision) && Number.isSafeInteger(heldFrom);
 }
 
-export interface StandbyListOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
+export interface StandbyListOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock' | 'logger'> {
   readonly settings: Settings;
   readonly consumers: Consumers;
   /** The id of this cluster's history, or null if it has none. */
@@ -58,6 +58,8 @@ export interface StandbyListOptions extends Pick<ClusterContext, 'host' | 'clock
 }
 
 export class StandbyList {
+  /** Is called after each change of the list. */
+  onChanged: () => void = () => {};
   readonly #options: StandbyListOptions;
   readonly #limits: HoldLimits;
   readonly #limitedFromMs: number;
@@ -71,7 +73,7 @@ export class StandbyList {
   private constructor(options: StandbyListOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_FEED_TUNING, ...options.tuning?.feeds };
-    this.#limitedFromMs = options.clock.monotonicMs() + START_SHARE * this.#limits.historyMs;
+    this.#limitedFromMs = options.clock.monotonicMs() + this.#limits.historyMs;
   }
 
   /** Call it before `Consumers.start`. */
@@ -80,6 +82,7 @@ export class StandbyList {
     list.#setting = await options.settings.open(STANDBYS, (stored) => {
       list.#stored = stored;
       list.#adjustHolds(stored);
+      list.onChanged();
     });
     return list;
   }
@@ -98,7 +101,7 @@ export class StandbyList {
 
   /**
    * Notes the mark of a beat. It waits only for a standby that is not listed yet, and rejects with
-   * `mirror_refused` if the list is full. A listed revision never falls, so one that the source has not
+   * `mirror_refused` if the list is full. The held revision never falls, so one that the source has not
    * reached is `invalid_request`. `takeInstant` takes a read timestamp of all partitions.
    */
   async heard(claimed: ListedStandby, takeInstant: () => Promise<Revision>): Promise<void> {
@@ -168,8 +171,11 @@ export class StandbyList {
   #moved(listed: ListedStandby, beat: ListedStandby): ListedStandby {
     const wanted = Math.max(listed.heldFrom, beat.heldFrom);
     const heldFrom = wanted > 0 && this.#isWithinLimit(wanted) ? wanted : this.#options.host.now();
-    const revision = Math.max(listed.revision, beat.revision);
-    return heldFrom === listed.heldFrom && revision === listed.revision ? listed : { ...listed, revision, heldFrom };
+    // The mark falls if the standby was emptied, or put back to an older copy.
+    const { revision } = beat;
+    if (heldFrom === listed.heldFrom && revision === listed.revision) return listed;
+    const markedAtMs = this.#options.clock.wallMs() - this.#ageMs(revision || heldFrom);
+    return { ...listed, revision, heldFrom, markedAtMs };
   }
 
   /** The holds of a list that does not count are off, and stay until the list is replaced. */
@@ -211,8 +217,15 @@ export class StandbyList {
     });
   }
 
+  /**
+   * If the standby was promoted by force, this history has the lost writes. So the time for which the node
+   * was down does not count, and the limit does not apply while such a promotion is suspected or known.
+   */
   #isWithinLimit(revision: Revision): boolean {
-    return this.#ageMs(revision) <= this.#limits.historyMs || this.#options.clock.monotonicMs() < this.#limitedFromMs;
+    const { clock, engine, settings } = this.#options;
+    if (this.#ageMs(revision) <= this.#limits.historyMs) return true;
+    if (engine.historyFloor > revision) return false;
+    return clock.monotonicMs() < this.#limitedFromMs || settings.role.jobHold.reason !== null;
   }
 
   #ageMs(revision: Revision): number {

@@ -20,7 +20,6 @@ export type SwitchoverOptions = Omit<
 
 const RETRY_MS = 200;
 const FENCE_AGAIN_MS = 1000;
-const FORMER_SOURCE_MS = 5000;
 
 export class Switchover {
   readonly fences: Fences;
@@ -55,7 +54,7 @@ export class Switchover {
   #fencingOf({ unfenced }: MirrorState): Task | null {
     if (unfenced === undefined) return null;
     const name = `fence for ${unfenced.at(-1)?.successorId}`;
-    return { name, intervalMs: FORMER_SOURCE_MS, run: () => this.formerSources.fence(unfenced) };
+    return { name, intervalMs: FENCE_AGAIN_MS, run: () => this.formerSources.fence(unfenced) };
   }
 
   #taskOf(state: MirrorState): Task | null {

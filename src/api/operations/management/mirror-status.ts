@@ -22,6 +22,7 @@ const STATUS = object(
     prefixes: { ...array(string), description: 'of an edge' },
     name: { ...string, description: 'of a standby' },
     error: { ...string, description: 'why the mirror does not follow; needs the right metrics' },
+    warnings: { ...array(string), description: 'what needs the attention of an operator; needs the right metrics' },
     standbys: { ...array(STANDBY), description: 'of a source; needs the right metrics' },
     unfencedSource: {
       ...boolean,
@@ -53,6 +54,6 @@ function statusFor({ exchange }: JsonCall, { mirror }: ManagementCalls): MirrorS
   if ((exchange.identity?.clusterRefusal('metrics') ?? null) === null) {
     return status.role === 'source' ? { ...status, standbys: status.standbys ?? [] } : status;
   }
-  const { error: _error, standbys: _standbys, ...shown } = status;
+  const { error: _error, warnings: _warnings, standbys: _standbys, ...shown } = status;
   return shown;
 }

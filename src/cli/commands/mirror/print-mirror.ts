@@ -9,7 +9,7 @@ export function printStatus(terminal: Terminal, output: OutputFormat, status: Mi
 }
 
 function factsText(status: MirrorStatusJson): string {
-  const { role, name, state, error, revision, stalenessMs, prefixes, unfencedSource } = status;
+  const { role, name, state, error, revision, stalenessMs, prefixes, unfencedSource, warnings = [] } = status;
   const isMirror = role !== 'source';
   const facts = Object.entries({
     role,
@@ -21,6 +21,7 @@ function factsText(status: MirrorStatusJson): string {
     prefixes: prefixes?.map((prefix) => (prefix === '' ? 'all keys' : JSON.stringify(prefix))).join(', '),
     warning: unfencedSource === true ? UNFENCED : undefined,
   }).filter((fact): fact is [string, string] => fact[1] !== undefined);
+  for (const warning of warnings) facts.push(['warning', warning]);
   const width = Math.max(...facts.map(([label]) => label.length));
   return facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join('');
 }
@@ -32,10 +33,11 @@ function standbysText({ standbys = [] }: MirrorStatusJson): string {
 }
 
 /** A line for each member, each prefix and each standby, with tabs and without units. */
-function rawText({ prefixes = [], standbys = [], ...members }: MirrorStatusJson): string {
+function rawText({ prefixes = [], standbys = [], warnings = [], ...members }: MirrorStatusJson): string {
   const rows = [
     ...Object.entries(members),
     ...prefixes.map((prefix) => ['prefix', prefix]),
+    ...warnings.map((warning) => ['warning', warning]),
     ...standbys.map(({ name, revision, lagSeconds }) => ['standby', name, revision, lagSeconds]),
   ];
   return rows.map((row) => `${row.map((value) => printable(String(value))).join('\t')}\n`).join('');
