@@ -1,30 +1,33 @@
 import { parseArgs } from 'node:util';
 import { MUTATIONS, plantMutations, type Mutation } from '../../src/base/mutations.js';
 import { campaign, runSeed, Totals } from './cluster/campaign.js';
+import { FEATURES, type Features } from './cluster/features/features.js';
+import { describeFeatures } from './cluster/features/meetings.js';
 import { FAULTS_MS, type RunResult } from './cluster/run.js';
 import { shrink } from './cluster/shrink.js';
 import { FAULTS, type Fault } from './cluster/swarm.js';
 
 const usage = (
   command: string,
-): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--encryption yes|no] [--mutation NAME] [--json] [--verbose]
-${command} --replay SEED [--faults 3,7] [--until MS] [--zones yes|no] [--queries yes|no] [--feeds yes|no] [--encryption yes|no] [--mutation NAME] [--json] [--verbose]
-${command} --mirrors yes [--seeds N | --replay SEED] [--mutation NAME]
+): string => `${command} [--seeds N] [--first-seed K] [--minutes M] [--fault KIND] [--FEATURE yes|no] [--mutation NAME] [--json] [--verbose]
+${command} --replay SEED [--faults 3,7] [--until MS] [--FEATURE yes|no] [--mutation NAME] [--json] [--verbose]
 ${command} --list-mutations
 Runs whole clusters in this process: production code over a simulated clock, network, disk and
 thread pool. A seed decides the cluster, the clients, the faults and the order of all events, so the
 same seed is always the same run. Each run causes faults for ${FAULTS_MS / 1000} s of virtual time and heals everything.
 It checks Raft's safety after every event, that all groups serve and all keys are writable 5 s after
 the healing, that no acknowledged write is lost, and that each key's history is linearizable.
+Each seed also chooses any set of six features. A feature's flag turns it on or off in every run.
   --seeds N         number of seeds (100)
   --first-seed K    first seed (1)
-  --fault KIND      only seeds whose runs may have this fault, without zones: node-change, power-loss, ...
-  --zones yes|no    zones 30 to 150 ms apart, lost one after the other, in every run or in none (in one of ten)
-  --queries yes|no  indexes and queries in every run, or in none (in three of ten)
-  --feeds yes|no    feeds in every run, which then has no zones, or in none (in one of four)
+  --fault KIND      only seeds whose runs may have this fault, without zones and mirrors: node-change, ...
+  --zones yes|no    zones that are 30 to 150 ms apart, and get lost
+  --queries yes|no  indexes and queries
+  --feeds yes|no    feeds to receivers that fail
   --encryption yes|no
-                    encryption and changes of keys in every run, which then has no zones, or in none (in one of four)
-  --mirrors yes|no  two clusters in every run: a source, and an edge or a standby (in none)
+                    encryption at rest, and changes of keys
+  --backups yes|no  a backup to a target that fails
+  --mirrors yes|no  a source with an edge or a standby, and promotions
   --minutes M       stop after M minutes, and report what was done
   --replay SEED     run one seed and print its faults
   --seed SEED       the same as --replay; with --seeds the same as --first-seed
@@ -40,7 +43,7 @@ Examples:
   ${command} --seeds 2000 --minutes 3      as many seeds as fit into 3 minutes
   ${command} --mutation raft-vote-twice    must fail
   ${command} --replay 74 --verbose         run one seed again
-Exit code 0: no promise was broken. 1: one was, or the runs reached too little to tell. 2: wrong usage.`;
+Exit code 0: no promise was broken. 1: one was, or most calls got no answer. 2: wrong usage.`;
 
 const DEFAULT_SEEDS = 100;
 const DEFAULT_FIRST_SEED = 1;
@@ -96,6 +99,7 @@ function read(parameters: readonly string[]) {
       queries: { type: 'string' },
       feeds: { type: 'string' },
       encryption: { type: 'string' },
+      backups: { type: 'string' },
       mirrors: { type: 'string' },
       replay: { type: 'string' },
       faults: { type: 'string' },
@@ -112,27 +116,18 @@ function read(parameters: readonly string[]) {
     const value = values[name];
     if (value !== undefined && !(Number(value) >= 0)) throw new Error(`--${name}: expected a number, found "${value}"`);
   }
-  for (const name of ['zones', 'queries', 'feeds', 'encryption', 'mirrors'] as const) {
+  for (const name of FEATURES) {
     const value = values[name] ?? 'no';
     if (value !== 'yes' && value !== 'no') throw new Error(`--${name}: expected yes or no, found "${value}"`);
-  }
-  for (const name of ['feeds', 'encryption'] as const) {
-    if (values[name] === 'yes' && values.zones === 'yes') {
-      throw new Error(`--${name}: runs with zones have no ${name}; leave out --zones yes`);
-    }
-  }
-  for (const name of ['zones', 'queries', 'feeds', 'encryption', 'fault'] as const) {
-    if (values.mirrors === 'yes' && values[name] !== undefined) {
-      throw new Error(`--${name}: it chooses among runs of one cluster; leave out --mirrors yes`);
-    }
   }
   const { fault, mutation } = values;
   if (fault !== undefined && !(FAULTS as readonly string[]).includes(fault)) {
     throw new Error(`--fault: expected one of ${FAULTS.join(', ')}; found "${fault}"`);
   }
-  if (fault !== undefined) {
-    if (values.zones === 'yes') throw new Error('--fault: it chooses among runs without zones; leave out --zones yes');
-    values.zones = 'no';
+  for (const name of fault === undefined ? [] : (['zones', 'mirrors'] as const)) {
+    if (values[name] === 'yes')
+      throw new Error(`--fault: it chooses among runs without ${name}; leave out --${name} yes`);
+    values[name] = 'no';
   }
   if (mutation !== undefined && !Object.hasOwn(MUTATIONS, mutation)) {
     throw new Error(`--mutation: no bug is named "${mutation}"; --list-mutations names them`);
@@ -140,24 +135,21 @@ function read(parameters: readonly string[]) {
   return values;
 }
 
-function isYes(value: string | undefined): boolean | undefined {
-  return value === undefined ? undefined : value === 'yes';
+function featuresIn(values: Values): Partial<Features> {
+  const given = FEATURES.filter((name) => values[name] !== undefined);
+  return Object.fromEntries(given.map((name) => [name, values[name] === 'yes']));
 }
 
 async function runMany(values: Values, output: Output): Promise<number> {
   const { out, err, nowMs } = output;
   const startedMs = nowMs();
   const endMs = values.minutes === undefined ? Infinity : startedMs + Number(values.minutes) * 60_000;
-  const totals = new Totals(isYes(values.mirrors));
+  const totals = new Totals();
   const seeds = {
     first: Number(values['first-seed'] ?? values.seed ?? DEFAULT_FIRST_SEED),
     count: Number(values.seeds ?? DEFAULT_SEEDS),
     fault: values.fault as Fault | undefined,
-    hasQueries: isYes(values.queries),
-    hasFeeds: isYes(values.feeds),
-    hasEncryption: isYes(values.encryption),
-    hasZones: isYes(values.zones),
-    hasMirrors: isYes(values.mirrors),
+    features: featuresIn(values),
   };
   let saidMs = startedMs;
   const failed = await campaign(
@@ -213,9 +205,7 @@ async function tellFailure(
 }
 
 function replayCommand(seed: number, values: Values, command: string): string {
-  const given = (['zones', 'queries', 'feeds', 'encryption', 'mirrors', 'mutation'] as const).filter(
-    (name) => values[name] !== undefined,
-  );
+  const given = ([...FEATURES, 'mutation'] as const).filter((name) => values[name] !== undefined);
   return [`${command} --replay ${seed}`, ...given.map((name) => `--${name} ${values[name]}`)].join(' ');
 }
 
@@ -224,7 +214,10 @@ function failureJson({ seed, failure }: RunResult, values: Values, command: stri
   return { seed, name: failure?.name, message: failure?.message, replay: replayed };
 }
 
-function totalsJson({ seeds, operations, answered, virtualMs, reached }: Totals, elapsedMs: number): object {
+function totalsJson(
+  { seeds, operations, answered, virtualMs, reached, meetings, unreached }: Totals,
+  elapsedMs: number,
+): object {
   return {
     seeds,
     elapsedSeconds: elapsedMs / 1000,
@@ -232,24 +225,20 @@ function totalsJson({ seeds, operations, answered, virtualMs, reached }: Totals,
     operations,
     answered,
     reached: Object.fromEntries(reached.counts()),
+    unreached,
+    features: meetings.sets(),
   };
 }
 
 async function replay(values: Values, seed: string, { command, out }: Output): Promise<number> {
   const faults = values.faults?.split(',').filter((text) => text !== '');
   const only = faults === undefined ? {} : { only: new Set(faults.map(Number)) };
-  const result = await runSeed(
-    {
-      seed: Number(seed),
-      ...(values.until !== undefined && { untilMs: Number(values.until) }),
-      hasMirrors: isYes(values.mirrors),
-      hasQueries: isYes(values.queries),
-      hasFeeds: isYes(values.feeds),
-      hasEncryption: isYes(values.encryption),
-      ...only,
-    },
-    isYes(values.zones),
-  );
+  const result = await runSeed({
+    seed: Number(seed),
+    ...(values.until !== undefined && { untilMs: Number(values.until) }),
+    features: featuresIn(values),
+    ...only,
+  });
   const { swarm } = result;
   if (values.json === true) {
     const { digest, plan, operations, answered, virtualMs, failure } = result;
@@ -280,15 +269,30 @@ function planText({ plan }: RunResult): string {
     .join('');
 }
 
-function seedLine({ seed, digest, swarm, operations, answered, plan, virtualMs, failure }: RunResult): string {
+function seedLine({
+  seed,
+  digest,
+  features,
+  swarm,
+  operations,
+  answered,
+  plan,
+  virtualMs,
+  failure,
+}: RunResult): string {
   const what = `${swarm.nodes} nodes, ${swarm.groups} groups, ${plan.length} faults, ${answered}/${operations} calls answered`;
-  return `seed ${seed}: ${digest}, ${what}, ${(virtualMs / 1000).toFixed(1)} s${failure === null ? '' : ', BROKEN'}`;
+  return `seed ${seed}: ${digest}, ${describeFeatures(features)}, ${what}, ${(virtualMs / 1000).toFixed(1)} s${failure === null ? '' : ', BROKEN'}`;
 }
 
-function summary({ seeds, operations, answered, virtualMs, reached }: Totals, elapsedMs: number): string {
+function summary(
+  { seeds, operations, answered, virtualMs, reached, meetings, unreached }: Totals,
+  elapsedMs: number,
+): string {
   const hours = (virtualMs / 3_600_000).toFixed(2);
   const speed = `${(elapsedMs / 1000).toFixed(0)} s, ${perSecond(seeds, elapsedMs)} seeds a second`;
-  return `${reached.table()}\n\n${seeds} seeds in ${speed}; ${hours} simulated hours, ${operations} operations, ${answered} answered`;
+  const missed = unreached.length === 0 ? [] : [`never reached, which is no failure: ${unreached.join(', ')}`];
+  const sums = `${seeds} seeds in ${speed}; ${hours} simulated hours, ${operations} operations, ${answered} answered`;
+  return [reached.table(), ...missed, meetings.table(), sums].join('\n\n');
 }
 
 function perSecond(count: number, elapsedMs: number): string {

@@ -61,17 +61,20 @@ export function checkFeeds(runs: readonly FeedRun[], watches: readonly Watched[]
   const writes = new KnownWrites(operations, scans, transactions);
   const stories: Watched[] = [];
   for (const run of runs) {
-    const receiver = new Receiver();
-    for (const batch of run.batches) receiver.handle(batch);
-    const story = receiver.storyOf(run);
-    const problem =
-      receiver.problem ??
-      findSplit(run) ??
-      (story && (findWrongStart(run, story, writes) ?? findWrongState(run, story, writes)));
+    const { story, problem: inBatches } = receive(run);
+    const problem = inBatches ?? (story && (findWrongStart(run, story, writes) ?? findWrongState(run, story, writes)));
     if (problem !== null) return `${run.name}: ${problem}`;
     if (story !== null) stories.push(story);
   }
   return checkWatches([...stories, ...watches], operations, scans, transactions);
+}
+
+/** What a receiver is left with, and what is wrong with the batches whatever was written. */
+export function receive(run: FeedRun): { readonly story: Watched | null; readonly problem: string | null } {
+  const receiver = new Receiver();
+  for (const batch of run.batches) receiver.handle(batch);
+  const story = receiver.storyOf(run);
+  return { story, problem: receiver.problem ?? findSplit(run) };
 }
 
 type Handled = FedChange & Pick<WatchedEvent, 'kind' | 'toldBefore'>;

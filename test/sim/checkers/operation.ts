@@ -61,6 +61,11 @@ export function describeOperation({ id, client, within, call, outcome, invoked, 
   return `${within === undefined ? '' : `${within} `}#${id} client ${client} ${describeCall(call)} -> ${describeOutcome(outcome)} [${invoked}, ${end}]`;
 }
 
+/** A JSON value as the checkers know it: a string as itself, and anything else as JSON text. */
+export function valueText(json: unknown): string {
+  return typeof json === 'string' ? json : JSON.stringify(json);
+}
+
 /** Shows only the begin of a long value. It is different for each value. */
 export function shorten(value: string): string {
   return value.length <= SHOWN_CHARACTERS ? value : `${value.slice(0, SHOWN_CHARACTERS)}... (${value.length})`;

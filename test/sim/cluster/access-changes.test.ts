@@ -21,7 +21,7 @@ test('Rule rights-have-bounded-staleness: users keep to their rights while these
   let refused = 0;
   for (const seed of BROKEN_BEFORE) {
     assert.ok(changesAccess(seed), `the rights change in seed ${seed}`);
-    const { failure, reached } = await runCluster({ seed, hasQueries: false });
+    const { failure, reached } = await runCluster({ seed, features: { queries: false } });
     assert.equal(failure?.message, undefined, `npm run sim -- --replay ${seed} --queries no`);
     refused += reached.get('calls refused for missing rights');
   }
@@ -30,7 +30,7 @@ test('Rule rights-have-bounded-staleness: users keep to their rights while these
 
 test('a node that keeps the rights of a login from before is found', async () => {
   plantMutations(['access-old-rights-kept']);
-  const { failure } = await runCluster({ seed: 12, hasQueries: false });
+  const { failure } = await runCluster({ seed: 12, features: { queries: false } });
   assert.ok(failure instanceof HistoryViolation && failure.promise === 'access', String(failure));
 });
 

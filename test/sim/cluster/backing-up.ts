@@ -13,21 +13,21 @@ import type { Prng } from '../../../src/base/prng.js';
 import { revisionToMs } from '../../../src/base/times.js';
 import { createNodeJobs, type NodeJobs } from '../../../src/node/node-jobs.js';
 import type { BackupTarget } from '../../../src/ports/backup-target.js';
-import type { Restored, RestoredItem } from '../checkers/backups.js';
+import type { BackupClaim, Restored, RestoredItem } from '../checkers/backups.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
+import { valueText } from '../checkers/operation.js';
 import { checkRetention } from '../checkers/retention.js';
 import { JobOwners } from '../checkers/job-owners.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
 import { MemoryTarget } from '../ports/memory-target.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
-import type { ClientHistory } from './client-history.js';
 import type { FirstKey } from './encryption/key-files.js';
-import type { Reached } from './reached.js';
-import { BACKUP_TUNING, hasMerged, hasTwoWriters, KEEP, spansOf, type SharedTarget } from './shared-target.js';
+import type { Oracle } from './features/oracle.js';
+import { stretched } from './features/stretched.js';
+import { BACKUP_TUNING, hasMerged, hasTwoWriters, KEEP, SharedTarget, spansOf } from './shared-target.js';
 import type { SimCluster } from './sim-cluster.js';
 
-const CLIENT = 3000;
 const LATEST_BEGIN_MS = 3000;
 const LONGEST_BREAK_MS = 1500;
 const LONGEST_TWIN_MS = 4000;
@@ -44,11 +44,13 @@ const RESTORES = 3;
 
 export interface BackingUpOptions {
   readonly cluster: SimCluster;
-  readonly target: SharedTarget;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
-  readonly history: ClientHistory;
-  readonly reached: Reached;
+  readonly oracle: Oracle;
+  /** As in `AttachOptions`. */
+  readonly slowness: number;
+  /** Whether further nodes may write the backup beside its owner. */
+  readonly mayHaveTwins: boolean;
   /** Nodes that encrypt must be told whether the backup is encrypted too. */
   readonly key?: FirstKey;
 }
@@ -56,11 +58,17 @@ export interface BackingUpOptions {
 /** Somebody who has the cluster keep a backup, and restores it when all is over. */
 export class BackingUp {
   readonly #options: BackingUpOptions;
+  readonly #target: SharedTarget;
+  readonly #claims: BackupClaim[] = [];
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: BackingUpOptions) {
     this.#options = options;
+    const { cluster, scheduler, prng, slowness } = options;
+    this.#target = new SharedTarget({ scheduler, prng: prng.fork(), reached: cluster.reached });
+    cluster.backups = (machine) => this.#target.of(machine);
+    cluster.backupTuning = stretched(BACKUP_TUNING, slowness);
   }
 
   start(): void {
@@ -71,7 +79,7 @@ export class BackingUp {
 
   /** The target works from now on. */
   heal(): void {
-    this.#options.target.heal();
+    this.#target.heal();
   }
 
   /** Resolves when the cluster keeps its backup for good. */
@@ -82,22 +90,29 @@ export class BackingUp {
 
   /** Everything up to this revision can be restored. */
   get reach(): number {
-    return this.#options.target.spans.at(-1)?.to ?? 0;
+    return this.#target.spans.at(-1)?.to ?? 0;
+  }
+
+  /** Why the job owner does not get on, or null. */
+  get trouble(): string | null {
+    return (
+      this.#options.cluster.hosts.map(({ running }) => running?.node.backups?.progress?.trouble).find(Boolean) ?? null
+    );
   }
 
   async #run(): Promise<void> {
-    const { scheduler, prng, reached } = this.#options;
-    const baseEveryMs = prng.pick(FULL_EVERY_MS);
+    const { cluster, scheduler, prng, slowness, mayHaveTwins } = this.#options;
+    const baseEveryMs = prng.pick(FULL_EVERY_MS) * slowness;
     const hasBreaks = prng.chance(0.3);
-    const hasTwins = prng.chance(0.3);
+    const hasTwins = prng.chance(0.3) && mayHaveTwins;
     await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
     await this.#set('backup', baseEveryMs);
     if (hasTwins) void this.#runTwins(baseEveryMs);
     if (prng.chance(0.5)) void this.#cutOffOwners();
     while (hasBreaks && !this.#isStopped) {
-      await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
+      await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS * slowness);
       await this.#set('', baseEveryMs);
-      reached.count('breaks of a backup');
+      cluster.reached.count('breaks of a backup');
       await scheduler.sleep(prng.unit() * LONGEST_BREAK_MS);
       await this.#set('backup', baseEveryMs);
     }
@@ -105,20 +120,22 @@ export class BackingUp {
 
   /** Cuts the job owner off from the target now and then, so that the job is handed over. */
   async #cutOffOwners(): Promise<void> {
-    const { cluster, target, scheduler, prng, reached } = this.#options;
+    const { cluster, scheduler, prng } = this.#options;
+    const target = this.#target;
     while (!this.#isStopped) {
       await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
       const owner = cluster.hosts.find(({ running }) => running?.node.backups?.job.duty)?.running;
       target.cutOff = owner?.machine ?? null;
       await scheduler.sleep(prng.unit() * LONGEST_CUT_OFF_MS);
       target.cutOff = null;
-      if (owner?.node.backups!.job.namedOwner) reached.count('backups with a named owner');
+      if (owner?.node.backups!.job.namedOwner) cluster.reached.count('backups with a named owner');
     }
   }
 
   /** Other nodes write too, as one does that has not heard that it leads no longer. */
   async #runTwins(baseEveryMs: number): Promise<void> {
-    const { cluster, target, scheduler, prng } = this.#options;
+    const { cluster, scheduler, prng } = this.#options;
+    const target = this.#target;
     while (!this.#isStopped) {
       const { running } = prng.pick([...cluster.hosts]);
       const plan = running?.node.backups?.plan ?? null;
@@ -140,7 +157,7 @@ export class BackingUp {
             openScan: (options) => node.localService.openScan(options),
           },
           clock: machine.clock,
-          tuning: BACKUP_TUNING,
+          tuning: cluster.backupTuning,
           logger: SILENT_LOGGER,
         });
         machine.events.arrive(() => {
@@ -195,16 +212,16 @@ export class BackingUp {
 
   /** Notes whenever a node says that more can be restored than the files have, and who owns the job. */
   async #listen(): Promise<void> {
-    const { cluster, scheduler, history } = this.#options;
+    const { cluster, scheduler, slowness } = this.#options;
     const owners = new JobOwners();
     while (!this.#isStopped) {
       const { reach } = this;
       for (const { name, running } of cluster.hosts) {
         owners.see(name, running?.node.backups?.job.duty ?? null);
         const untilMs = running?.node.backups?.progress?.restorableUntilMs ?? 0;
-        if (untilMs > revisionToMs(reach)) history.backupClaims.push({ untilMs, reach });
+        if (untilMs > revisionToMs(reach)) this.#claims.push({ untilMs, reach });
       }
-      await scheduler.sleep(LISTEN_MS);
+      await scheduler.sleep(LISTEN_MS * slowness);
     }
   }
 
@@ -230,45 +247,39 @@ export class BackingUp {
     }
   }
 
-  /** Restores some revisions, from the files of the end and of moments before. */
-  async restore(): Promise<void> {
-    const { cluster, target, scheduler, history, reached } = this.#options;
+  /** Restores and checks some revisions, from the files of the end and of moments before. */
+  async check(): Promise<void> {
+    const { reached } = this.#options.cluster;
+    const target = this.#target;
+    const restored: Restored[] = [];
     for (const files of [...target.moments, target.files]) {
       const spans = spansOf(files);
       if (spans.length === 0) continue;
       reached.count('backups restored');
       if (typeof this.#options.key === 'object') reached.count('encrypted backups restored');
       if (spans.length > 1) reached.count('backups with a gap');
-      for (let i = 0; i < RESTORES; i++) history.restored.push(await this.#restoreAt(files, this.#anyRevision(spans)));
+      for (let i = 0; i < RESTORES; i++) restored.push(await this.#restoreAt(files, this.#anyRevision(spans)));
     }
     const hasGoneOn = [...target.files.keys()].some((name) => name.includes('/whole-'));
     if (hasGoneOn) reached.count('interrupted bases that became whole');
     if (hasTwoWriters(target.files)) reached.count('backups of two writers');
     if (hasMerged(target.files)) reached.count('backups with merged changes');
-    // Their history may be gone.
-    for (const { at } of history.restored) {
-      const range = { startKey: '', endKey: null, at, pageLimit: 100 };
-      const started = history.beginScan(CLIENT, range);
-      const outcome = await scheduler.run(cluster.client().scan(range));
-      history.finishScan(started, outcome);
-      if (outcome.kind === 'snapshot') reached.count('backups compared with the history of a node');
-    }
+    await this.#options.oracle.checkBackup(restored, this.#claims);
   }
 
   /** Often one at which somebody read the whole cluster, or wrote something. */
   #anyRevision(spans: readonly { readonly from: number; readonly to: number }[]): number {
-    const { prng, history } = this.#options;
+    const { prng, oracle } = this.#options;
     const { from, to } = prng.pick([...spans]);
     const isInside = (revision: number): boolean => from <= revision && revision <= to;
-    const read = history.scans.map(({ at }) => at).filter(isInside);
-    const written = history.operations.flatMap(({ outcome }) => ('revision' in outcome ? [outcome.revision] : []));
+    const read = oracle.scannedRevisions().filter(isInside);
     const choices = [
       [from],
       [to],
       [from + Math.floor(prng.unit() * (to - from))],
       read,
       read,
-      written.filter(isInside),
+      oracle.writtenRevisions().filter(isInside),
     ];
     return prng.pick(prng.pick(choices.filter(({ length }) => length > 0)));
   }
@@ -286,12 +297,12 @@ export class BackingUp {
     } catch (error) {
       throw new InvariantViolation('backup', `@${at} can not be restored: ${(error as Error).message}`);
     }
-    return { at, items, returned: this.#options.history.point() };
+    return { at, items, returned: this.#options.oracle.point() };
   }
 }
 
 function shown({ key, revision, value }: PastItem): RestoredItem[] {
   if (value === null) return [];
-  const text = JSON.parse(Buffer.from(value.bytes).toString()) as string;
+  const text = valueText(JSON.parse(Buffer.from(value.bytes).toString()));
   return [{ key: key.toString(), value: text, revision, expiresAtMs: value.expiresAt?.getTime() ?? 0 }];
 }

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { keepsBackup, runCluster } from './run.js';
+import { chooses } from './features/features.js';
+import { runCluster } from './run.js';
 
 /** Another order of events may hide the bug in one run. */
 const RUNS = 4;
@@ -12,9 +13,9 @@ afterEach(() => plantMutations([]));
 async function found(mutation: Mutation, firstSeed: number): Promise<string> {
   plantMutations([mutation]);
   for (let seed = firstSeed, runs = 0; runs < RUNS; seed++) {
-    if (!keepsBackup(seed)) continue;
+    if (!chooses('backups', seed)) continue;
     runs++;
-    const { failure } = await runCluster({ seed, hasQueries: false });
+    const { failure } = await runCluster({ seed, features: { queries: false } });
     if (failure !== null) return failure.message;
   }
   return `${mutation} was not found`;

@@ -1,5 +1,4 @@
 import { checkAccess } from '../checkers/access.js';
-import { checkBackups } from '../checkers/backups.js';
 import { checkDurability, type FinalValue } from '../checkers/durability.js';
 import { expiriesOf, type ReachedAt } from '../checkers/expiries.js';
 import { checkLinearizable } from '../checkers/linearizability.js';
@@ -64,11 +63,4 @@ export function checkHistory(
   const looks = scans.flatMap((scan) => looksOf(scan, keys));
   const disorder = checkLinearizable([...operations, ...looks]);
   if (disorder !== null) throw new HistoryViolation('linearizability', disorder.message);
-}
-
-/** Throws a `HistoryViolation` if a backup has not restored what there was. */
-export function checkRestored(history: ClientHistory): void {
-  const { restored, backupClaims, operations, scans, transactions } = history;
-  const wrong = checkBackups(restored, backupClaims, operations, scans, transactions);
-  if (wrong !== null) throw new HistoryViolation('backup', wrong);
 }

@@ -1,5 +1,5 @@
 import type { AccessCall, AccessChange } from '../checkers/access.js';
-import type { BackupClaim, Restored } from '../checkers/backups.js';
+import type { Restored } from '../checkers/backups.js';
 import type { Call, Operation, Outcome } from '../checkers/operation.js';
 import type { Scan } from '../checkers/scan.js';
 import { sightingsOf, type Sighting } from '../checkers/sightings.js';
@@ -36,7 +36,6 @@ export class ClientHistory {
   readonly accessChanges: AccessChange[] = [];
   readonly accessCalls: AccessCall[] = [];
   readonly restored: Restored[] = [];
-  readonly backupClaims: BackupClaim[] = [];
   /** Answers that were neither 'failed' nor 'unknown'. */
   answered = 0;
   readonly #nowMs: () => number;

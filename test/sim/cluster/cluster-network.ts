@@ -37,8 +37,8 @@ export interface ClusterNetworkOptions {
   readonly maxAppendBytes: number;
   /** Of all clients' calls at a time. */
   readonly callsBytes: number;
-  /** The round trip between two nodes, beside the weather. Without it they share a rack. */
-  readonly roundTripMs?: ((a: string, b: string) => number) | undefined;
+  /** The round trip between two nodes, beside the weather. Null leaves their link as it is: by default in one rack. */
+  readonly roundTripMs?: ((a: string, b: string) => number | null) | undefined;
 }
 
 /**
@@ -94,7 +94,9 @@ export class ClusterNetwork {
     const { roundTripMs } = this.#options;
     if (roundTripMs === undefined) return;
     for (const other of this.#machines.keys()) {
-      const distanceMs = roundTripMs(nodeId, other) / 2;
+      const bothWaysMs = roundTripMs(nodeId, other);
+      if (bothWaysMs === null) continue;
+      const distanceMs = bothWaysMs / 2;
       this.streams.link(nodeId, other).distanceMs = distanceMs;
       this.streams.link(other, nodeId).distanceMs = distanceMs;
     }

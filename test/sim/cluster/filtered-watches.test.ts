@@ -4,7 +4,7 @@ import { plantMutations } from '../../../src/base/mutations.js';
 import { runCluster } from './run.js';
 
 /** Three clients watch in the run of this seed. */
-const RUN = { seed: 12, untilMs: 500, filtersWatches: true, hasQueries: false };
+const RUN = { seed: 12, untilMs: 500, filtersWatches: true, features: { queries: false } };
 
 test('Rule filtered-watches-match: a run keeps it, and fails if a watch forgets leave', async (t) => {
   const { failure, reached } = await runCluster(RUN);

@@ -2,19 +2,19 @@ import { watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../../src/base/prng.js';
 import { MARK } from '../checkers/encrypted-disks.js';
 import { Scheduler } from '../ports/scheduler.js';
-import type { SimMachine } from '../sim-machine.js';
 import { AccessChanges, type AccessChangesOptions } from './access-changes.js';
 import { Ambushes, drawAmbushes, type Ambush } from './ambushes.js';
-import { BackingUp } from './backing-up.js';
-import { checkHistory, checkRestored } from './check-history.js';
+import { checkHistory } from './check-history.js';
 import { checkVersions } from './check-versions.js';
 import { ClientHistory } from './client-history.js';
-import { drawKeyFaults, Encrypting, type KeyFault } from './encryption/encrypting.js';
+import type { KeyFault } from './encryption/encrypting.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
 import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
-import { Feeding } from './feeds/feeding.js';
+import { AttachedFeatures } from './features/attached-features.js';
+import { ClientOracle } from './features/client-oracle.js';
+import { chooses, diceOf, NO_FEATURES, type Features } from './features/features.js';
 import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
@@ -24,7 +24,6 @@ import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
 import { asSmallCluster } from './small-cluster.js';
 import { checkLogsShrink } from './standing/flushed-logs.js';
 import { SchemaChanges } from './schema-changes.js';
-import { SharedTarget } from './shared-target.js';
 import { StandingChecks } from './standing/standing-checks.js';
 import { drawSwarm, mostlyTransactions, withTransactions, type Fault, type Swarm } from './swarm.js';
 import { Watching } from './watching.js';
@@ -39,6 +38,8 @@ const HEAL_MS = 5_000;
 const REPLACE_MS = 40_000;
 /** How long things go wrong, in virtual time. */
 export const FAULTS_MS = 8_000;
+/** The faults of attached features have the numbers from here on in the plan. */
+export const FIRST_FEATURE_FAULT = 1001;
 /** A run's calls; many more would take long to check. */
 const CALLS = 1_500;
 /** Clients of documents make the other calls of such a run. */
@@ -74,25 +75,9 @@ const ACCESS_SHARE = 0.3;
 const AUTH_MAX_AGES_MS = [1500, 1500, 60_000];
 /** How much later a node may notice it: it looks each second. */
 const AUTH_AGE_POLL_MS = 1000;
-/** The same for backups. */
-const BACKUP_SEEDS = 2 ** 45;
-const BACKUP_SHARE = 0.3;
-/** A backup lacks at most the writes of this time. */
-const BACKED_UP_MS = 10_000;
 /** The same for the client that uses its idempotency keys twice. */
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
-/** The same for documents, indexes and queries. */
-const QUERY_SEEDS = 2 ** 51;
-const QUERY_SHARE = 0.3;
-/** The same for feeds. Runs with feeds have a further chance of a backup. */
-const FEED_SEEDS = 2 ** 49;
-const FEED_SHARE = 0.25;
-const BACKUP_BESIDE_FEEDS_SHARE = 0.4;
-/** The same for encryption at rest. Of the backups of such runs, most are encrypted too. */
-const ENCRYPTION_SEEDS = 2 ** 50;
-const ENCRYPTION_SHARE = 0.25;
-const ENCRYPTED_BACKUP_SHARE = 0.7;
 /** The same for further slow readers. */
 const SLOW_READER_SEEDS = 2 ** 52;
 /** The same for clients that watch. */
@@ -113,16 +98,10 @@ export interface RunOptions {
   readonly untilMs?: number;
   /** Two of three clients that watch have a filter, as they have in all runs with queries. */
   readonly filtersWatches?: boolean;
-  /** Whether clients write documents and ask about them. By default the seed decides. */
-  readonly hasQueries?: boolean | undefined;
-  /** Whether the cluster has feeds. By default it has none; in a campaign, `isFeedSeed` decides. */
-  readonly hasFeeds?: boolean | undefined;
-  /** Whether nodes encrypt and change their keys. By default not; in a campaign, `isEncryptionSeed` decides. */
-  readonly hasEncryption?: boolean | undefined;
+  /** Turns features on or off. Each kind of run says what it does about the others. */
+  readonly features?: Partial<Features>;
   /** Whether it gets the faults of `drawSlowReaders`. By default not; in a campaign it does. */
   readonly hasSlowReaders?: boolean;
-  /** Whether it is a run of two clusters (mirrors/). No seed is by default. */
-  readonly hasMirrors?: boolean | undefined;
 }
 
 export interface RunResult {
@@ -130,9 +109,7 @@ export interface RunResult {
   /** A hash of all events. It is the same each time. */
   readonly digest: string;
   readonly swarm: Swarm;
-  readonly hasQueries: boolean;
-  readonly hasFeeds?: boolean;
-  readonly hasEncryption?: boolean;
+  readonly features: Features;
   /** Describes the zones of a run that has some. */
   readonly zones?: string;
   /** Describes the two clusters of a run with a mirror. */
@@ -147,15 +124,16 @@ export interface RunResult {
   readonly failure: Error | null;
 }
 
-/** One seed: a cluster, clients and faults, then healing, then every promise is checked. */
+/**
+ * One seed: a cluster, clients and faults, then healing, then every promise is checked. By default the seed
+ * decides about queries and a backup, and the run has no other feature.
+ */
 export async function runCluster({
   seed,
   only,
   untilMs = FAULTS_MS,
   filtersWatches = false,
-  hasQueries,
-  hasFeeds = false,
-  hasEncryption = false,
+  features: given,
   hasSlowReaders = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
@@ -164,38 +142,27 @@ export async function runCluster({
   const ambushes = drawAmbushes(new Prng(AMBUSH_SEEDS + seed), faults.length + 1, FAULTS_MS);
   const readerDice = new Prng(SLOW_READER_SEEDS + seed);
   const swarm = hasSlowReaders && ambushes.length === 0 ? perhapsWithShortLogs(readerDice, drawn) : drawn;
-  const keyDice = new Prng(ENCRYPTION_SEEDS + seed).fork();
-  const keyFaults = hasEncryption ? drawKeyFaults(keyDice, faults.length + ambushes.length + 1, FAULTS_MS) : [];
-  const firstFree = faults.length + ambushes.length + keyFaults.length + 1;
-  const slowReaders = hasSlowReaders ? drawSlowReaders(readerDice, swarm, firstFree) : [];
-  const plan = {
-    faults: shortened([...faults, ...slowReaders], only, untilMs),
-    ambushes: shortened(ambushes, only, untilMs),
-    keyFaults: shortened(keyFaults, only, untilMs),
-  };
+  const slowReaders = hasSlowReaders ? drawSlowReaders(readerDice, swarm, faults.length + ambushes.length + 1) : [];
   const scheduler = new Scheduler(prng);
   const reached = new Reached();
   const history = new ClientHistory(() => scheduler.nowMs);
-  const backupDice = new Prng(BACKUP_SEEDS + seed);
-  const feedDice = new Prng(FEED_SEEDS + seed).fork();
-  const hasBackup = keepsBackup(seed) || (hasFeeds && feedDice.chance(BACKUP_BESIDE_FEEDS_SHARE));
-  const target = hasBackup ? new SharedTarget({ scheduler, prng: backupDice.fork(), reached }) : null;
-  const backups = target === null ? {} : { backups: (machine: SimMachine) => target.of(machine) };
   const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
-  const queryDice = new Prng(QUERY_SEEDS + seed);
-  const isQueryRun = queryDice.chance(QUERY_SHARE);
-  const setup = (hasQueries ?? isQueryRun) ? { queries: drawQuerySetup(queryDice) } : null;
-  const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...backups, ...setup });
+  const queryDice = diceOf('queries', seed);
+  const chosen = { queries: chooses('queries', seed, queryDice), backups: chooses('backups', seed) };
+  const features = { ...NO_FEATURES, ...chosen, ...given };
+  const setup = features.queries ? { queries: drawQuerySetup(queryDice) } : null;
+  const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...setup });
   const queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
-  cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && target === null;
-  const encryptsBackup = hasBackup && keyDice.chance(ENCRYPTED_BACKUP_SHARE);
-  const encrypting = hasEncryption ? new Encrypting({ cluster, scheduler, prng: keyDice, encryptsBackup }) : null;
-  const key = encrypting === null ? {} : { key: encrypting.files.backupKey ?? ('plain' as const) };
-  const backingUp =
-    target === null ? null : new BackingUp({ cluster, target, scheduler, prng: backupDice, history, reached, ...key });
-  const feeding = hasFeeds ? new Feeding({ cluster, scheduler, prng: feedDice, history }) : null;
+  cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && !features.backups;
+  const oracle = new ClientOracle(cluster, scheduler, history);
+  const attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: 1 });
+  const plan = {
+    faults: shortened([...faults, ...slowReaders], only, untilMs),
+    ambushes: shortened(ambushes, only, untilMs),
+    keyFaults: shortened(attached.drawFaults(FIRST_FEATURE_FAULT, FAULTS_MS), only, untilMs),
+  };
   const { workload: shape } = swarm;
   const workload = new Workload({
     prng: prng.fork(),
@@ -205,7 +172,7 @@ export async function runCluster({
     sleep: (ms) => scheduler.sleep(ms),
     nowMs: () => scheduler.nowMs,
     callEveryMs: (FAULTS_MS * shape.clients) / callsBeside(queries),
-    mark: hasEncryption ? MARK : '',
+    mark: features.encryption ? MARK : '',
   });
   const dice = new Prng(WATCH_SEEDS + seed);
   const watchings = Array.from({ length: dice.pick([0, 1, 3]) }, (_, i) => {
@@ -227,7 +194,7 @@ export async function runCluster({
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries, encrypting };
+    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
@@ -245,9 +212,7 @@ export async function runCluster({
     seed,
     digest: trace.digest,
     swarm,
-    hasQueries: queries !== null,
-    hasFeeds,
-    hasEncryption,
+    features,
     plan: [...plan.faults, ...plan.keyFaults, ...plan.ambushes],
     reached,
     operations: history.asked,
@@ -275,21 +240,6 @@ function accessOf(seed: number, options: Omit<AccessChangesOptions, 'prng'>): Ac
   const changes = new AccessChanges({ ...options, prng });
   cluster.enter = (running, user) => changes.enter(running, user);
   return changes;
-}
-
-/** Whether the cluster of the seed's run keeps a backup. */
-export function keepsBackup(seed: number): boolean {
-  return new Prng(BACKUP_SEEDS + seed).chance(BACKUP_SHARE);
-}
-
-/** Whether the seed's run in a campaign has feeds. */
-export function isFeedSeed(seed: number): boolean {
-  return new Prng(FEED_SEEDS + seed).chance(FEED_SHARE);
-}
-
-/** Whether the nodes of the seed's run in a campaign encrypt. */
-export function isEncryptionSeed(seed: number): boolean {
-  return new Prng(ENCRYPTION_SEEDS + seed).chance(ENCRYPTION_SHARE);
 }
 
 /** What the seed's run is like; `prng` is the seed's. */
@@ -323,12 +273,10 @@ interface Others {
   readonly watchings: readonly Watching[];
   readonly schemas: SchemaChanges | null;
   readonly access: AccessChanges | null;
-  readonly backingUp: BackingUp | null;
-  readonly feeding: Feeding | null;
+  readonly attached: AttachedFeatures;
   readonly keyReuse: KeyReuse | null;
   readonly hotKeys: HotKeys | null;
   readonly queries: QueryWorkload | null;
-  readonly encrypting: Encrypting | null;
 }
 
 interface Plan {
@@ -346,7 +294,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, backingUp, feeding, keyReuse, hotKeys, queries, encrypting }: Others,
+  { watchings, schemas, access, attached, keyReuse, hotKeys, queries }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -368,8 +316,7 @@ async function live(
   ]);
   schemas?.start();
   access?.start();
-  backingUp?.start();
-  feeding?.start();
+  attached.start();
   keyReuse?.start();
   hotKeys?.start();
   queries?.start();
@@ -383,14 +330,16 @@ async function live(
   };
   // A node that wants to join may have to wait for the one that is out.
   void scheduler.sleep(untilMs + UNDONE_MS).then(endOutageIfStuck);
-  const faulty = [inflict(cluster, scheduler, plan.faults, reached, history), ambushes.run(plan.ambushes)];
-  if (encrypting !== null) faulty.push(encrypting.run(plan.keyFaults));
+  const faulty = [
+    inflict(cluster, scheduler, plan.faults, reached, history),
+    ambushes.run(plan.ambushes),
+    attached.inflict(plan.keyFaults),
+  ];
   await scheduler.run(Promise.all(faulty), STUCK_MS);
   isUndone = true;
   await scheduler.runFor(Math.max(0, untilMs - scheduler.nowMs));
   cluster.healAll();
-  backingUp?.heal();
-  feeding?.heal();
+  attached.heal();
   const isOneOut = await scheduler.run(outlastsHealing(cluster), STUCK_MS);
   // A leaving node may end during a call, which its client gives up after 4 s.
   const healMs = (faults.has('node-change') ? 2 : 1) * HEAL_MS;
@@ -407,10 +356,9 @@ async function live(
     await scheduler.run(access.end(), STUCK_MS);
     healedMs = scheduler.nowMs + healMs;
   }
-  if (backingUp !== null) {
-    await scheduler.run(backingUp.end(), STUCK_MS);
-    healedMs = scheduler.nowMs + healMs;
-  }
+  const unsettledMs = scheduler.nowMs;
+  await scheduler.run(attached.settle(), STUCK_MS);
+  if (scheduler.nowMs > unsettledMs) healedMs = scheduler.nowMs + healMs;
   const isWritten = await scheduler.run(workload.writeAll(cluster.client(), healedMs), STUCK_MS);
   if (!isWritten) throw new Error(`liveness: not every key was written ${HEAL_MS} ms after everything was healed`);
   if (isOneOut) reached.count('majorities that did without a node');
@@ -443,23 +391,7 @@ async function live(
     const difference = access.difference();
     if (difference !== null) throw new Error(`access: ${difference}`);
   }
-  const isBackedUp = await scheduler.runUntil(() => backingUp === null || backingUp.reach >= newest, BACKED_UP_MS);
-  if (!isBackedUp) {
-    throw new Error(
-      `liveness: the backup ends @${backingUp!.reach}, ${BACKED_UP_MS} ms after the last write @${newest}`,
-    );
-  }
-  if (backingUp !== null) {
-    await backingUp.restore();
-    checkRestored(history);
-  }
-  if (feeding !== null) {
-    feeding.finishAt(newest);
-    const isFed = await scheduler.runUntil(() => feeding.isFinished, REPLACE_MS);
-    if (!isFed) throw new Error(`liveness: ${feeding.unfinished}, ${REPLACE_MS} ms after the last write @${newest}`);
-    feeding.check();
-  }
-  if (encrypting !== null) await encrypting.finish();
+  await attached.finish(newest);
   const levelMs = faults.has('node-change') ? REPLACE_MS : HEAL_MS;
   const isLevel = await scheduler.runUntil(() => areLevel(cluster), levelMs);
   if (!isLevel)

@@ -16,17 +16,13 @@ export interface Shrunk {
  */
 export async function shrink(failed: RunResult, isOver: () => boolean): Promise<Shrunk> {
   let best = failed;
-  const hasMirrors = failed.mirrors !== undefined;
-  const wholeMs = hasMirrors ? MIRROR_FAULTS_MS : FAULTS_MS;
+  const { seed, features } = failed;
+  const wholeMs = features.mirrors ? MIRROR_FAULTS_MS : FAULTS_MS;
   let untilMs = wholeMs;
   let runs = 0;
-  const { seed, hasQueries, hasFeeds, hasEncryption } = failed;
   const attempt = async (plan: RunResult['plan'], until: number): Promise<boolean> => {
     runs++;
-    const result = await runSeed(
-      { seed, hasQueries, hasFeeds, hasEncryption, hasMirrors, only: numbers(plan), untilMs: until },
-      failed.zones !== undefined,
-    );
+    const result = await runSeed({ seed, features, only: numbers(plan), untilMs: until });
     if (result.failure === null) return false;
     best = result;
     untilMs = until;

@@ -164,7 +164,7 @@ export interface SimClusterOptions {
   readonly backupTuning?: BackupTuning;
   readonly queries?: QuerySetup;
   /** By default all nodes share a rack, and ticks are five times as fast as in production. */
-  readonly zones?: ZoneLayout;
+  readonly zones?: ZoneLayout | undefined;
   readonly site?: SiteSetup;
 }
 
@@ -189,6 +189,9 @@ export class SimCluster {
   enter: (running: Running, user: string) => ClientCalls = ({ node }) => node.service;
   /** What the feeds of a process deliver to. Null: the nodes have no feeds. */
   feeds: ((machine: SimMachine) => { readonly sinks: Sinks; readonly tuning?: Partial<FeedTuning> }) | null = null;
+  /** As in the options, for the processes that start from now on. */
+  backups: SimClusterOptions['backups'];
+  backupTuning: BackupTuning;
   /** Null: the nodes don't encrypt. */
   keys: ClusterKeys | null = null;
   /** There are users, so nodes refuse requests when they can't hear of changes of rights. */
@@ -201,8 +204,6 @@ export class SimCluster {
   readonly #prng: Prng;
   readonly #swarm: Swarm;
   readonly #ringBytes: number | 'smallest';
-  readonly #backups: SimClusterOptions['backups'];
-  readonly #backupTuning: BackupTuning;
   readonly #queries: QuerySetup | undefined;
   readonly #zones: ZoneLayout | undefined;
   readonly #site: SiteSetup | undefined;
@@ -227,8 +228,8 @@ export class SimCluster {
     this.#zones = options.zones;
     this.#site = options.site;
     this.#ringBytes = ringBytes;
-    this.#backups = backups;
-    this.#backupTuning = backupTuning ?? BACKUP_TUNING;
+    this.backups = backups;
+    this.backupTuning = backupTuning ?? BACKUP_TUNING;
     this.#scheduler = scheduler;
     this.#prng = prng;
     this.#swarm = swarm;
@@ -298,7 +299,8 @@ export class SimCluster {
     const { hasMessageFaults, limits, workload } = this.#swarm;
     const zones = this.#zones;
     return new ClusterNetwork({
-      roundTripMs: zones && ((a, b) => roundTripMs(zones, a, b)),
+      // The first letter of a node's name is that of its cluster.
+      roundTripMs: zones && ((a, b) => (a[0] === b[0] ? roundTripMs(zones, a, b) : null)),
       scheduler: this.#scheduler,
       prng: this.#prng,
       hasMessageFaults,
@@ -413,7 +415,7 @@ export class SimCluster {
       access: { maxAgeMs: this.authMaxAgeMs },
       logger: SILENT_LOGGER,
       about: { version: '0', startedAtMs: 0, httpLibrary: '' },
-      ...(this.#backups && { backups: this.#backups(machine) }),
+      ...(this.backups && { backups: this.backups(machine) }),
       ...(feeds && { feeds }),
       ...(this.keys && { encryptionKeys: this.keys.starting(host) }),
       onOpened: (opened) => this.#opened(host, machine, opened),
@@ -448,7 +450,7 @@ export class SimCluster {
           queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },
         }),
         ...(this.keys && { rotationIntervalMs: this.keys.rotationIntervalMs }),
-        backups: this.#backupTuning,
+        backups: this.backupTuning,
         feeds: feeds?.tuning ?? {},
         routed: { maxCalls: limits.requestsUnderWay },
         carry: (transport) => this.network.carry(machine, transport),

@@ -28,8 +28,8 @@ const POLL_INTERVAL_MS = 5;
 const SEARCH_EVERY_MS = 500;
 
 /** The operator's restarts in one run, numbered from `firstNumber`. All are over after `durationMs`. */
-export function drawKeyFaults(prng: Prng, firstNumber: number, durationMs: number): KeyFault[] {
-  const everyMs = prng.pick(FAULT_EVERY_MS);
+export function drawKeyFaults(prng: Prng, firstNumber: number, durationMs: number, slowness: number): KeyFault[] {
+  const everyMs = prng.pick(FAULT_EVERY_MS) * slowness;
   const plan: KeyFault[] = [];
   for (let atMs = prng.unit() * everyMs; atMs < durationMs - LONGEST_DOWN_MS; atMs += prng.unit() * 2 * everyMs) {
     const [number, fault] = [firstNumber + plan.length, prng.pick(KEY_FAULTS)];

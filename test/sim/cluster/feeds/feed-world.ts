@@ -2,14 +2,12 @@ import type { Prng } from '../../../../src/base/prng.js';
 import type { FeedStatus } from '../../../../src/feeds/status.js';
 import type { FeedTuning } from '../../../../src/feeds/tuning.js';
 import type { Node } from '../../../../src/node/node.js';
-import { checkFeedFolders } from '../../checkers/feed-files.js';
-import { checkFeeds } from '../../checkers/feeds.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { JobOwners } from '../../checkers/job-owners.js';
 import { checkRetention } from '../../checkers/retention.js';
 import type { Scheduler } from '../../ports/scheduler.js';
-import { HistoryViolation } from '../check-history.js';
-import type { ClientHistory } from '../client-history.js';
+import type { Oracle } from '../features/oracle.js';
+import { stretched } from '../features/stretched.js';
 import type { SimCluster } from '../sim-cluster.js';
 import { OperatedFeed, type FeedShape } from './operated-feed.js';
 import { Receivers } from './receivers.js';
@@ -33,7 +31,9 @@ export interface FeedWorldOptions {
   readonly cluster: SimCluster;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
-  readonly history: ClientHistory;
+  readonly oracle: Oracle;
+  /** As in `AttachOptions`. */
+  readonly slowness: number;
 }
 
 /** The feeds of a simulated cluster, their receivers, and the checks of both. Make it before the nodes start. */
@@ -46,9 +46,9 @@ export class FeedWorld {
 
   constructor(options: FeedWorldOptions) {
     this.#options = options;
-    const { cluster, scheduler, prng } = options;
+    const { cluster, scheduler, prng, slowness } = options;
     this.receivers = new Receivers({ scheduler, prng: prng.fork(), reached: cluster.reached });
-    cluster.feeds = (machine) => ({ sinks: this.receivers.sinksOf(machine), tuning: FEED_TUNING });
+    cluster.feeds = (machine) => ({ sinks: this.receivers.sinksOf(machine), tuning: stretched(FEED_TUNING, slowness) });
     scheduler.schedule(LISTEN_MS, () => this.#listen());
   }
 
@@ -62,17 +62,14 @@ export class FeedWorld {
 
   /** Throws a `HistoryViolation` if a receiver has not got what the clients have written. */
   check(): void {
-    const { operations, scans, transactions, watches } = this.#options.history;
-    const calls = { operations, scans, transactions };
     const feeds = [...this.#feeds.values()];
     const [runs, folders] = [feeds.flatMap((feed) => feed.runs), feeds.flatMap((feed) => feed.folder ?? [])];
-    const problem = checkFeeds(runs, watches, calls) ?? checkFeedFolders(folders, calls);
-    if (problem !== null) throw new HistoryViolation('feed', problem);
+    this.#options.oracle.checkFeeds(runs, folders);
   }
 
   /** Notes what each node says of the feeds, and checks who runs them and what history is held. */
   #listen(): void {
-    const { cluster, scheduler } = this.#options;
+    const { cluster, scheduler, slowness } = this.#options;
     for (const { name, running } of cluster.hosts) {
       const feeds = running?.node.feeds;
       if (!feeds) continue;
@@ -83,7 +80,7 @@ export class FeedWorld {
         if (problem !== null) throw new InvariantViolation('retention', `${name} ${problem}: feed ${status.name}`);
       }
     }
-    scheduler.schedule(LISTEN_MS, () => this.#listen());
+    scheduler.schedule(LISTEN_MS * slowness, () => this.#listen());
   }
 }
 

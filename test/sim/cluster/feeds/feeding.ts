@@ -1,16 +1,13 @@
-import { FILTERS } from '../watching.js';
 import { FeedWorld, type FeedWorldOptions } from './feed-world.js';
 import type { FeedShape, OperatedFeed } from './operated-feed.js';
 
-/** Prefixes of keys in the workload. */
-const PREFIXES = ['', '', 'key:', 'order:', 'order:{7}:1'];
 /** With the first one, each revision is a batch of its own. */
 const MAX_BYTES = [1, 400, 4000, 65_536];
 const FILES_SHARE = 0.25;
 const LATEST_BEGIN_MS = 1500;
 const LONGEST_PAUSES_MS = [400, 1500, 3000];
-/** A replay begins behind one of the last so many operations. */
-const REMEMBERED_OPERATIONS = 100;
+/** A replay begins behind one of the last so many writes. */
+const REMEMBERED_WRITES = 50;
 const MEND_MS = 200;
 
 /** Operators who create, pause, resume, replay, change and delete feeds, each one feed at a time. */
@@ -57,14 +54,20 @@ export class Feeding {
     this.#world.check();
   }
 
+  get #isMirror(): boolean {
+    return this.#options.cluster.hosts.some(({ running }) => running?.node.mirror.role.isMirror === true);
+  }
+
   async #operate(name: string): Promise<void> {
-    const { scheduler, prng } = this.#options;
-    const longestPauseMs = prng.pick(LONGEST_PAUSES_MS);
+    const { scheduler, prng, slowness } = this.#options;
+    const longestPauseMs = prng.pick(LONGEST_PAUSES_MS) * slowness;
     this.#current.set(name, null);
     await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
     let feed = await this.#create(name);
     while (feed.reach < this.#goal) {
       await scheduler.sleep(this.#isHealed ? MEND_MS : prng.unit() * longestPauseMs);
+      // The feeds of a mirror show as paused, and have to go on by themselves after a promotion.
+      if (this.#isMirror) continue;
       const { state } = await feed.status();
       if (state === 'paused' || state === 'lost') feed = await this.#mend(feed);
       else if (!this.#isHealed) feed = await this.#disturb(feed);
@@ -74,11 +77,11 @@ export class Feeding {
   }
 
   async #create(name: string): Promise<OperatedFeed> {
-    const { prng } = this.#options;
-    const common = { name, prefix: prng.pick(PREFIXES), maxBytes: prng.pick(MAX_BYTES) };
+    const { prng, oracle } = this.#options;
+    const common = { name, prefix: prng.pick(oracle.prefixes), maxBytes: prng.pick(MAX_BYTES) };
     const shape: FeedShape = prng.chance(FILES_SHARE)
       ? { ...common, hasFiles: true }
-      : { ...common, prev: prng.chance(0.3), ...(prng.chance(0.3) && { filter: prng.pick(FILTERS) }) };
+      : { ...common, prev: prng.chance(0.3), ...(prng.chance(0.3) && { filter: prng.pick(oracle.filters) }) };
     const feed = this.#world.add(shape);
     this.#current.set(name, feed);
     await feed.create(shape.hasFiles !== true && prng.chance(0.5));
@@ -103,14 +106,13 @@ export class Feeding {
 
   /** Resolves as `#mend`. Files do not tell the runs of a feed apart, so such a feed is not replayed. */
   async #disturb(feed: OperatedFeed): Promise<OperatedFeed> {
-    const { prng, history, cluster } = this.#options;
+    const { prng, oracle, cluster } = this.#options;
     const dice = prng.unit();
     if (dice < 0.1) return this.#replace(feed);
     if (dice < 0.35) await feed.pause();
     else if (dice < 0.5) await feed.resize(prng.pick(MAX_BYTES));
     else if (dice < 0.8 && feed.shape.hasFiles !== true) {
-      const recent = history.operations.slice(-REMEMBERED_OPERATIONS);
-      const revisions = recent.flatMap(({ outcome }) => (outcome.kind === 'written' ? [outcome.revision] : []));
+      const revisions = oracle.writtenRevisions().slice(-REMEMBERED_WRITES);
       const since = revisions.length === 0 || prng.chance(0.4) ? 'initial' : prng.pick(revisions);
       if (await feed.replay(since)) cluster.reached.count('feeds replayed');
     }

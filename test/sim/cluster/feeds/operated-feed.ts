@@ -47,6 +47,8 @@ export class OperatedFeed {
   readonly #calls: OperatorCalls;
   /** Of run 1, 2 and so on. */
   readonly #starts: Pick<FeedRun, 'start' | 'invoked' | 'returned'>[] = [];
+  /** A call without an answer that may have begun runs. It stays so if its cluster has become a mirror. */
+  #pending: Pick<FeedRun, 'start' | 'invoked'> | null = null;
   readonly #seen = new Map<number, Seen>();
   /** When the operator began the last call that has resumed the feed. */
   #resumedMs = -Infinity;
@@ -54,7 +56,7 @@ export class OperatedFeed {
   constructor(options: OperatedFeedOptions) {
     this.#options = options;
     this.shape = options.shape;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: PATIENCE_MS });
+    this.#calls = new OperatorCalls({ ...options, patienceMs: PATIENCE_MS * options.slowness });
     options.receiver.onMessage = (body) => this.#receive(body);
   }
 
@@ -67,10 +69,14 @@ export class OperatedFeed {
   get runs(): FeedRun[] {
     const { name, hasFiles, filter } = this.shape;
     if (hasFiles === true) return [];
-    const unasked = [...this.#seen.keys()].find((run) => run > this.#starts.length);
-    if (unasked !== undefined)
-      throw new InvariantViolation('feeds-are-fenced', `nobody began run ${unasked} of ${name}`);
-    return this.#starts.map((start, i) => ({
+    const starts = [...this.#starts];
+    const lastRun = Math.max(0, ...this.#seen.keys());
+    while (starts.length < lastRun) {
+      if (this.#pending === null)
+        throw new InvariantViolation('feeds-are-fenced', `nobody began run ${lastRun} of ${name}`);
+      starts.push({ ...this.#pending, returned: Infinity });
+    }
+    return starts.map((start, i) => ({
       name: `${this.#options.address}, run ${i + 1}`,
       ...this.#range,
       ...(filter !== undefined && { filter }),
@@ -95,9 +101,10 @@ export class OperatedFeed {
 
   async create(initial: boolean): Promise<void> {
     const { name, prefix, maxBytes, hasFiles, prev, filter } = this.shape;
-    const { address, history } = this.#options;
+    const { address, oracle } = this.#options;
     const sink = hasFiles === true ? { type: 'files', address } : { type: 'webhook', url: address };
-    const invoked = history.point();
+    const invoked = oracle.point();
+    this.#pending = { start: initial ? { kind: 'initial' } : { kind: 'now', latest: Infinity }, invoked };
     const request = { prefix, maxBytes, prev, filter, initial, sink };
     const { status } = (await this.#insist((feeds, by) => feeds.put(by, name, request)))!;
     this.#begun(status, initial ? { kind: 'initial' } : { kind: 'now', latest: status.revision }, invoked);
@@ -126,12 +133,14 @@ export class OperatedFeed {
 
   /** Begins a new run behind this revision, or with the state. Resolves with false if the history is gone. */
   async replay(since: number | 'initial'): Promise<boolean> {
-    const invoked = this.#options.history.point();
-    const start = since === 'initial' ? { initial: true } : { since };
-    const status = await this.#insist((feeds, by) => feeds.resume(by, this.shape.name, start), 'history_gone');
+    const invoked = this.#options.oracle.point();
+    const start: FeedStart = since === 'initial' ? { kind: 'initial' } : { kind: 'since', revision: since };
+    this.#pending = { start, invoked };
+    const request = since === 'initial' ? { initial: true } : { since };
+    const status = await this.#insist((feeds, by) => feeds.resume(by, this.shape.name, request), 'history_gone');
     // An attempt without an answer may have begun a run. It can't any more once the feed has changed.
     const last = status ?? (await this.resize(this.shape.maxBytes));
-    this.#begun(last, since === 'initial' ? { kind: 'initial' } : { kind: 'since', revision: since }, invoked);
+    this.#begun(last, start, invoked);
     return status !== null;
   }
 
@@ -156,7 +165,8 @@ export class OperatedFeed {
 
   /** A request that was repeated may have begun several runs. */
   #begun({ run }: FeedStatus, start: FeedStart, invoked: number): void {
-    const returned = this.#options.history.point();
+    const returned = this.#options.oracle.point();
+    this.#pending = null;
     while (this.#starts.length < run) this.#starts.push({ start, invoked, returned });
   }
 
@@ -188,7 +198,7 @@ export class OperatedFeed {
       });
       if (answer !== null) return answer.result;
       await this.#calls.settled();
-      await this.#options.scheduler.sleep(RETRY_MS);
+      await this.#options.scheduler.sleep(RETRY_MS * this.#options.slowness);
     }
   }
 }

@@ -1,5 +1,6 @@
 import { Prng } from '../../../../src/base/prng.js';
 import { ClientHistory } from '../client-history.js';
+import { ClientOracle } from '../features/client-oracle.js';
 import type { Host } from '../sim-cluster.js';
 import { StagedCluster } from '../staged-cluster.js';
 import type { CallKind } from '../swarm.js';
@@ -26,7 +27,8 @@ export class StagedFeeds extends StagedCluster {
     super(SEED, { nodes, groups: 2, replicationFactor: nodes });
     const { cluster, scheduler } = this;
     const [prng, history] = [new Prng(SEED), this.#history];
-    this.world = new FeedWorld({ cluster, scheduler, prng, history });
+    const oracle = new ClientOracle(cluster, scheduler, history);
+    this.world = new FeedWorld({ cluster, scheduler, prng, oracle, slowness: 1 });
     this.world.receivers.trouble = 'none';
     const time = { sleep: (ms: number) => scheduler.sleep(ms), nowMs: () => scheduler.nowMs };
     this.#workload = new Workload({ prng, shape: SHAPE, history, reached: cluster.reached, ...time });

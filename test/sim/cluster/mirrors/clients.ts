@@ -54,9 +54,8 @@ export class Clients {
   /** Resolves with null if the call is refused or gets no answer. */
   async ask<T>(site: Site, call: (node: Node) => Promise<T>, patienceMs = PATIENCE_MS): Promise<T | null> {
     const { scheduler, prng, reached } = this.#world;
-    const awake = site.cluster.hosts.flatMap(({ running }) =>
-      running?.machine.events.isPaused === false ? running : [],
-    );
+    const hosts = site.cluster.hosts.filter((host) => !site.avoided.includes(host));
+    const awake = hosts.flatMap(({ running }) => (running?.machine.events.isPaused === false ? running : []));
     if (awake.length === 0) return null;
     const { node, machine } = prng.pick(awake);
     this.operations++;
@@ -155,10 +154,11 @@ export class Clients {
     wishes: Wishes = {},
     prefix = this.#anyPrefix(),
     color: string = this.#world.prng.pick(COLORS),
+    index?: string,
   ): Promise<Read | null> {
     return this.#read(site, 'query', wishes, async (service, { at, ...options }, age) => {
       const request = parseQuery(
-        Buffer.from(JSON.stringify({ prefix, filter: { color }, limit: 1000, ...(at > 0 && { at }) })),
+        Buffer.from(JSON.stringify({ prefix, filter: { color }, index, limit: 1000, ...(at > 0 && { at }) })),
       );
       const page = JSON.parse(textOf(await service.query(request, { ...options, onStaleness: age }))) as QueryPage;
       if (page.cursor !== undefined) throw new CairnError('too_large', 'the answer has more than one page');

@@ -1,5 +1,6 @@
 import type { Prng } from '../../../../src/base/prng.js';
 import { revisionToMs } from '../../../../src/base/times.js';
+import { MARK } from '../../checkers/encrypted-disks.js';
 import { COLORS, type Wishes } from './clients.js';
 import { ALL_PREFIXES, type MirrorWorld } from './mirror-world.js';
 import type { Site } from './site.js';
@@ -22,6 +23,8 @@ export interface MirrorWorkloadShape {
   readonly ttlShare: number;
   readonly hasIndexes: boolean;
   readonly hasUsers: boolean;
+  /** Values have the mark that must not be found on an encrypted disk. */
+  readonly isMarked?: boolean;
 }
 
 export function drawWorkload(prng: Prng): MirrorWorkloadShape {
@@ -91,6 +94,23 @@ export class MirrorWorkload {
     this.#isOver = true;
   }
 
+  /** Each index of the source must come to answer at every site that has not diverged. */
+  async queryAllIndexes(): Promise<void> {
+    const world = this.#world;
+    const { clients, source, sites } = world;
+    const listed = await world.insist('the source lists its indexes', () =>
+      clients.ask(source, ({ indexes }) => indexes.list()),
+    );
+    const asked = sites
+      .filter(({ hasDiverged }) => !hasDiverged)
+      .flatMap((site) => listed.flatMap(({ name, prefix }) => COLORS.map((color) => ({ site, name, prefix, color }))));
+    await Promise.all(
+      asked.map(({ site, name, prefix, color }) =>
+        world.insist(`${site.name} answers by the index ${name}`, () => clients.query(site, {}, prefix, color, name)),
+      ),
+    );
+  }
+
   async #repeat(call: () => Promise<unknown>, longestPauseMs = this.#shape.longestPauseMs): Promise<void> {
     while (!this.#isOver) {
       await call();
@@ -110,7 +130,8 @@ export class MirrorWorkload {
 
   #putOf(key: string): KeyWrite {
     const prng = this.#prng;
-    const padding = 'x'.repeat(prng.between(0, this.#shape.longestPadding));
+    const padding =
+      (this.#shape.isMarked === true ? MARK : '') + 'x'.repeat(prng.between(0, this.#shape.longestPadding));
     const put = { key, value: JSON.stringify({ n: ++this.#lastValue, color: prng.pick(COLORS), padding }) };
     if (!prng.chance(this.#shape.ttlShare)) return put;
     const { newest } = this.#world.writers;

@@ -16,6 +16,7 @@ import { Scheduler } from '../../ports/scheduler.js';
 import { Reached } from '../reached.js';
 import { ROOMY } from '../staged-cluster.js';
 import { drawSwarm, type Swarm, type SwarmLimits } from '../swarm.js';
+import type { ZoneLayout } from '../zones/zone-layout.js';
 import { Clients, type ClientWorld, type Wishes } from './clients.js';
 import { Site } from './site.js';
 import { Writers, type KeyWrite } from './writers.js';
@@ -41,6 +42,8 @@ export interface WorldShape {
   readonly hasEdge?: boolean;
   /** How far the clocks of `b` are ahead of those of `a`. */
   readonly skewMs?: number;
+  /** Of the source and of a standby. */
+  readonly zones?: ZoneLayout;
   readonly roundTripMs?: number;
   readonly historyWindowMs?: number;
   readonly maxStalenessMs?: number;
@@ -66,6 +69,7 @@ export class MirrorWorld implements ClientWorld {
   readonly prefixes: readonly string[];
   /** The shape of `a`. */
   readonly swarm: Swarm;
+  readonly zones: ZoneLayout | undefined;
   /** The first source. */
   readonly a: Site;
   /** The first mirror. */
@@ -78,6 +82,7 @@ export class MirrorWorld implements ClientWorld {
     const { seed = 1, sourceNodes = 1, mirrorNodes = 1, skewMs = 0, historyWindowMs = 600_000, tuning } = shape;
     const prng = (this.prng = new Prng(seed));
     this.scheduler = new Scheduler(prng);
+    this.zones = shape.zones;
     this.#isStandby = shape.kind === 'standby';
     this.prefixes = this.#isStandby ? ALL_PREFIXES : (shape.prefixes ?? EDGE_PREFIXES);
     const drawn = drawSwarm(prng.fork());
@@ -92,21 +97,23 @@ export class MirrorWorld implements ClientWorld {
       workload: { ...drawn.workload, longestValueBytes: 3000, longestBatch: 4 },
     });
     this.swarm = swarmOf(sourceNodes, 3);
-    const shared = { scheduler: this.scheduler, reached: this.reached, tuning };
+    const shared = { scheduler: this.scheduler, reached: this.reached, tuning, zones: shape.zones };
     this.a = new Site({ ...shared, name: 'a', prng: prng.fork(), swarm: this.swarm, skewMs: 0, network: undefined });
     const standbyPartitions = (shape.hasSourcePartitions ?? seed % 2 === 0) ? 3 : 2;
     const swarm = swarmOf(mirrorNodes, this.#isStandby ? standbyPartitions : 1);
-    this.b = new Site({ ...shared, name: 'b', prng: prng.fork(), swarm, skewMs, network: this.a.cluster.network });
+    const { network } = this.a.cluster;
+    const zones = this.#isStandby ? shape.zones : undefined;
+    this.b = new Site({ ...shared, name: 'b', prng: prng.fork(), swarm, skewMs, network, zones });
     this.b.following = {
       endpoints: this.a.endpoints,
       prefixes: this.#isStandby ? [''] : this.prefixes,
       standby: this.#isStandby ? 'b' : '',
       maxStalenessMs: shape.maxStalenessMs ?? Infinity,
     };
-    const { streams } = this.a.cluster.network;
+    const { streams } = network;
     for (const [from, to] of this.links) streams.link(from, to).distanceMs = (shape.roundTripMs ?? 10) / 2;
     if (shape.hasEdge !== true) return;
-    const own = { name: 'e', prng: prng.fork(), swarm: swarmOf(1, 1), skewMs: 0, network: this.a.cluster.network };
+    const own = { name: 'e', prng: prng.fork(), swarm: swarmOf(1, 1), skewMs: 0, network, zones: undefined };
     this.edge = new Site({ ...shared, ...own });
     const endpoints = [...this.a.endpoints, ...this.b.endpoints];
     this.edge.following = { ...this.b.following, endpoints, prefixes: this.prefixes, standby: '' };
@@ -136,6 +143,10 @@ export class MirrorWorld implements ClientWorld {
     return this.#pastEras.findLast(({ fork }) => fork !== null)?.fork ?? null;
   }
 
+  get promotions(): number {
+    return this.#pastEras.length;
+  }
+
   get hasDamage(): boolean {
     return this.sites.some(({ cluster }) => cluster.damaged !== null);
   }
@@ -160,6 +171,17 @@ export class MirrorWorld implements ClientWorld {
     assert.fail(`liveness: expected within ${limitMs} ms that ${what}; ${this.#state}`);
   }
 
+  /** Repeats the call until it has an answer. The scheduler must run meanwhile. */
+  async insist<T>(what: string, call: () => Promise<T | null>): Promise<T> {
+    const endMs = this.scheduler.nowMs + CATCH_UP_MS;
+    while (this.scheduler.nowMs < endMs) {
+      const answer = await call();
+      if (answer !== null) return answer;
+      await this.scheduler.sleep(POLL_MS);
+    }
+    return assert.fail(`liveness: expected within ${CATCH_UP_MS} ms that ${what}; ${this.#state}`);
+  }
+
   async start(): Promise<void> {
     await this.startSource();
     await this.startMirror();
@@ -169,7 +191,7 @@ export class MirrorWorld implements ClientWorld {
   async startSource(): Promise<void> {
     await this.#up(this.a);
     if (!this.#isStandby) return;
-    await this.run(this.#insist('the source serves', () => this.clients.get(this.a, 'a/first')));
+    await this.run(this.insist('the source serves', () => this.clients.get(this.a, 'a/first')));
     this.a.following = { ...this.b.following!, endpoints: this.b.endpoints, standby: 'a' };
     await this.restart(this.a);
   }
@@ -222,7 +244,7 @@ export class MirrorWorld implements ClientWorld {
    * After a forced promotion a mirror may diverge instead, and the old source may have answered writes.
    */
   async catchUp(): Promise<void> {
-    const read = await this.run(this.#insist('the source serves', () => this.clients.read(this.source, {}, '')));
+    const read = await this.run(this.insist('the source serves', () => this.clients.read(this.source, {}, '')));
     const isForked = this.fork !== null;
     const newest = Math.max(isForked ? 0 : this.writers.newest, read.kind === 'snapshot' ? read.revision : 0);
     const hasAll = (site: Site): boolean =>
@@ -253,17 +275,23 @@ export class MirrorWorld implements ClientWorld {
   async check(): Promise<void> {
     const { source, clients } = this;
     // This also resolves the last intents, so the logs have all rows of committed transactions.
-    await this.run(this.#insist('the source serves', () => clients.read(source, {}, '')));
+    await this.run(this.insist('the source serves', () => clients.read(source, {}, '')));
     for (const mirror of this.mirrors) {
       const { state, revision } = mirror.status();
       const wishes: Wishes[] = state === 'following' ? [{}] : [];
       if (state === 'following' || (state === 'diverged' && revision > 0)) wishes.push({ consistency: 'stale' });
       for (const prefix of this.prefixes) {
         for (const each of wishes)
-          await this.run(this.#insist('the mirror serves', () => clients.read(mirror, each, prefix)));
+          await this.run(this.insist('the mirror serves', () => clients.read(mirror, each, prefix)));
       }
     }
     this.checker.check(this.#branches());
+  }
+
+  /** The last branch of which the site was the source. The source must have resolved all intents. */
+  historyAt(site: Site): RowHistory {
+    const isLeftBehind = site !== this.source && (this.#pastEras.at(-1)?.fork ?? null) !== null;
+    return this.#branches().at(isLeftBehind ? -2 : -1)!.history;
   }
 
   /** Switches all machines off, so that nothing keeps memory. */
@@ -307,16 +335,6 @@ export class MirrorWorld implements ClientWorld {
     const answer = await this.run(call());
     if (answer === null) throw (this.clients.refusal as Error | null) ?? new Error('the call got no answer');
     return answer;
-  }
-
-  async #insist<T>(what: string, call: () => Promise<T | null>): Promise<T> {
-    const endMs = this.scheduler.nowMs + CATCH_UP_MS;
-    while (this.scheduler.nowMs < endMs) {
-      const answer = await call();
-      if (answer !== null) return answer;
-      await this.scheduler.sleep(POLL_MS);
-    }
-    return assert.fail(`liveness: expected within ${CATCH_UP_MS} ms that ${what}; ${this.#state}`);
   }
 }
 

@@ -1,16 +1,26 @@
 // One seeded run of two clusters. The source has keys before the mirror starts. Clients work at
 // both sites while faults come, the first of them during the first copy. Then all faults end, the
 // mirror must catch up, and all answers are checked.
+//
+// Each site has key files, a backup target and feeds of its own. The operators of a standby keep asking
+// for its backup and feeds, so these begin right after a promotion.
 
 import { watchFailpoints } from '../../../../src/base/failpoints.js';
 import { Prng } from '../../../../src/base/prng.js';
+import type { KeyFault } from '../encryption/encrypting.js';
 import type { PlannedFault } from '../fault-plan.js';
-import { shortened, type RunOptions, type RunResult } from '../run.js';
-import { drawMirrorFaults, Infliction, MIRROR_FAULTS, type MirrorFault } from './mirror-faults.js';
+import { AttachedFeatures } from '../features/attached-features.js';
+import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
+import { FIRST_FEATURE_FAULT, shortened, type RunOptions, type RunResult } from '../run.js';
+import { ZONE_SLOWNESS } from '../zones/zone-layout.js';
+import type { ZoneLoss } from '../zones/zoned-cluster.js';
+import { drawMirrorFaults, Infliction, type MirrorFault } from './mirror-faults.js';
 import { drawWorkload, MirrorWorkload, type MirrorWorkloadShape } from './mirror-workload.js';
 import { MirrorWorld, type WorldShape } from './mirror-world.js';
-import { DISK_FAULTS, drawSiteFaults, inflictOnSites, type SiteFaults } from './site-faults.js';
+import { drawSiteFaults, inflictOnSites, type SiteFaults } from './site-faults.js';
+import { SiteOracle } from './site-oracle.js';
 import type { Site } from './site.js';
+import { drawLayout, drawZoneLoss, loseZone } from './source-zones.js';
 import { checkDiverged, drawSwitches, switchOver, type Switch } from './switches.js';
 
 export const MIRROR_FAULTS_MS = 15_000;
@@ -24,58 +34,63 @@ const LOOK_MS = 25;
 const FIRST_SITE_NUMBER = 201;
 /** With shorter pauses than this, clients keep a run busy. */
 const BUSY_PAUSE_MS = 100;
+/** As in `AttachOptions`, for a run without zones. */
+const SLOWNESS = 2;
 
-const READS = ['get', 'multi-get', 'range', 'query'];
-
-/** A long campaign that did not reach all of these shows little, so it fails. */
-export const MIRRORS_MUST_REACH = [
-  ...[...MIRROR_FAULTS, ...DISK_FAULTS].map((fault) => `fault ${fault}`),
-  ...['linearizable', 'stale', 'past'].flatMap((kind) => READS.map((read) => `${kind} ${read} of a mirror`)),
-  ...['put', 'delete', 'expire'].map((kind) => `watch of a mirror told ${kind}`),
-  ...['single', 'batch', 'txn'].map((form) => `${form} write through a mirror`),
-  'stale quick get of a mirror',
-  'linearizable list of versions of a mirror',
-  'states of a watch of a mirror',
-  'queries of a mirror answered by an index',
-  'copies after an absence',
-  'crashes amid a copy',
-  'planned promotions',
-  'planned promotions back',
-  'promotions asked again after a crash',
-  'forced promotions',
-  'forced promotions back',
-  'forced promotions with rows above the mark',
-  'forced promotions that lost writes',
-  'old sources that diverged after a forced promotion',
-  'edges that diverged after a forced promotion',
-  'edges that went on after a forced promotion',
-  'users removed',
-  'users checked after a promotion',
-  'strikes at failpoints',
-];
+interface SitePlan extends SiteFaults {
+  readonly attached: AttachedFeatures;
+  readonly keyFaults: readonly KeyFault[];
+}
 
 interface Plan {
   readonly faults: readonly PlannedFault<MirrorFault>[];
   readonly switches: readonly Switch[];
-  readonly ofSites: readonly SiteFaults[];
+  readonly ofSites: readonly SitePlan[];
+  /** At most one. */
+  readonly zoneLosses: readonly PlannedFault<ZoneLoss>[];
 }
 
+/** By default the seed decides about indexes, and the run has no other feature. */
 export async function runMirrors(options: RunOptions, changes: WorldShape = {}): Promise<RunResult> {
   const { seed, only, untilMs = MIRROR_FAULTS_MS } = options;
   const prng = new Prng(MIRROR_SEEDS + seed);
-  const load = drawWorkload(prng.fork());
-  const shape = { ...drawShape(prng.fork(), load), ...changes };
+  const drawn = drawWorkload(prng.fork());
+  const features = { ...NO_FEATURES, queries: drawn.hasIndexes, ...options.features, mirrors: true };
+  const load = { ...drawn, hasIndexes: features.queries, isMarked: features.encryption };
+  const shape = { ...drawShape(prng.fork(), load, features), ...changes };
   const faults = shortened(drawMirrorFaults(prng.fork(), MIRROR_FAULTS_MS), only, untilMs);
   const switches = shortened(drawSwitches(prng.fork(), shape.kind === 'standby' ? MIRROR_FAULTS_MS : 0), only, untilMs);
   const world = new MirrorWorld(shape);
   const workload = new MirrorWorkload(world, prng.fork(), load);
-  const ofSites = world.sites.map((site, i): SiteFaults => {
-    const { disks, ambushes } = drawSiteFaults(prng.fork(), site, FIRST_SITE_NUMBER + 100 * i, MIRROR_FAULTS_MS);
-    return { site, disks: shortened(disks, only, untilMs), ambushes: shortened(ambushes, only, untilMs) };
+  const ofSites = world.sites.map((site, i): SitePlan => {
+    const dice = prng.fork();
+    const { disks, ambushes } = drawSiteFaults(dice, site, FIRST_SITE_NUMBER + 100 * i, MIRROR_FAULTS_MS);
+    const isEdge = site.following?.standby === '';
+    const attached = new AttachedFeatures({
+      cluster: site.cluster,
+      scheduler: world.scheduler,
+      oracle: new SiteOracle(world, site),
+      features: isEdge ? { ...features, feeds: false, backups: false } : features,
+      seed: dice.uint32(),
+      slowness: features.zones ? ZONE_SLOWNESS : SLOWNESS,
+    });
+    const keyFaults = shortened(attached.drawFaults(FIRST_FEATURE_FAULT + 100 * i, MIRROR_FAULTS_MS), only, untilMs);
+    return {
+      site,
+      attached,
+      keyFaults,
+      disks: shortened(disks, only, untilMs),
+      ambushes: shortened(ambushes, only, untilMs),
+    };
   });
+  const zoneLosses = shortened(
+    features.zones ? [drawZoneLoss(diceOf('zones', seed).fork(), untilMs)] : [],
+    only,
+    Infinity,
+  );
   let failure: Error | null = null;
   try {
-    await live(world, workload, { faults, switches, ofSites }, untilMs);
+    await live(world, workload, { faults, switches, ofSites, zoneLosses }, untilMs);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
   } finally {
@@ -89,21 +104,26 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
     seed,
     digest,
     swarm,
-    hasQueries: false,
+    features,
     mirrors: describe(shape),
-    plan: [...faults, ...switches, ...ofSites.flatMap(({ disks, ambushes }) => [...disks, ...ambushes])],
+    plan: [
+      ...faults,
+      ...switches,
+      ...zoneLosses,
+      ...ofSites.flatMap(({ disks, ambushes, keyFaults }) => [...disks, ...ambushes, ...keyFaults]),
+    ],
     reached,
     ...counts,
     failure,
   };
 }
 
-function drawShape(prng: Prng, { longestPauseMs }: MirrorWorkloadShape): WorldShape {
+function drawShape(prng: Prng, { longestPauseMs }: MirrorWorkloadShape, { zones, feeds }: Features): WorldShape {
   const kind = prng.chance(0.4) ? 'edge' : 'standby';
   return {
     seed: prng.uint32(),
     kind,
-    sourceNodes: prng.pick([1, 3]),
+    sourceNodes: zones ? 3 : prng.pick([1, 3]),
     mirrorNodes: kind === 'edge' ? 1 : 3,
     hasEdge: kind === 'standby' && prng.chance(0.6),
     skewMs: prng.pick([0, 700, -700, 60_000, -60_000, DAY_MS, -DAY_MS]),
@@ -112,11 +132,12 @@ function drawShape(prng: Prng, { longestPauseMs }: MirrorWorkloadShape): WorldSh
     limits: { memtableSizeBytes: prng.pick([16, 64]) * 1024, snapshotAfterEntries: prng.pick([5, 10_000]) },
     tuning: {
       // Heartbeats are most of the events of seven nodes with the tick of ordinary runs. Production has 50 ms.
-      tickMs: longestPauseMs < BUSY_PAUSE_MS ? 50 : prng.pick([10, 25, 25, 50]),
+      tickMs: zones || longestPauseMs < BUSY_PAUSE_MS ? 50 : prng.pick([10, 25, 25, 50]),
       mirror: { pageBytes: prng.pick([100, 2000, 256 << 10]) },
       // A source holds the history of a standby for as long as that of a feed.
-      feeds: { historyMs: prng.pick([2000, DAY_MS]) },
+      ...(!feeds && { feeds: { historyMs: prng.pick([2000, DAY_MS]) } }),
     },
+    ...(zones && { zones: drawLayout(prng) }),
   };
 }
 
@@ -129,7 +150,7 @@ function describe({ kind, mirrorNodes, hasEdge, skewMs, roundTripMs, historyWind
 async function live(
   world: MirrorWorld,
   workload: MirrorWorkload,
-  { faults, switches, ofSites }: Plan,
+  { faults, switches, ofSites, zoneLosses }: Plan,
   untilMs: number,
 ): Promise<void> {
   const { scheduler } = world;
@@ -141,20 +162,31 @@ async function live(
   const switching = switchOver(world, switches).catch(fail);
   for (const site of world.sites) watchMarks(world, site);
   const inflicted = faults.map((fault) => new Infliction(world, fault).run());
+  for (const { attached, keyFaults } of ofSites) {
+    attached.start();
+    inflicted.push(attached.inflict(keyFaults));
+  }
   await world.run(Promise.all([scheduler.sleep(untilMs), inflictOnSites(world, ofSites), ...inflicted]));
   for (const { cluster } of world.sites) cluster.healAll();
+  for (const { attached } of ofSites) attached.heal();
   await world.run(switching);
   await world.until('all nodes run', () =>
     world.sites.every(({ cluster, nodes }) => nodes.length === cluster.hosts.length),
   );
   await world.catchUp();
+  for (const loss of zoneLosses) await loseZone(world, loss);
+  await world.run(ofSites.find(({ site }) => site === world.source)!.attached.settle());
   await world.pass(CALM_MS);
   workload.stop();
   await world.run(working);
   await world.catchUp();
   await checkDiverged(world);
   await workload.users?.check();
+  await world.run(workload.queryAllIndexes());
   await world.check();
+  const newest = Math.max(0, ...world.source.committedRows().map(({ revision }) => revision));
+  for (const { site, attached } of ofSites)
+    await (site === world.source ? attached.finish(newest) : attached.finishAsMirror());
 }
 
 /** A site fails the run when a look finds that its mark has fallen. */

@@ -15,6 +15,7 @@ import type { ClusterNetwork } from '../cluster-network.js';
 import type { Reached } from '../reached.js';
 import { SimCluster, type Host, type QuerySetup, type Running } from '../sim-cluster.js';
 import type { Swarm } from '../swarm.js';
+import type { ZoneLayout } from '../zones/zone-layout.js';
 
 const CLIENT_PORT = 9090;
 const QUERIES: QuerySetup = { firstOrdinaryKey: '', indexRowBytes: 14_000, buildStepKeys: 5, queryStepKeys: 20 };
@@ -27,6 +28,7 @@ export interface SiteOptions {
   readonly reached: Reached;
   readonly network: ClusterNetwork | undefined;
   readonly skewMs: number;
+  readonly zones?: ZoneLayout | undefined;
   readonly tuning: NodeOptions['tuning'];
 }
 
@@ -43,6 +45,8 @@ export class Site {
   token = '';
   /** Of the processes that start from now on. */
   moreOptions: Partial<NodeOptions> = {};
+  /** Clients do not ask these nodes. */
+  avoided: readonly Host[] = [];
   /** The highest revision of a user's row in any log, also in an entry that was never committed. */
   highestRow = 0;
   readonly #scheduler: Scheduler;

@@ -1,25 +1,27 @@
 import { Prng } from '../../../../src/base/prng.js';
+import { MARK } from '../../checkers/encrypted-disks.js';
 import { Scheduler } from '../../ports/scheduler.js';
 import { checkHistory } from '../check-history.js';
 import { ClientHistory } from '../client-history.js';
 import { drawFaultPlan, type PlannedFault } from '../fault-plan.js';
 import { inflict } from '../faults.js';
+import { AttachedFeatures } from '../features/attached-features.js';
+import { ClientOracle } from '../features/client-oracle.js';
+import { NO_FEATURES, type Features } from '../features/features.js';
 import { drawQuerySetup, QueryWorkload } from '../queries/query-workload.js';
 import { Reached } from '../reached.js';
-import { FAULTS_MS, shortened, type RunOptions, type RunResult } from '../run.js';
+import { FAULTS_MS, FIRST_FEATURE_FAULT, shortened, type RunOptions, type RunResult } from '../run.js';
 import { areLevel, checkSameState } from '../same-state.js';
 import { ADMINISTRATOR, SimCluster } from '../sim-cluster.js';
 import { Watching } from '../watching.js';
 import { Workload } from '../workload.js';
 import { describeScenario, drawScenario, type ZoneScenario } from './scenario.js';
+import { ZONE_SLOWNESS } from './zone-layout.js';
 import { ZoneLossCheck } from './zone-loss.js';
 import { ZonedCluster } from './zoned-cluster.js';
 
 /** Seeds the runs with zones apart from the others. */
 const ZONE_SEEDS = 2 ** 52;
-/** So many seeds apart, a run has zones. */
-const ZONES_EVERY = 10;
-const QUERY_SHARE = 0.3;
 /** The mean time between two calls of all clients together. A run lasts about 40 s. */
 const CALL_EVERY_MS = 80;
 const SHORT_PAUSE_MS = 1000;
@@ -33,14 +35,10 @@ const CATCH_UP_MS = 40_000;
 /** No phase of a run takes longer in virtual time. */
 const STUCK_MS = 300_000;
 
-export function isZoneSeed(seed: number): boolean {
-  return seed % ZONES_EVERY === 7;
-}
-
 /**
  * One seed with zones, slow links and the ticks of production. Clients work all the time. First
  * ordinary faults come, while nodes get their zones. Then one zone after the other is lost and comes
- * back. At the end the history is checked.
+ * back. At the end the history is checked. By default the run has no other feature.
  */
 export async function runZones(options: RunOptions, changes: Partial<ZoneScenario> = {}): Promise<RunResult> {
   const prng = new Prng(ZONE_SEEDS + options.seed);
@@ -56,6 +54,8 @@ export async function runZones(options: RunOptions, changes: Partial<ZoneScenari
 class ZoneRun {
   readonly #options: RunOptions;
   readonly #scenario: ZoneScenario;
+  readonly #features: Features;
+  readonly #attached: AttachedFeatures;
   readonly #prng: Prng;
   readonly #scheduler: Scheduler;
   readonly #reached = new Reached();
@@ -79,10 +79,13 @@ class ZoneRun {
     const scheduler = (this.#scheduler = new Scheduler(prng));
     const shared = { scheduler, reached: this.#reached, history: this.#history };
     const queryDice = prng.fork();
-    const isQueryRun = queryDice.chance(QUERY_SHARE);
-    const setup = (options.hasQueries ?? isQueryRun) ? { queries: drawQuerySetup(queryDice) } : null;
+    const features = (this.#features = { ...NO_FEATURES, ...options.features, zones: true });
+    const setup = features.queries ? { queries: drawQuerySetup(queryDice) } : null;
     const cluster = (this.#cluster = new SimCluster({ ...shared, prng: prng.fork(), swarm, zones: layout, ...setup }));
     this.#queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
+    const oracle = new ClientOracle(cluster, scheduler, this.#history);
+    const { seed } = options;
+    this.#attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: ZONE_SLOWNESS });
     this.#zones = new ZonedCluster(cluster, scheduler, layout);
     const stopped = new Promise<void>((resolve) => (this.#wakeClients = resolve));
     this.#workload = new Workload({
@@ -92,6 +95,7 @@ class ZoneRun {
       sleep: (ms) => (ms < SHORT_PAUSE_MS ? scheduler.sleep(ms) : Promise.race([scheduler.sleep(ms), stopped])),
       nowMs: () => scheduler.nowMs,
       callEveryMs: CALL_EVERY_MS * swarm.workload.clients,
+      mark: features.encryption ? MARK : '',
     });
     this.#check = new ZoneLossCheck(cluster, scheduler, this.#workload);
     const watcher = { prng: prng.fork(), client: WATCH_CLIENT, user: ADMINISTRATOR, isFiltered: false };
@@ -107,9 +111,12 @@ class ZoneRun {
       ...Array.from({ length: clients }, (_, number) => workload.run(number, cluster.client())),
     ]);
     const watching = this.#watching.run();
+    this.#attached.start();
     this.#queries?.start(QUERY_SLOWNESS);
     await this.#run(Promise.all([this.#inflictFaults(), this.#arrange()]));
     await this.#run(this.#loseZones());
+    this.#attached.heal();
+    await this.#run(this.#attached.settle());
     workload.stop();
     this.#wakeClients();
     await this.#run(Promise.all([running, this.#queries?.stop(), this.#check.ended()]));
@@ -119,8 +126,12 @@ class ZoneRun {
   async #inflictFaults(): Promise<void> {
     const { only, untilMs = FAULTS_MS } = this.#options;
     const faults = shortened(drawFaultPlan(this.#prng.fork(), this.#scenario.swarm, FAULTS_MS), only, untilMs);
-    this.#plan.push(...faults);
-    await inflict(this.#cluster, this.#scheduler, faults, this.#reached, this.#history);
+    const keyFaults = shortened(this.#attached.drawFaults(FIRST_FEATURE_FAULT, FAULTS_MS), only, untilMs);
+    this.#plan.push(...faults, ...keyFaults);
+    await Promise.all([
+      inflict(this.#cluster, this.#scheduler, faults, this.#reached, this.#history),
+      this.#attached.inflict(keyFaults),
+    ]);
     this.#cluster.healAll();
   }
 
@@ -171,6 +182,7 @@ class ZoneRun {
     await this.#run(watching);
     this.#history.watches.push(...this.#watching.stories);
     checkHistory(this.#history, final, 1, (wallMs) => cluster.clocks.reachedAtMs(wallMs) * 1000);
+    await this.#attached.finish(newest);
     await this.#until('every replica applies everything', () => areLevel(cluster));
     await this.#run(checkSameState(cluster, this.#workload.keys));
     if (this.#queries !== null) await this.#run(this.#queries.checks.checkAll());
@@ -196,7 +208,7 @@ class ZoneRun {
       seed: this.#options.seed,
       digest: trace.digest,
       swarm: this.#scenario.swarm,
-      hasQueries: this.#queries !== null,
+      features: this.#features,
       zones: describeScenario(this.#scenario),
       plan: this.#plan,
       reached: this.#reached,

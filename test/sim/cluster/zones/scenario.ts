@@ -20,7 +20,7 @@ export interface ZoneScenario {
 }
 
 const ZONES = ['abc', 'abc', 'aabbcc', 'abcde', 'aabcd', 'aaabc', 'aabbc'];
-const ROUND_TRIPS_MS = [30, 30, 80, 150, 150];
+export const ROUND_TRIPS_MS: readonly number[] = [30, 30, 80, 150, 150];
 const MAX_LOSSES = 3;
 /** The others assume fast links, or take a disk that a loss of a zone would add to. */
 const FAULTS: ReadonlySet<Fault> = new Set([

@@ -10,6 +10,9 @@ export interface ZoneLayout {
   readonly deadAfterMs?: number;
 }
 
+/** With zones, the jobs and operators of attached features take so many times as long as in one rack. */
+export const ZONE_SLOWNESS = 4;
+
 export function zoneOf({ zones }: ZoneLayout, nodeId: string): string {
   return zones[Number(nodeId.slice(1)) - 1]!;
 }

@@ -11,7 +11,7 @@ afterEach(() => plantMutations([]));
 async function verdict(): Promise<string> {
   const { swarm } = drawScenario(new Prng(1));
   const { failure } = await runZones(
-    { seed: 1, hasQueries: false },
+    { seed: 1 },
     {
       layout: { zones: 'aaabc', roundTripsMs: { ab: 30, ac: 80, bc: 150 } },
       swarm: { ...swarm, nodes: 5, groups: 2, faults: new Set(), workload: { ...swarm.workload, clients: 1, keys: 3 } },

@@ -3,9 +3,9 @@ import type { Host, SimCluster } from '../sim-cluster.js';
 import type { Workload } from '../workload.js';
 import { keyIn } from './key-in.js';
 
-const SERVES_WITHIN_MS = 5_000;
+export const SERVES_WITHIN_MS = 5_000;
 /** A probe does not wait for the one before it, which may have gone to the lost zone. */
-const PROBE_EVERY_MS = 250;
+export const PROBE_EVERY_MS = 250;
 const PROBE_CLIENT = 3000;
 const EVERYTHING = { startKey: '', endKey: null, at: null, pageLimit: 1000 };
 

@@ -1,0 +1,63 @@
+import { checkBackups, type BackupClaim, type Restored } from '../../checkers/backups.js';
+import { checkFeedFolders, type FeedFolder } from '../../checkers/feed-files.js';
+import { checkFeeds, type FeedRun } from '../../checkers/feeds.js';
+import type { Scheduler } from '../../ports/scheduler.js';
+import { HistoryViolation } from '../check-history.js';
+import type { ClientHistory } from '../client-history.js';
+import type { SimCluster } from '../sim-cluster.js';
+import { FILTERS } from '../watching.js';
+import type { Oracle } from './oracle.js';
+
+const CLIENT = 3000;
+
+/** Judges by the calls of the clients of a `Workload`. */
+export class ClientOracle implements Oracle {
+  readonly prefixes: readonly string[] = ['', '', 'key:', 'order:', 'order:{7}:1'];
+  readonly filters: readonly string[] = FILTERS;
+  readonly #cluster: SimCluster;
+  readonly #scheduler: Scheduler;
+  readonly #history: ClientHistory;
+
+  constructor(cluster: SimCluster, scheduler: Scheduler, history: ClientHistory) {
+    this.#cluster = cluster;
+    this.#scheduler = scheduler;
+    this.#history = history;
+  }
+
+  point(): number {
+    return this.#history.point();
+  }
+
+  writtenRevisions(): number[] {
+    const outcomes = this.#history.operations.map(({ outcome }) => outcome);
+    return outcomes.flatMap((outcome) => ('revision' in outcome && outcome.revision > 0 ? [outcome.revision] : []));
+  }
+
+  scannedRevisions(): number[] {
+    return this.#history.scans.map(({ at }) => at);
+  }
+
+  checkFeeds(runs: readonly FeedRun[], folders: readonly FeedFolder[]): void {
+    const { operations, scans, transactions, watches } = this.#history;
+    const calls = { operations, scans, transactions };
+    const problem = checkFeeds(runs, watches, calls) ?? checkFeedFolders(folders, calls);
+    if (problem !== null) throw new HistoryViolation('feed', problem);
+  }
+
+  async checkBackup(restored: readonly Restored[], claims: readonly BackupClaim[]): Promise<void> {
+    this.#history.restored.push(...restored);
+    for (const { at } of restored) await this.#scanAt(at);
+    const { operations, scans, transactions } = this.#history;
+    const problem = checkBackups(restored, claims, operations, scans, transactions);
+    if (problem !== null) throw new HistoryViolation('backup', problem);
+  }
+
+  /** The scan fails if the nodes have dropped the history of this revision. */
+  async #scanAt(at: number): Promise<void> {
+    const range = { startKey: '', endKey: null, at, pageLimit: 100 };
+    const started = this.#history.beginScan(CLIENT, range);
+    const outcome = await this.#scheduler.run(this.#cluster.client().scan(range));
+    this.#history.finishScan(started, outcome);
+    if (outcome.kind === 'snapshot') this.#cluster.reached.count('backups compared with the history of a node');
+  }
+}

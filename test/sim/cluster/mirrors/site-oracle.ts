@@ -1,0 +1,59 @@
+import type { BackupClaim, Restored } from '../../checkers/backups.js';
+import type { FeedFolder } from '../../checkers/feed-files.js';
+import type { FeedRun } from '../../checkers/feeds.js';
+import { findInClaims, findInFeedFolder, findInFeedRun, findInRestore } from '../../checkers/mirrors/deliveries.js';
+import { HistoryViolation } from '../check-history.js';
+import type { Oracle } from '../features/oracle.js';
+import type { MirrorWorld } from './mirror-world.js';
+import type { Site } from './site.js';
+
+/** Judges the feeds and the backup of a site by the last branch of which that site was the source. */
+export class SiteOracle implements Oracle {
+  readonly prefixes: readonly string[] = ['', '', 'a/', 'b/1'];
+  readonly filters: readonly string[] = ['{"color":"red"}', '{"color":{"$in":["green","blue"]}}'];
+  readonly #world: MirrorWorld;
+  readonly #site: Site;
+
+  constructor(world: MirrorWorld, site: Site) {
+    this.#world = world;
+    this.#site = site;
+  }
+
+  point(): number {
+    return Math.round(this.#world.scheduler.nowMs * 1000);
+  }
+
+  writtenRevisions(): number[] {
+    const revisions = this.#site.committedRows().map(({ revision }) => revision);
+    return revisions.sort((a, b) => a - b);
+  }
+
+  /** The history has the state at every revision, so no scan is needed for a comparison. */
+  scannedRevisions(): number[] {
+    return [];
+  }
+
+  checkFeeds(runs: readonly FeedRun[], folders: readonly FeedFolder[]): void {
+    const history = this.#world.historyAt(this.#site);
+    for (const run of runs) this.#judge('feed', findInFeedRun(run, history));
+    for (const folder of folders) this.#judge('feed', findInFeedFolder(folder, history));
+    this.#count('feeds', runs.length + folders.length);
+  }
+
+  checkBackup(restored: readonly Restored[], claims: readonly BackupClaim[]): void {
+    const history = this.#world.historyAt(this.#site);
+    for (const state of restored) this.#judge('backup', findInRestore(state, history));
+    this.#judge('backup', findInClaims(claims, history));
+    this.#count('restores', restored.length);
+  }
+
+  #judge(promise: HistoryViolation['promise'], problem: string | null): void {
+    if (problem !== null) throw new HistoryViolation(promise, `at ${this.#site.name}, ${problem}`);
+  }
+
+  #count(what: string, count: number): void {
+    const { source, promotions, reached } = this.#world;
+    if (promotions > 0)
+      reached.count(`${what} of a ${this.#site === source ? 'promoted' : 'former'} source checked`, count);
+  }
+}
