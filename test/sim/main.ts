@@ -1,11 +1,11 @@
 import { parseArgs } from 'node:util';
 import { MUTATIONS, plantMutations, type Mutation } from '../../src/base/mutations.js';
-import { campaign, runSeed, Totals } from './cluster/campaign.js';
+import { campaign, runSeed, Totals, type Seeds } from './cluster/campaign.js';
 import { FEATURES, type Features } from './cluster/features/features.js';
 import { describeFeatures } from './cluster/features/meetings.js';
 import { FAULTS_MS, type RunResult } from './cluster/run.js';
 import { shrink } from './cluster/shrink.js';
-import { FAULTS, type Fault } from './cluster/swarm.js';
+import { FAULTS } from './cluster/swarm.js';
 
 const usage = (
   command: string,
@@ -20,7 +20,7 @@ the healing, that no acknowledged write is lost, and that each key's history is 
 Each seed also chooses any set of six features. A feature's flag turns it on or off in every run.
   --seeds N         number of seeds (100)
   --first-seed K    first seed (1)
-  --fault KIND      only seeds whose runs may have this fault, without zones and mirrors: node-change, ...
+  --fault KIND      only seeds whose runs may have this fault: node-change, power-loss, rewind, ...
   --zones yes|no    zones that are 30 to 150 ms apart, and get lost
   --queries yes|no  indexes and queries
   --feeds yes|no    feeds to receivers that fail
@@ -45,6 +45,7 @@ Examples:
   ${command} --replay 74 --verbose         run one seed again
 Exit code 0: no promise was broken. 1: one was, or most calls got no answer. 2: wrong usage.`;
 
+const CHOSEN_FAULTS: readonly string[] = [...FAULTS, 'rewind'];
 const DEFAULT_SEEDS = 100;
 const DEFAULT_FIRST_SEED = 1;
 
@@ -121,14 +122,15 @@ function read(parameters: readonly string[]) {
     if (value !== 'yes' && value !== 'no') throw new Error(`--${name}: expected yes or no, found "${value}"`);
   }
   const { fault, mutation } = values;
-  if (fault !== undefined && !(FAULTS as readonly string[]).includes(fault)) {
-    throw new Error(`--fault: expected one of ${FAULTS.join(', ')}; found "${fault}"`);
+  if (fault !== undefined && !CHOSEN_FAULTS.includes(fault)) {
+    throw new Error(`--fault: expected one of ${CHOSEN_FAULTS.join(', ')}; found "${fault}"`);
   }
-  for (const name of fault === undefined ? [] : (['zones', 'mirrors'] as const)) {
-    if (values[name] === 'yes')
-      throw new Error(`--fault: it chooses among runs without ${name}; leave out --${name} yes`);
-    values[name] = 'no';
-  }
+  const imply = (name: 'zones' | 'mirrors', value: 'yes' | 'no'): void => {
+    values[name] ??= value;
+    if (values[name] !== value) throw new Error(`--fault ${fault} needs --${name} ${value}; leave out --${name}`);
+  };
+  if (fault !== undefined) imply('mirrors', fault === 'rewind' ? 'yes' : 'no');
+  if (fault !== undefined && fault !== 'rewind') imply('zones', 'no');
   if (mutation !== undefined && !Object.hasOwn(MUTATIONS, mutation)) {
     throw new Error(`--mutation: no bug is named "${mutation}"; --list-mutations names them`);
   }
@@ -148,7 +150,7 @@ async function runMany(values: Values, output: Output): Promise<number> {
   const seeds = {
     first: Number(values['first-seed'] ?? values.seed ?? DEFAULT_FIRST_SEED),
     count: Number(values.seeds ?? DEFAULT_SEEDS),
-    fault: values.fault as Fault | undefined,
+    fault: values.fault as Seeds['fault'],
     features: featuresIn(values),
   };
   let saidMs = startedMs;

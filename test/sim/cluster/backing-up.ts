@@ -60,6 +60,7 @@ export class BackingUp {
   readonly #options: BackingUpOptions;
   readonly #target: SharedTarget;
   readonly #claims: BackupClaim[] = [];
+  #owners = new JobOwners();
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
@@ -75,6 +76,11 @@ export class BackingUp {
     this.#running = this.#run();
     this.#listen().catch((error: unknown) => this.#options.scheduler.fail(error));
     void this.#lagBehind();
+  }
+
+  /** The terms and epochs of the lost branch come again, with other owners. */
+  rewinding(): void {
+    this.#owners = new JobOwners();
   }
 
   /** The target works from now on. */
@@ -213,11 +219,10 @@ export class BackingUp {
   /** Notes whenever a node says that more can be restored than the files have, and who owns the job. */
   async #listen(): Promise<void> {
     const { cluster, scheduler, slowness } = this.#options;
-    const owners = new JobOwners();
     while (!this.#isStopped) {
       const { reach } = this;
       for (const { name, running } of cluster.hosts) {
-        owners.see(name, running?.node.backups?.job.duty ?? null);
+        this.#owners.see(name, running?.node.backups?.job.duty ?? null);
         const untilMs = running?.node.backups?.progress?.restorableUntilMs ?? 0;
         if (untilMs > revisionToMs(reach)) this.#claims.push({ untilMs, reach });
       }
@@ -260,6 +265,7 @@ export class BackingUp {
       if (spans.length > 1) reached.count('backups with a gap');
       for (let i = 0; i < RESTORES; i++) restored.push(await this.#restoreAt(files, this.#anyRevision(spans)));
     }
+    if (this.reach > 0) restored.push(await this.#restoreAt(target.files, this.reach));
     const hasGoneOn = [...target.files.keys()].some((name) => name.includes('/whole-'));
     if (hasGoneOn) reached.count('interrupted bases that became whole');
     if (hasTwoWriters(target.files)) reached.count('backups of two writers');

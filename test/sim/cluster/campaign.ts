@@ -1,7 +1,7 @@
 import { marksOf } from './coverage.js';
 import { featuresOf, type Features } from './features/features.js';
 import { Meetings } from './features/meetings.js';
-import { runMirrors } from './mirrors/run-mirrors.js';
+import { mayRewind, runMirrors } from './mirrors/run-mirrors.js';
 import { Reached } from './reached.js';
 import { runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
@@ -50,7 +50,7 @@ export interface Seeds {
   readonly first: number;
   readonly count: number;
   /** Only seeds whose runs may have this fault. */
-  readonly fault: Fault | undefined;
+  readonly fault: Fault | 'rewind' | undefined;
   /** These are on or off in every run. */
   readonly features: Partial<Features>;
 }
@@ -59,7 +59,7 @@ export interface Seeds {
 export function runSeed(given: RunOptions): Promise<RunResult> {
   const features = { ...featuresOf(given.seed), ...given.features };
   const options = { ...given, features };
-  if (features.mirrors) return runMirrors(options);
+  if (features.mirrors) return runMirrors({ ...options, hasRewind: mayRewind(given.seed) });
   return features.zones ? runZones(options) : runCluster({ ...options, hasSlowReaders: true });
 }
 
@@ -71,7 +71,7 @@ export async function campaign(
   onSeed: (result: RunResult) => void,
 ): Promise<RunResult | null> {
   for (let seed = first, done = 0; done < count && !isOver(); seed++) {
-    if (fault !== undefined && !swarmOf(seed).faults.has(fault)) continue;
+    if (fault !== undefined && !(fault === 'rewind' ? mayRewind(seed) : swarmOf(seed).faults.has(fault))) continue;
     done++;
     const result = await runSeed({ seed, features });
     totals.add(result);

@@ -196,6 +196,12 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'old sources that diverged after a forced promotion',
       'edges that diverged after a forced promotion',
       'edges that went on after a forced promotion',
+      ...['a single node', 'a cluster'].flatMap((source) =>
+        ['stopped', 'running'].map((copy) => `rewinds of ${source} to a ${copy} copy`),
+      ),
+      'mirrors that diverged after a rewind',
+      'mirrors that went on after a rewind',
+      'promotions refused after a rewind',
       'users removed',
       'users checked after a promotion',
       'strikes at failpoints',
@@ -206,7 +212,11 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
   { needs: ['mirrors', 'feeds'], marks: ['feeds of a former source checked', 'feeds of a promoted source checked'] },
   {
     needs: ['mirrors', 'backups'],
-    marks: ['restores of a former source checked', 'restores of a promoted source checked'],
+    marks: [
+      'restores of a former source checked',
+      'restores of a promoted source checked',
+      'restores checked after a rewind',
+    ],
   },
 ];
 

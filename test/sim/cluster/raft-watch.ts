@@ -71,7 +71,8 @@ interface Seen {
  * changed. Production code knows nothing of this: the watch wraps methods of its objects.
  */
 export class RaftWatch {
-  readonly #invariants = new RaftInvariants();
+  /** Null after a rewind. */
+  #invariants: RaftInvariants | null = new RaftInvariants();
   /** By group and term: the latest instant that a confirmed read was told. */
   readonly #readClocks = new Map<number, Map<number, number>>();
   /** The newest core of each member, running or not. */
@@ -100,7 +101,7 @@ export class RaftWatch {
   /** A node has read its disk; nothing has reached it yet. `isFirst`: no start before has ended well. */
   started(host: GroupHost, log: Log, isFirst: boolean): void {
     const groups = host.allGroups.filter(({ isPresent }) => isPresent);
-    if (isFirst) for (const { groupId, raft } of groups) this.#invariants.neverBegan(groupId, String(raft.id));
+    if (isFirst) for (const { groupId, raft } of groups) this.#invariants?.neverBegan(groupId, String(raft.id));
     for (const group of groups) this.#check(() => this.#startedGroup(group));
     for (const group of host.allGroups) this.#coverCores(group);
     this.#coverLog(groups, log);
@@ -108,7 +109,13 @@ export class RaftWatch {
 
   /** As in `RaftInvariants`. */
   forgot(group: number, member: number): void {
-    this.#invariants.forgot(group, String(member));
+    this.#invariants?.forgot(group, String(member));
+  }
+
+  /** All members have gone back in time, so what they did before no longer binds them. */
+  rewound(): void {
+    this.#invariants = null;
+    this.#readClocks.clear();
   }
 
   /** Replicas come and go while the node runs. */
@@ -157,7 +164,7 @@ export class RaftWatch {
     log.appendHardState = (group, replicaId, term, vote, commit) => {
       if (!watched.has(group)) return appendHardState(group, replicaId, term, vote, commit);
       const from = checked.get(replicaId) ?? 0;
-      this.#check(() => this.#invariants.commitWritten(group, from, commit, written.get(replicaId) ?? new Map()));
+      this.#check(() => this.#invariants?.commitWritten(group, from, commit, written.get(replicaId) ?? new Map()));
       checked.set(replicaId, Math.max(from, commit));
       return appendHardState(group, replicaId, term, vote, commit);
     };
@@ -183,7 +190,7 @@ export class RaftWatch {
       entries.push(entryAt(raft, index));
       this.onEntry(group.groupId, raft.entry(index), raft.termAt(index - 1));
     }
-    this.#invariants.recovered(group.groupId, name, {
+    this.#invariants?.recovered(group.groupId, name, {
       term,
       votedFor: vote === 0 ? null : String(vote),
       repairing: raft.repairing,
@@ -244,26 +251,26 @@ export class RaftWatch {
     const invariants = this.#invariants;
     const { term } = raft;
     if (seen.leaderTerm !== 0 && (raft.role !== 'leader' || seen.leaderTerm !== term)) {
-      invariants.steppedDown(group, name);
+      invariants?.steppedDown(group, name);
       seen.leaderTerm = 0;
       this.#reached.count('leaders stepped down');
     }
-    if (term !== seen.term) invariants.term(group, name, term);
+    if (term !== seen.term) invariants?.term(group, name, term);
     seen.term = term;
     if (raft.role !== 'leader') seen.lowestRevision = Infinity;
     else if (seen.leaderTerm === 0) seen.lowestRevision = this.#readBefore(group, term);
     this.#lookAtLog(seen);
     if (raft.role === 'leader' && seen.leaderTerm === 0) {
       seen.leaderTerm = term;
-      invariants.becameLeader(group, name, term);
+      invariants?.becameLeader(group, name, term);
       this.#reached.count('elections');
       this.#tell('elected', raft);
       const node = raft.configuration.member(raft.id)?.nodeId ?? name;
       this.onElection({ node, groupId: group, term, isHandedOver: this.#handedOver.get(group) === term - 1 });
     }
-    if (raft.role === 'leader' && raft.durableIndex > 0) invariants.acknowledged(group, name, raft.durableIndex);
+    if (raft.role === 'leader' && raft.durableIndex > 0) invariants?.acknowledged(group, name, raft.durableIndex);
     if (raft.commitIndex !== seen.commit) {
-      invariants.committed(group, name, raft.commitIndex);
+      invariants?.committed(group, name, raft.commitIndex);
       if (raft.role === 'leader') this.#isOnQuorum(seen, raft.commitIndex);
       seen.commit = raft.commitIndex;
     }
@@ -282,7 +289,7 @@ export class RaftWatch {
   #compacted(seen: Seen): void {
     const { raft, group, name, base, terms } = seen;
     if (raft.baseIndex <= base) return;
-    this.#invariants.compacted(group, name, raft.baseIndex);
+    this.#invariants?.compacted(group, name, raft.baseIndex);
     terms.splice(0, raft.baseIndex - base);
     seen.base = raft.baseIndex;
     this.#reached.count('logs compacted');
@@ -293,7 +300,7 @@ export class RaftWatch {
     const { lastIndex, baseIndex } = raft;
     if (baseIndex > seen.base) {
       const term = raft.termAt(baseIndex);
-      this.#invariants.snapshotInstalled(group, name, baseIndex, term);
+      this.#invariants?.snapshotInstalled(group, name, baseIndex, term);
       this.#reached.count('logs replaced by a snapshot');
       this.#tell('log replaced', raft);
       if (terms[baseIndex - seen.base - 1] === term) {
@@ -311,13 +318,13 @@ export class RaftWatch {
     // Logs that share an entry are equal up to it, which the invariants check.
     while (same > base && terms[same - base - 1] !== raft.termAt(same)) same--;
     if (same < base + terms.length) {
-      this.#invariants.truncated(group, name, same + 1);
+      this.#invariants?.truncated(group, name, same + 1);
       this.#reached.count('logs truncated');
       this.#tell('log replaced', raft);
       terms.length = same - base;
     }
     for (let index = same + 1; index <= lastIndex; index++) {
-      this.#invariants.appended(group, name, entryAt(raft, index));
+      this.#invariants?.appended(group, name, entryAt(raft, index));
       this.onEntry(group, raft.entry(index), raft.termAt(index - 1));
       const { revision } = raft.entry(index);
       if (raft.role === 'leader') this.#ceiling?.check(revision, `group ${group}, ${name} appends: revision`);
@@ -356,11 +363,11 @@ export class RaftWatch {
     }
     for (const message of messages) {
       if (message.type === 'timeout_now') this.#handedOver.set(group, message.term);
-      if (message.type === 'vote' && !message.pre) this.#invariants.voted(group, name, message.term, name);
+      if (message.type === 'vote' && !message.pre) this.#invariants?.voted(group, name, message.term, name);
       else if (message.type === 'vote_reply' && message.granted && !message.pre)
-        this.#invariants.voted(group, name, message.term, String(message.to));
+        this.#invariants?.voted(group, name, message.term, String(message.to));
       else if ((message.type === 'append_reply' || message.type === 'heartbeat_reply') && message.index > 0)
-        this.#invariants.acknowledged(group, name, message.index);
+        this.#invariants?.acknowledged(group, name, message.index);
     }
     for (const message of messages) {
       // An answer of an earlier term may tell of entries that were replaced before it left.
@@ -386,7 +393,7 @@ export class RaftWatch {
         if (rows.revision === 0 || !keys.includes(row)) keys.push(row);
       }
     }
-    this.#invariants.applied(group, name, { index, term, revision, hash: hashOf(data), keys });
+    this.#invariants?.applied(group, name, { index, term, revision, hash: hashOf(data), keys });
   }
 
   /** What a leader commits is on the disks of a majority, as far as they have told their cores. */

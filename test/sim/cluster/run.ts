@@ -102,6 +102,8 @@ export interface RunOptions {
   readonly features?: Partial<Features>;
   /** Whether it gets the faults of `drawSlowReaders`. By default not; in a campaign it does. */
   readonly hasSlowReaders?: boolean;
+  /** Whether the source of a run with mirrors is rewound. By default not; in a campaign, `mayRewind` decides. */
+  readonly hasRewind?: boolean;
 }
 
 export interface RunResult {

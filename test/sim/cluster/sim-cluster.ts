@@ -183,6 +183,8 @@ export class SimCluster {
   hasLeapt = false;
   /** The only node whose disk may lose data. */
   damaged: Host | null = null;
+  /** A copy of all disks exists, and will be put back. */
+  hasCopy = false;
   /** As --auth-max-age. */
   authMaxAgeMs = 60_000;
   /** What a client gets that comes to the node as this user. */
@@ -506,6 +508,20 @@ export class SimCluster {
   setDisk(host: Host, disk: SimDisk): void {
     assert(host.isDown, `${host.name} is down`);
     host.machine = host.machine.next(this.#prng.fork(), disk);
+  }
+
+  /** Copies all disks at one instant. The result puts the copies back, for which all nodes must be down. */
+  copyDisks(prng: Prng): () => void {
+    const copies = this.hosts.map((host) => ({ host, disk: host.machine.disk.crashImage(prng) }));
+    this.hasCopy = true;
+    return () => {
+      for (const { host, disk } of copies) {
+        disk.capacityBytes = host.machine.disk.capacityBytes;
+        this.setDisk(host, disk);
+      }
+      this.hasCopy = false;
+      this.#watch.rewound();
+    };
   }
 
   /** The disk of a node that is down has lost some of what the node has promised. */

@@ -3,6 +3,8 @@
 // A forced promotion forks the history: the old source may go on, and so does the new one. Each of
 // the two lines is a branch. An answer must fit one branch as a whole, and the state of its node says
 // which one.
+//
+// A rewind forks the history too. No node's state tells these branches apart, so the time of the answer does.
 
 import type { MirrorState } from '../../../../src/mirror/state.js';
 import { InvariantViolation } from '../invariant-violation.js';
@@ -22,8 +24,10 @@ export interface Fork {
 }
 
 export interface Branch {
-  /** Null for the first branch. */
+  /** Null unless a forced promotion begins the branch. */
   readonly fork: Fork | null;
+  /** The time of the rewind that begins the branch. */
+  readonly rewoundMs?: number;
   /** It must have the rows of all committed transactions. */
   readonly history: RowHistory;
 }
@@ -31,11 +35,14 @@ export interface Branch {
 /** What a node knows of its cluster at one moment. */
 export type Standpoint = Pick<MirrorState, 'history' | 'mark'>;
 
-/** A mirror that has taken a new history shows the old one until its copy ends. A source has no mark. */
-export function branchOf(branches: readonly Branch[], { history, mark }: Standpoint): number {
+/**
+ * The branch that a node shows of the source at the time `atMs`. A mirror that has taken a new history shows the
+ * old one until its copy ends. A source has no mark.
+ */
+export function branchOf(branches: readonly Branch[], { history, mark }: Standpoint, atMs: number): number {
   const ids = history === null ? [] : [history, ...history.ancestors].map(({ id }) => id);
-  return branches.findLastIndex(
-    ({ fork }) => fork === null || (ids.includes(fork.historyId) && (mark?.revision ?? Infinity) >= fork.floor),
+  return branches.findLastIndex(({ fork, rewoundMs = -Infinity }) =>
+    fork === null ? atMs >= rewoundMs : ids.includes(fork.historyId) && (mark?.revision ?? Infinity) >= fork.floor,
   );
 }
 

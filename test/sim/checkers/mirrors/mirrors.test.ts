@@ -29,7 +29,7 @@ function forcedWith(...rows: Item[]): Branch {
 /** A transaction writes x and y @20, and is answered at 100 ms. y expires @30. */
 function verdict(note: (checker: MirrorChecker) => void, ...later: Branch[]): string {
   const checker = new MirrorChecker();
-  for (const item of [X20, Y20]) checker.written({ ...item, standpoint: OLD, returnedMs: 100 });
+  for (const item of [X20, Y20]) checker.written({ ...item, standpoint: OLD, invokedMs: 0, returnedMs: 100 });
   note(checker);
   try {
     checker.check([{ fork: null, history: historyOf(X10, X20, Y20) }, ...later]);
@@ -88,7 +88,7 @@ test('a watch that skips or repeats an event is found', () => {
 
 test('an answered write that a planned promotion loses is found', () => {
   const lose = (checker: MirrorChecker): void => {
-    checker.written({ key: 'x', revision: 21, value: '4', standpoint: OLD, returnedMs: 110 });
+    checker.written({ key: 'x', revision: 21, value: '4', standpoint: OLD, invokedMs: 0, returnedMs: 110 });
     checker.promoted();
   };
   assert.match(verdict(lose), /^planned-promotion-loses-nothing/);

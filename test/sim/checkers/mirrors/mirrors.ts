@@ -3,7 +3,7 @@
 // Clients do not learn the outcome of each write, and nodes drop old versions. So the answers are
 // only noted while a run lasts. At its end they are compared with the rows of the source's committed
 // entries. Revisions of different partitions need not follow real time, so freshness is judged for
-// each key alone. After a forced promotion there are two histories (branches.ts).
+// each key alone. After a forced promotion or a rewind there are two histories (branches.ts).
 
 import { InvariantViolation } from '../invariant-violation.js';
 import type { RowHistory } from '../queries/row-history.js';
@@ -64,6 +64,7 @@ export interface AnsweredWrite {
   readonly value: string | null;
   /** Of its node, when it was called. */
   readonly standpoint: Standpoint;
+  readonly invokedMs: number;
   readonly returnedMs: number;
 }
 
@@ -114,25 +115,26 @@ export class MirrorChecker {
     checkForks(branches);
     const replays = branches.map(({ history }) => new Replay(history));
     const rule = this.#promotions > 0 ? LOSES_NOTHING : 'durability';
-    const within = (span: Span, check: (branch: number) => void): void =>
-      mustFitOne(branchOf(branches, span[0]), branchOf(branches, span[1]), check);
     for (const noted of this.#noted) {
       if ('write' in noted) {
         // A mirror may forward a write to a new source before it shows that history.
-        const first = branchOf(branches, noted.write.standpoint);
-        mustFitOne(first, branches.length - 1, (i) => replays[i]!.write(noted.write, rule));
+        const { standpoint, invokedMs, returnedMs } = noted.write;
+        const last = branches.findLastIndex(({ rewoundMs = -Infinity }) => returnedMs >= rewoundMs);
+        mustFitOne(branchOf(branches, standpoint, invokedMs), last, (i) => replays[i]!.write(noted.write, rule));
         continue;
       }
       const { call, read } = noted;
+      const first = branchOf(branches, call.span[0], call.invokedMs - call.stalenessMs);
+      const last = branchOf(branches, call.span[1], call.returnedMs);
       // An absent key of one branch may fit a later deletion of the other by chance, so such an answer binds nobody.
-      const isCertain = branchOf(branches, call.span[0]) === branchOf(branches, call.span[1]);
-      within(call.span, (i) => {
+      const isCertain = first === last;
+      mustFitOne(first, last, (i) => {
         if (read.kind === 'snapshot') checkFloor(branches[i]!, call.what, read.revision);
         replays[i]!.read({ ...call, isLinearizable: call.isLinearizable && isCertain }, read);
       });
     }
     for (const watch of this.#watches) {
-      within(watch.span, (i) => {
+      mustFitOne(branchOf(branches, watch.span[0], -Infinity), branchOf(branches, watch.span[1], Infinity), (i) => {
         // A watch may learn only with its first read that its history is gone.
         if (watch.upTo > watch.from || watch.events.length > 0) checkFloor(branches[i]!, watch.what, watch.from);
         checkWatch(branches[i]!.history, watch);

@@ -43,6 +43,12 @@ export class WrittenEntries {
     return rows;
   }
 
+  copy(): WrittenEntries {
+    const copy = new WrittenEntries();
+    for (const [name, link] of this.#links) copy.#links.set(name, link);
+    return copy;
+  }
+
   /** The log that ends with this entry, oldest first. Logs that share an entry are equal up to it. */
   upTo(group: number, lastIndex: number, lastTerm: number): WrittenEntry[] {
     const entries: WrittenEntry[] = [];

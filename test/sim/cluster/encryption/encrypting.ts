@@ -140,7 +140,8 @@ export class Encrypting implements ClusterKeys {
       return keys === null ? undefined : this.startWithWrongKeys(host, keys, end);
     }
     // A disk that is set back needs the keys that it had then.
-    if (cluster.damaged !== host) cluster.reached.count('keys removed', this.files.removeUnneeded(host));
+    if (cluster.damaged !== host && !cluster.hasCopy)
+      cluster.reached.count('keys removed', this.files.removeUnneeded(host));
     if (fault === 'key-change') this.#changeFirstKey(host, prng);
     cluster.kill(host, end);
     await this.#scheduler.sleep(durationMs);

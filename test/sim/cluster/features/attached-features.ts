@@ -33,6 +33,7 @@ export class AttachedFeatures {
   readonly #encrypting: Encrypting | null;
   readonly #backingUp: BackingUp | null;
   readonly #feeding: Feeding | null;
+  #isRewound = false;
 
   constructor(options: AttachOptions) {
     this.#options = options;
@@ -66,6 +67,13 @@ export class AttachedFeatures {
     await this.#encrypting?.run(faults);
   }
 
+  /** The cluster is down, and is about to go back to older directories. Its backup may be refused from now on. */
+  rewinding(): void {
+    this.#isRewound = true;
+    this.#backingUp?.rewinding();
+    this.#feeding?.rewinding();
+  }
+
   /** The backup target and the receivers work from now on. */
   heal(): void {
     this.#backingUp?.heal();
@@ -74,12 +82,12 @@ export class AttachedFeatures {
 
   /** Resolves when the cluster keeps its backup for good. The last write of a run must come later. */
   async settle(): Promise<void> {
-    await this.#backingUp?.end();
+    if (!this.#isRewound) await this.#backingUp?.end();
   }
 
   /** Runs the world until backup and feeds have the last write, and checks all features. A node may restart. */
   async finish(newest: number): Promise<void> {
-    await this.#awaitBackup(newest);
+    if (!this.#isRewound) await this.#awaitBackup(newest);
     await this.#backingUp?.check();
     await this.#awaitFeeds(newest);
     this.#feeding?.check();

@@ -42,7 +42,7 @@ export class FeedWorld {
   readonly #options: FeedWorldOptions;
   /** By the address of the sink. Those that were deleted stay. */
   readonly #feeds = new Map<string, OperatedFeed>();
-  readonly #owners = new JobOwners();
+  #owners = new JobOwners();
 
   constructor(options: FeedWorldOptions) {
     this.#options = options;
@@ -62,9 +62,15 @@ export class FeedWorld {
 
   /** Throws a `HistoryViolation` if a receiver has not got what the clients have written. */
   check(): void {
-    const feeds = [...this.#feeds.values()];
+    const feeds = [...this.#feeds.values()].filter(({ isAbandoned }) => !isAbandoned);
     const [runs, folders] = [feeds.flatMap((feed) => feed.runs), feeds.flatMap((feed) => feed.folder ?? [])];
     this.#options.oracle.checkFeeds(runs, folders);
+  }
+
+  /** No later check looks at the feeds so far, or at the owners of their job. */
+  abandonAll(): void {
+    for (const feed of this.#feeds.values()) feed.isAbandoned = true;
+    this.#owners = new JobOwners();
   }
 
   /** Notes what each node says of the feeds, and checks who runs them and what history is held. */

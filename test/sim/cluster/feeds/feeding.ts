@@ -16,6 +16,7 @@ export class Feeding {
   readonly #world: FeedWorld;
   /** By name: the feed that an operator works on, or null before the first one. */
   readonly #current = new Map<string, OperatedFeed | null>();
+  #operators = 0;
   #goal = Infinity;
   #isHealed = false;
 
@@ -26,8 +27,19 @@ export class Feeding {
 
   start(): void {
     const { prng, scheduler } = this.#options;
-    const operators = Array.from({ length: prng.pick([1, 2, 3]) }, (_, i) => this.#operate(`feed${i + 1}`));
+    const operators = Array.from({ length: prng.pick([1, 2, 3]) }, () => this.#operate(`feed${++this.#operators}`));
     Promise.all(operators).catch((error: unknown) => scheduler.fail(error));
+  }
+
+  /**
+   * Definitions and checkpoints go back with the data, and a receiver may then have changes of both branches.
+   * So the feeds so far are checked now. They keep running unchecked, and new operators create further ones.
+   */
+  rewinding(): void {
+    this.check();
+    this.#world.abandonAll();
+    this.#current.clear();
+    this.start();
   }
 
   /** From now on the receivers work, and the operators only resume what has stopped. */

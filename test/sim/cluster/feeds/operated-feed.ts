@@ -6,6 +6,7 @@ import type { FeedFolder } from '../../checkers/feed-files.js';
 import type { FedBatch, FeedRun, FeedStart } from '../../checkers/feeds.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { compareKeys } from '../../checkers/scan.js';
+import { never } from '../../ports/scheduler.js';
 import { OperatorCalls } from '../operator-calls.js';
 import { ADMINISTRATOR } from '../sim-cluster.js';
 import { filesOf, messageOf } from './fed-json.js';
@@ -43,6 +44,8 @@ interface Seen {
  */
 export class OperatedFeed {
   readonly shape: FeedShape;
+  /** If true, no call of the operator is sent or ends any more. */
+  isAbandoned = false;
   readonly #options: OperatedFeedOptions;
   readonly #calls: OperatorCalls;
   /** Of run 1, 2 and so on. */
@@ -187,7 +190,7 @@ export class OperatedFeed {
 
   /** Asks until a node answers. Resolves with null if that answer is the `refusal`. */
   async #insist<T>(call: (feeds: Feeds, by: Identity | null) => Promise<T>, refusal?: ErrorCode): Promise<T | null> {
-    for (;;) {
+    while (!this.isAbandoned) {
       const answer = await this.#calls.ask(async ({ feeds, access: { known } }) => {
         try {
           return { result: await call(feeds!, known.isEnabled ? known.ofUser(ADMINISTRATOR) : null) };
@@ -200,5 +203,6 @@ export class OperatedFeed {
       await this.#calls.settled();
       await this.#options.scheduler.sleep(RETRY_MS * this.#options.slowness);
     }
+    return never();
   }
 }

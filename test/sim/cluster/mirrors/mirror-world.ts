@@ -59,6 +59,13 @@ interface Era {
   readonly fork: Fork | null;
 }
 
+export interface Rewind {
+  readonly site: Site;
+  readonly atMs: number;
+  /** All that was committed until then. */
+  readonly lost: RowHistory;
+}
+
 export class MirrorWorld implements ClientWorld {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
@@ -75,6 +82,10 @@ export class MirrorWorld implements ClientWorld {
   /** The first mirror. */
   readonly b: Site;
   readonly edge: Site | null = null;
+  /** A world has at most one, and then no forced promotion. */
+  rewind: Rewind | null = null;
+  /** Is called when the source is down, before it loses its branch. */
+  onRewind: () => void = () => {};
   readonly #isStandby: boolean;
   readonly #pastEras: Era[] = [];
 
@@ -141,6 +152,11 @@ export class MirrorWorld implements ClientWorld {
   /** Of the last forced promotion. */
   get fork(): Fork | null {
     return this.#pastEras.findLast(({ fork }) => fork !== null)?.fork ?? null;
+  }
+
+  /** The last event that may have lost answered writes. */
+  get lastLoss(): Fork | Rewind | null {
+    return this.fork ?? this.rewind;
   }
 
   get promotions(): number {
@@ -241,17 +257,25 @@ export class MirrorWorld implements ClientWorld {
 
   /**
    * Waits until each node of each mirror shows every answered write, and has heard of the source just now.
-   * After a forced promotion a mirror may diverge instead, and the old source may have answered writes.
+   * After a forced promotion or a rewind a mirror may diverge instead, and answered writes may be lost.
    */
   async catchUp(): Promise<void> {
     const read = await this.run(this.insist('the source serves', () => this.clients.read(this.source, {}, '')));
-    const isForked = this.fork !== null;
+    const isForked = this.lastLoss !== null;
     const newest = Math.max(isForked ? 0 : this.writers.newest, read.kind === 'snapshot' ? read.revision : 0);
     const hasAll = (site: Site): boolean =>
       site.nodes.every(({ mirror }) => mirror.role.isMirror && mirror.status().revision >= newest) &&
       site.status().state === 'following';
     const isDone = (site: Site): boolean => hasAll(site) || (isForked && site.hasDiverged);
+    // A mark of the lost branch may be above the revisions of the source.
+    if (this.rewind !== null) await this.run(this.meet(this.mirrors));
     await this.until(`the mirror reaches ${newest}`, () => this.mirrors.every(isDone), CATCH_UP_MS);
+  }
+
+  /** Resolves when each of these mirrors has answered a linearizable read, or has diverged. */
+  async meet(mirrors: readonly Site[]): Promise<void> {
+    const hear = async (site: Site): Promise<unknown> => site.hasDiverged || this.clients.get(site, 'a/0');
+    await Promise.all(mirrors.map((site) => this.insist(`${site.name} meets the source`, () => hear(site))));
   }
 
   /** Promotes the mirror. Rejects with the refusal. */
@@ -269,6 +293,12 @@ export class MirrorWorld implements ClientWorld {
     const fork = forced ? { historyId, mark: revision, floor: firstRevision - 1, isExact } : null;
     this.#pastEras.push({ site: this.source, lastRevision: revision, fork });
     this.checker.promoted();
+  }
+
+  /** The source is down without intents, and is about to get older directories. */
+  rewinding(): void {
+    this.onRewind();
+    this.rewind = { site: this.source, atMs: this.scheduler.nowMs, lost: this.historyAt(this.source) };
   }
 
   /** Reads all keys at all sites, and checks all answers so far. Nobody may write, and all nodes must be up. */
@@ -309,7 +339,11 @@ export class MirrorWorld implements ClientWorld {
       branches.push({ fork, history: historyOf([...eras.slice(0, i), { ...era, lastRevision: Infinity }]) });
       fork = era.fork;
     }
-    return branches;
+    if (this.rewind === null) return branches;
+    return [
+      { fork: null, history: this.rewind.lost },
+      { ...branches[0]!, rewoundMs: this.rewind.atMs },
+    ];
   }
 
   get #state(): string {

@@ -21,11 +21,14 @@ import { drawSiteFaults, inflictOnSites, type SiteFaults } from './site-faults.j
 import { SiteOracle } from './site-oracle.js';
 import type { Site } from './site.js';
 import { drawLayout, drawZoneLoss, loseZone } from './source-zones.js';
-import { checkDiverged, drawSwitches, switchOver, type Switch } from './switches.js';
+import { checkDiverged, drawSwitches, switchOver, withRewind, type Switch } from './switches.js';
 
 export const MIRROR_FAULTS_MS = 15_000;
 /** Seeds these runs apart from the others. */
 const MIRROR_SEEDS = 2 ** 51;
+/** The same for rewinds, and the share of runs that have one. */
+const REWIND_SEEDS = 2 ** 37;
+const REWIND_SHARE = 0.35;
 const DAY_MS = 86_400_000;
 /** Clients go on for so long after the faults, so that a mirror that was away answers them too. */
 const CALM_MS = 1500;
@@ -50,21 +53,32 @@ interface Plan {
   readonly zoneLosses: readonly PlannedFault<ZoneLoss>[];
 }
 
+/** Whether the source is rewound, if the seed's run in a campaign has mirrors. */
+export function mayRewind(seed: number): boolean {
+  return new Prng(REWIND_SEEDS + seed).chance(REWIND_SHARE);
+}
+
 /** By default the seed decides about indexes, and the run has no other feature. */
 export async function runMirrors(options: RunOptions, changes: WorldShape = {}): Promise<RunResult> {
-  const { seed, only, untilMs = MIRROR_FAULTS_MS } = options;
+  const { seed, only, untilMs = MIRROR_FAULTS_MS, hasRewind = false } = options;
   const prng = new Prng(MIRROR_SEEDS + seed);
   const drawn = drawWorkload(prng.fork());
   const features = { ...NO_FEATURES, queries: drawn.hasIndexes, ...options.features, mirrors: true };
   const load = { ...drawn, hasIndexes: features.queries, isMarked: features.encryption };
   const shape = { ...drawShape(prng.fork(), load, features), ...changes };
   const faults = shortened(drawMirrorFaults(prng.fork(), MIRROR_FAULTS_MS), only, untilMs);
-  const switches = shortened(drawSwitches(prng.fork(), shape.kind === 'standby' ? MIRROR_FAULTS_MS : 0), only, untilMs);
+  const promotions = drawSwitches(prng.fork(), shape.kind === 'standby' ? MIRROR_FAULTS_MS : 0);
+  const switches = shortened(
+    hasRewind ? withRewind(promotions, prng.fork(), MIRROR_FAULTS_MS) : promotions,
+    only,
+    untilMs,
+  );
   const world = new MirrorWorld(shape);
   const workload = new MirrorWorkload(world, prng.fork(), load);
   const ofSites = world.sites.map((site, i): SitePlan => {
     const dice = prng.fork();
-    const { disks, ambushes } = drawSiteFaults(dice, site, FIRST_SITE_NUMBER + 100 * i, MIRROR_FAULTS_MS);
+    // The faults that damage a disk keep track of it, and could not follow a rewind.
+    const { disks, ambushes } = drawSiteFaults(dice, site, FIRST_SITE_NUMBER + 100 * i, MIRROR_FAULTS_MS, !hasRewind);
     const isEdge = site.following?.standby === '';
     const attached = new AttachedFeatures({
       cluster: site.cluster,
@@ -154,6 +168,8 @@ async function live(
   untilMs: number,
 ): Promise<void> {
   const { scheduler } = world;
+  const ofSource = (): AttachedFeatures => ofSites.find(({ site }) => site === world.source)!.attached;
+  world.onRewind = () => ofSource().rewinding();
   await world.startSource();
   await world.run(workload.fill());
   const fail = (error: unknown): void => scheduler.fail(error);
@@ -175,7 +191,7 @@ async function live(
   );
   await world.catchUp();
   for (const loss of zoneLosses) await loseZone(world, loss);
-  await world.run(ofSites.find(({ site }) => site === world.source)!.attached.settle());
+  await world.run(ofSource().settle());
   await world.pass(CALM_MS);
   workload.stop();
   await world.run(working);

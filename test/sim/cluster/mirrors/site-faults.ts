@@ -27,8 +27,14 @@ export interface SiteFaults {
 }
 
 /** They are numbered from `firstNumber`, and are fewer than 100. */
-export function drawSiteFaults(prng: Prng, site: Site, firstNumber: number, durationMs: number): SiteFaults {
-  const possible = site.cluster.hosts.length < 3 ? OF_ANY_DISK : DISK_FAULTS;
+export function drawSiteFaults(
+  prng: Prng,
+  site: Site,
+  firstNumber: number,
+  durationMs: number,
+  mayLoseData: boolean,
+): SiteFaults {
+  const possible = site.cluster.hosts.length >= 3 && mayLoseData ? DISK_FAULTS : OF_ANY_DISK;
   const faults = new Set(prng.chance(DISK_SHARE) ? possible.filter(() => prng.chance(0.6)) : []);
   const disks = drawFaultPlan(prng, { faults, faultEveryMs: prng.pick([1000, 3000]) }, durationMs).map((fault, i) => ({
     ...fault,

@@ -2,6 +2,7 @@ import type { BackupClaim, Restored } from '../../checkers/backups.js';
 import type { FeedFolder } from '../../checkers/feed-files.js';
 import type { FeedRun } from '../../checkers/feeds.js';
 import { findInClaims, findInFeedFolder, findInFeedRun, findInRestore } from '../../checkers/mirrors/deliveries.js';
+import type { RowHistory } from '../../checkers/queries/row-history.js';
 import { HistoryViolation } from '../check-history.js';
 import type { Oracle } from '../features/oracle.js';
 import type { MirrorWorld } from './mirror-world.js';
@@ -40,10 +41,17 @@ export class SiteOracle implements Oracle {
     this.#count('feeds', runs.length + folders.length);
   }
 
+  /** After a rewind the backup has either stopped in the lost branch, or has nothing of it. It never mixes the two. */
   checkBackup(restored: readonly Restored[], claims: readonly BackupClaim[]): void {
-    const history = this.#world.historyAt(this.#site);
-    for (const state of restored) this.#judge('backup', findInRestore(state, history));
-    this.#judge('backup', findInClaims(claims, history));
+    const { rewind, reached } = this.#world;
+    const branches = [this.#world.historyAt(this.#site), ...(rewind?.site === this.#site ? [rewind.lost] : [])];
+    const mustFitOne = (find: (history: RowHistory) => string | null): void => {
+      const problems = branches.map(find);
+      if (!problems.includes(null)) this.#judge('backup', problems.join('; and in the lost branch, '));
+    };
+    mustFitOne((history) => restored.map((state) => findInRestore(state, history)).find(Boolean) ?? null);
+    mustFitOne((history) => findInClaims(claims, history));
+    if (branches.length > 1) reached.count('restores checked after a rewind', restored.length);
     this.#count('restores', restored.length);
   }
 

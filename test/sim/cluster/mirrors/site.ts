@@ -4,7 +4,7 @@ import type { MirrorStatusJson } from '../../../../src/base/mirror-json.js';
 import type { Prng } from '../../../../src/base/prng.js';
 import { jsonProblem } from '../../../../src/codec/json-scan.js';
 import { groupIds, META_GROUP } from '../../../../src/groups/group-ids.js';
-import { USER_DATA } from '../../../../src/lsm/row-key.js';
+import { TRANSACTIONS, USER_DATA } from '../../../../src/lsm/row-key.js';
 import type { Node, NodeOptions } from '../../../../src/node/node.js';
 import { Metrics } from '../../../../src/observability/metrics.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
@@ -50,9 +50,9 @@ export class Site {
   /** The highest revision of a user's row in any log, also in an entry that was never committed. */
   highestRow = 0;
   readonly #scheduler: Scheduler;
-  readonly #entries = new WrittenEntries();
+  #entries = new WrittenEntries();
   /** By group: the last entry that any replica has applied. */
-  readonly #applied = new Map<number, { readonly index: number; readonly term: number }>();
+  #applied = new Map<number, { readonly index: number; readonly term: number }>();
   readonly #marks = new WeakMap<Node, number>();
   readonly #beganAtMs: number;
   #mark = 0;
@@ -152,9 +152,29 @@ export class Site {
 
   /** The users' rows in the committed entries of all partitions. */
   committedRows(): Row[] {
+    return this.#rowsOf(USER_DATA);
+  }
+
+  get hasIntents(): boolean {
+    const last = new Map(this.#rowsOf(TRANSACTIONS).map(({ key, payload }) => [key, payload]));
+    return [...last].some(([key, payload]) => key.startsWith('lock/') && payload !== null);
+  }
+
+  /** As `SimCluster.copyDisks`. The committed rows go back with the disks. */
+  copyDirectories(prng: Prng): () => void {
+    const putBack = this.cluster.copyDisks(prng);
+    const [entries, applied] = [this.#entries.copy(), new Map(this.#applied)];
+    return () => {
+      putBack();
+      this.#entries = entries;
+      this.#applied = applied;
+    };
+  }
+
+  #rowsOf(wanted: number): Row[] {
     const groups = groupIds(this.cluster.groups).filter((group) => group !== META_GROUP);
     const entries = groups.flatMap((group) => this.#committed(group));
-    return entries.flatMap(({ rows }) => rows.filter(({ namespace }) => namespace === USER_DATA));
+    return entries.flatMap(({ rows }) => rows.filter(({ namespace }) => namespace === wanted));
   }
 
   #committed(group: number): WrittenEntry[] {

@@ -1,6 +1,6 @@
 // An operator promotes the standby while faults go on, and later the former source again (rule
 // planned-promotion-loses-nothing). The last promotion of a run may be forced (rule
-// forced-promotion-keeps-its-mark).
+// forced-promotion-keeps-its-mark). Or the source is rewound, after which the operator may try a planned promotion.
 
 import assert from 'node:assert/strict';
 import { errorOrThrow } from '../../../../src/base/errors.js';
@@ -14,11 +14,16 @@ import { cutPairs, restart } from '../faults/inflict.js';
 import type { Host } from '../sim-cluster.js';
 import { Infliction, type MirrorFault } from './mirror-faults.js';
 import type { MirrorWorld } from './mirror-world.js';
+import { rewind } from './rewind.js';
+import type { Site } from './site.js';
 
-export type Switch = PlannedFault<'planned-promotion' | 'forced-promotion'>;
+export type Switch = PlannedFault<'planned-promotion' | 'forced-promotion' | 'rewind'>;
 
 /** The switches have the numbers from here on in the plan. */
 const FIRST_NUMBER = 101;
+const REWIND_NUMBER = 111;
+/** A copy is up to this old when it is put back. With the first age, a mirror may have nothing that gets lost. */
+const COPY_AGES_MS = [20, 500, 3000];
 const POLL_MS = 100;
 /** Faults last for a part of this time, and a promotion must end in the rest. */
 const PROMOTION_MS = 60_000;
@@ -46,13 +51,29 @@ export function drawSwitches(prng: Prng, durationMs: number): Switch[] {
     });
 }
 
+/** Adds a rewind in the first `durationMs`. The promotions are all planned then, and at most one comes after it. */
+export function withRewind(switches: readonly Switch[], prng: Prng, durationMs: number): Switch[] {
+  const atMs = (0.1 + 0.6 * prng.unit()) * durationMs;
+  const ageMs = prng.unit() * prng.pick(COPY_AGES_MS);
+  const planned = switches.map((each): Switch => ({ ...each, fault: 'planned-promotion', durationMs: 0 }));
+  const after = planned.filter((each) => each.atMs >= atMs).slice(0, 1);
+  return [
+    ...planned.filter((each) => each.atMs < atMs),
+    { number: REWIND_NUMBER, atMs, fault: 'rewind', durationMs: ageMs, dice: prng.uint32() },
+    // The standby may not have met the rewound source by then.
+    ...after.map((each) => ({ ...each, atMs })),
+  ];
+}
+
 /** Each switch begins at its time, or when the one before has ended. */
 export async function switchOver(world: MirrorWorld, switches: readonly Switch[]): Promise<void> {
   const { scheduler } = world;
   const beganMs = scheduler.nowMs;
   for (const planned of switches) {
     await scheduler.sleep(Math.max(0, beganMs + planned.atMs - scheduler.nowMs));
-    await (planned.fault === 'forced-promotion' ? loseSource(world, planned) : promote(world, false));
+    if (planned.fault === 'rewind') await rewind(world, planned);
+    else if (planned.fault === 'forced-promotion') await loseSource(world, planned);
+    else await promote(world, false);
   }
 }
 
@@ -112,9 +133,13 @@ async function stallBeforeMark({ mirror, scheduler }: MirrorWorld): Promise<Host
 /** Repeats the call until it succeeds. A forced one may find that a planned one has ended meanwhile. */
 async function promote(world: MirrorWorld, force: boolean): Promise<void> {
   const { scheduler, reached, mirror } = world;
+  const isRewound = world.rewind !== null;
+  // Only the rewound source itself can tell an edge that it has lost changes.
+  if (isRewound && world.edge !== null) await world.meet([world.edge]);
   const endMs = scheduler.nowMs + PROMOTION_MS;
   let answer = await askOnce(world, force);
   while (typeof answer === 'string') {
+    if (isRewound && mirror.hasDiverged) return reached.count('promotions refused after a rewind');
     assert.ok(scheduler.nowMs < endMs, `liveness: no promotion within ${PROMOTION_MS} ms: ${answer}`);
     await scheduler.sleep(POLL_MS);
     answer = await askOnce(world, force);
@@ -154,11 +179,15 @@ async function askOnce(
 }
 
 /**
- * Checks the mirrors after a forced promotion, when each follows or has diverged. The answers of those
+ * Checks the mirrors after a forced promotion or a rewind, when each follows or has diverged. The answers of those
  * that follow are checked as all others are.
  */
 export async function checkDiverged(world: MirrorWorld): Promise<void> {
   const { fork, source, reached } = world;
+  for (const site of world.rewind === null ? [] : world.mirrors) {
+    reached.count(`mirrors that ${site.hasDiverged ? 'diverged' : 'went on'} after a rewind`);
+    if (site.hasDiverged) await checkTakesNoWrites(world, site);
+  }
   if (fork === null) return;
   const { ancestors } = source.node.mirror.role.state.history!;
   for (const site of world.mirrors) {
@@ -170,12 +199,16 @@ export async function checkDiverged(world: MirrorWorld): Promise<void> {
       throw new InvariantViolation(KEEPS_ITS_MARK, `${site.name} has diverged with nothing above ${fork.mark}`);
     }
     if (site !== world.edge && site.highestRow > fork.mark) reached.count('forced promotions that lost writes');
-    // Each write goes to any node.
-    const writes = ['a/0', 'a/1', 'b/0', 'b/1', 'c/0', 'c/1'].map((key) =>
-      world.writers.write(site, 'single', [{ key, value: '0' }]),
-    );
-    if ((await world.run(Promise.all(writes))).some((answer) => answer !== null)) {
-      throw new InvariantViolation(KEEPS_ITS_MARK, `${site.name} has diverged, and still takes writes`);
-    }
+    await checkTakesNoWrites(world, site);
+  }
+}
+
+async function checkTakesNoWrites(world: MirrorWorld, site: Site): Promise<void> {
+  // Each write goes to any node.
+  const writes = ['a/0', 'a/1', 'b/0', 'b/1', 'c/0', 'c/1'].map((key) =>
+    world.writers.write(site, 'single', [{ key, value: '0' }]),
+  );
+  if ((await world.run(Promise.all(writes))).some((answer) => answer !== null)) {
+    throw new InvariantViolation(KEEPS_ITS_MARK, `${site.name} has diverged, and still takes writes`);
   }
 }

@@ -6,7 +6,6 @@ import type { Role } from '../../../../src/access/roles.js';
 import { errorOrThrow } from '../../../../src/base/errors.js';
 import type { Prng } from '../../../../src/base/prng.js';
 import type { Node } from '../../../../src/node/node.js';
-import type { Fork } from '../../checkers/mirrors/branches.js';
 import { ADMINISTRATOR } from '../sim-cluster.js';
 import type { MirrorWorld } from './mirror-world.js';
 
@@ -20,8 +19,8 @@ const KNOWN_MS = 10_000;
 interface Known {
   readonly token: string;
   readonly isRemoved: boolean;
-  /** The last forced promotion before the change. A later one may lose it. */
-  readonly fork: Fork | null;
+  /** The last forced promotion or rewind before the change. A later one may lose it. */
+  readonly lastLoss: MirrorWorld['lastLoss'];
 }
 
 export class UserChanges {
@@ -48,14 +47,14 @@ export class UserChanges {
 
   /** No name is used twice, so a change of unknown outcome can't undo a later one. */
   async change(): Promise<void> {
-    const { clients, source, fork, reached } = this.#world;
+    const { clients, source, lastLoss, reached } = this.#world;
     const present = [...this.#users].filter(([, { isRemoved }]) => !isRemoved);
     if (present.length > 0 && this.#prng.chance(0.4)) {
       const [name, { token }] = this.#prng.pick(present);
       this.#users.delete(name);
       const answer = await clients.ask(source, ({ access }) => access.change(ADMINISTRATOR, { what: 'no-user', name }));
       if (answer === null) return;
-      this.#users.set(name, { token, isRemoved: true, fork });
+      this.#users.set(name, { token, isRemoved: true, lastLoss });
       return reached.count('users removed');
     }
     const name = `user-${++this.#lastNumber}`;
@@ -63,7 +62,7 @@ export class UserChanges {
       await node.access.change(ADMINISTRATOR, { what: 'user', name, roles: [CLERK.name] });
       return newToken(node, name);
     });
-    if (token !== null) this.#users.set(name, { token, isRemoved: false, fork });
+    if (token !== null) this.#users.set(name, { token, isRemoved: false, lastLoss });
   }
 
   /** Each node that has not diverged must come to have the users of the source, with all answered changes. */
@@ -77,7 +76,7 @@ export class UserChanges {
   }
 
   #problem(): string | null {
-    const { sites, source, fork } = this.#world;
+    const { sites, source, lastLoss } = this.#world;
     for (const node of sites.filter(({ hasDiverged }) => !hasDiverged).flatMap(({ nodes }) => nodes)) {
       const { nodeId } = node.service;
       const [expected, found] = [source.node, node].map(({ access }) =>
@@ -87,7 +86,7 @@ export class UserChanges {
       for (const [name, user] of this.#users) {
         const wanted = user.isRemoved ? 'unauthenticated' : 'ok, forbidden';
         const verdict = verdictOf(node, user.token);
-        if (user.fork === fork && verdict !== wanted)
+        if (user.lastLoss === lastLoss && verdict !== wanted)
           return `expected ${wanted} for ${name} on ${nodeId}, found ${verdict}`;
       }
     }

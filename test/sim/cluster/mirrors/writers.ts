@@ -1,7 +1,7 @@
 import { CairnError } from '../../../../src/base/errors.js';
 import type { Answer, Command } from '../../../../src/commands/command.js';
 import { hashKey } from '../../../../src/commands/key.js';
-import type { Standpoint } from '../../checkers/mirrors/branches.js';
+import type { AnsweredWrite } from '../../checkers/mirrors/mirrors.js';
 import { putOf, write } from '../../writing.js';
 import type { Clients, ClientWorld } from './clients.js';
 import type { Site } from './site.js';
@@ -15,6 +15,8 @@ export interface KeyWrite {
 }
 
 export type WriteForm = 'single' | 'batch' | 'txn';
+
+type Begin = Pick<AnsweredWrite, 'standpoint' | 'invokedMs'>;
 
 /** Writes through any node of a site, and tells the checker what was answered. */
 export class Writers {
@@ -32,23 +34,23 @@ export class Writers {
   write(site: Site, form: WriteForm, writes: readonly KeyWrite[]): Promise<Answer | null> {
     return this.#clients.ask(site, async ({ service, mirror }) => {
       const isForwarded = mirror.status().role !== 'source';
-      const standpoint = mirror.role.state;
+      const begin = { standpoint: mirror.role.state, invokedMs: this.#world.scheduler.nowMs };
       const answer = await write(service, commandOf(form, writes, service.partitionCount));
       if (answer instanceof CairnError) throw answer;
       this.#world.reached.count(`${form} write ${isForwarded ? 'through a mirror' : 'at a source'}`);
-      this.#note(form, writes, answer, standpoint);
+      this.#note(form, writes, answer, begin);
       return answer;
     });
   }
 
-  #note(form: WriteForm, writes: readonly KeyWrite[], answer: Answer, standpoint: Standpoint): void {
+  #note(form: WriteForm, writes: readonly KeyWrite[], answer: Answer, begin: Begin): void {
     const { checker, scheduler } = this.#world;
     for (const [i, { key, value }] of writes.entries()) {
       const result = answer.results?.[i] ?? answer;
       if (result instanceof CairnError || (value === null && result.deleted !== true)) continue;
       const { revision } = form === 'txn' ? answer : result;
       this.newest = Math.max(this.newest, revision);
-      checker.written({ key, revision, value, standpoint, returnedMs: scheduler.nowMs });
+      checker.written({ key, revision, value, ...begin, returnedMs: scheduler.nowMs });
     }
   }
 }
