@@ -45,6 +45,8 @@ export interface EncryptingOptions {
   readonly encryptsBackup: boolean;
   /** By default `prng` decides. */
   readonly rotationIntervalMs?: number;
+  /** As in `AttachOptions`. */
+  readonly slowness?: number;
 }
 
 export class Encrypting implements ClusterKeys {
@@ -53,15 +55,17 @@ export class Encrypting implements ClusterKeys {
   readonly #cluster: SimCluster;
   readonly #scheduler: Scheduler;
   readonly #prng: Prng;
+  readonly #slowness: number;
   readonly #disks: EncryptedDisks;
   /** The processes that get a wrong key, and how often their disk was changed before. */
   readonly #wrongStarts = new WeakMap<SimMachine, { readonly keys: KeyList; mutations: number }>();
   readonly #searches = new WeakMap<SimMachine, { readonly claim: string; readonly atMs: number }>();
 
-  constructor({ cluster, scheduler, prng, encryptsBackup, rotationIntervalMs }: EncryptingOptions) {
+  constructor({ cluster, scheduler, prng, encryptsBackup, rotationIntervalMs, slowness = 1 }: EncryptingOptions) {
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#prng = prng;
+    this.#slowness = slowness;
     this.files = new KeyFiles(prng.fork(), encryptsBackup);
     this.rotationIntervalMs = rotationIntervalMs ?? prng.pick(ROTATION_INTERVALS_MS);
     this.#disks = new EncryptedDisks(this.files.keys.map(({ id }) => id));
@@ -160,7 +164,7 @@ export class Encrypting implements ClusterKeys {
   }
 
   #poll(): void {
-    this.#scheduler.schedule(POLL_INTERVAL_MS, () => {
+    this.#scheduler.schedule(POLL_INTERVAL_MS * this.#slowness, () => {
       this.#look();
       this.#poll();
     });
@@ -176,7 +180,7 @@ export class Encrypting implements ClusterKeys {
       const status = running.node.encryption.status();
       const claim = `${status.neededKeys.join()} ${status.bytesLeft === 0}`;
       const last = this.#searches.get(machine);
-      if (last?.claim === claim && nowMs < last.atMs + SEARCH_EVERY_MS) continue;
+      if (last?.claim === claim && nowMs < last.atMs + SEARCH_EVERY_MS * this.#slowness) continue;
       this.#searches.set(machine, { claim, atMs: nowMs });
       this.#judge(this.#disks.search(name, machine.disk, status));
       const isEncrypted = status.bytesLeft === 0 && status.key !== keyName(PLAIN);

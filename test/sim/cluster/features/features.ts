@@ -12,16 +12,16 @@ export const NO_FEATURES: Features = featuresWhere(() => false);
 
 /** The runs with zones or mirrors take the most CPU time. */
 const SHARES: Readonly<Record<Feature, number>> = {
-  zones: 0.08,
+  zones: 0.04,
   queries: 0.3,
   feeds: 0.25,
   encryption: 0.25,
   backups: 0.3,
-  mirrors: 0.2,
+  mirrors: 0.15,
 };
-/** With those shares all features would meet in one seed of 10,000. So one seed in five has most of them. */
-const CROWDED_EVERY = 5;
-const CROWDED_SHARE = 0.72;
+/** With those shares all features would meet in one seed of 30,000. So one seed in six has most of them. */
+const CROWDED_EVERY = 6;
+const CROWDED_SHARE = 0.75;
 const CROWDED_SEEDS = 2 ** 38;
 /** Added to the seed of a run, these seed the generators of the features. */
 const FIRST_SEEDS: Readonly<Record<Feature, number>> = {

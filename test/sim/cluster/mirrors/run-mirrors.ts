@@ -37,7 +37,7 @@ const LOOK_MS = 25;
 const FIRST_SITE_NUMBER = 201;
 /** With shorter pauses than this, clients keep a run busy. */
 const BUSY_PAUSE_MS = 100;
-/** As in `AttachOptions`, for a run without zones. */
+const COSTLY_PAUSE_MS = 300; /** As in `AttachOptions`, for a run without zones. */
 const SLOWNESS = 2;
 
 interface SitePlan extends SiteFaults {
@@ -64,7 +64,8 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   const prng = new Prng(MIRROR_SEEDS + seed);
   const drawn = drawWorkload(prng.fork());
   const features = { ...NO_FEATURES, queries: drawn.hasIndexes, ...options.features, mirrors: true };
-  const load = { ...drawn, hasIndexes: features.queries, isMarked: features.encryption };
+  const longestPauseMs = Math.max(drawn.longestPauseMs, isCostly(features) ? COSTLY_PAUSE_MS : 0);
+  const load = { ...drawn, longestPauseMs, hasIndexes: features.queries, isMarked: features.encryption };
   const shape = { ...drawShape(prng.fork(), load, features), ...changes };
   const faults = shortened(drawMirrorFaults(prng.fork(), MIRROR_FAULTS_MS), only, untilMs);
   const promotions = drawSwitches(prng.fork(), shape.kind === 'standby' ? MIRROR_FAULTS_MS : 0);
@@ -132,7 +133,13 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   };
 }
 
-function drawShape(prng: Prng, { longestPauseMs }: MirrorWorkloadShape, { zones, feeds }: Features): WorldShape {
+/** These features take much CPU time, so their runs have slower clients and the ticks of production. */
+function isCostly({ zones, feeds, backups, encryption }: Features): boolean {
+  return zones || feeds || backups || encryption;
+}
+
+function drawShape(prng: Prng, { longestPauseMs }: MirrorWorkloadShape, features: Features): WorldShape {
+  const { zones, feeds } = features;
   const kind = prng.chance(0.4) ? 'edge' : 'standby';
   return {
     seed: prng.uint32(),
@@ -146,7 +153,7 @@ function drawShape(prng: Prng, { longestPauseMs }: MirrorWorkloadShape, { zones,
     limits: { memtableSizeBytes: prng.pick([16, 64]) * 1024, snapshotAfterEntries: prng.pick([5, 10_000]) },
     tuning: {
       // Heartbeats are most of the events of seven nodes with the tick of ordinary runs. Production has 50 ms.
-      tickMs: zones || longestPauseMs < BUSY_PAUSE_MS ? 50 : prng.pick([10, 25, 25, 50]),
+      tickMs: isCostly(features) || longestPauseMs < BUSY_PAUSE_MS ? 50 : prng.pick([10, 25, 25, 50]),
       mirror: { pageBytes: prng.pick([100, 2000, 256 << 10]) },
       // A source holds the history of a standby for as long as that of a feed.
       ...(!feeds && { feeds: { historyMs: prng.pick([2000, DAY_MS]) } }),

@@ -48,14 +48,14 @@ export class QueryWorkload {
     this.checks = new QueryChecks({ world, writes: this.#writes, indexes: this.#indexes, querying: this.#querying });
   }
 
-  /** A run that lasts longer than an ordinary one stretches the pauses of the clients by `slowness`. */
+  /** A run that lasts longer than an ordinary one stretches the pauses of the clients by `slowness`, and the operator's less. */
   start(slowness = 1): void {
     const prng = this.#prng;
     const writers = prng.pick([2, 5]);
     const clients = (count: number, pauseMs: number, act: () => Promise<unknown>): Promise<void>[] =>
       Array.from({ length: count }, () => this.#repeat(count * pauseMs * slowness, act));
     this.#running = Promise.all([
-      this.#repeat(prng.pick([200, 600, 1500]), () => this.#indexes.changeAny()),
+      this.#repeat(prng.pick([200, 600, 1500]) * Math.sqrt(slowness), () => this.#indexes.changeAny()),
       ...clients(writers, WRITE_PAUSE_MS, () => this.#writes.sendAny()),
       ...clients(ASKERS, QUESTION_PAUSE_MS, () => this.#askAny()),
     ]).catch((error: unknown) => this.#world.scheduler.fail(error));
