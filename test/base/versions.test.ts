@@ -9,6 +9,7 @@ import {
   readsFormat,
   requireFeature,
   versionOfFormat,
+  type Feature,
 } from '../../src/base/versions.js';
 
 test('each version above the lowest has a feature, and the features of a released version stay', () => {
@@ -17,6 +18,8 @@ test('each version above the lowest has a feature, and the features of a release
   }
   const ofSix = Object.entries(FEATURE_VERSIONS).flatMap(([feature, version]) => (version === 6 ? [feature] : []));
   assert.deepEqual(ofSix, ['write-claims', 'store-begin', 'backup-profiles', 'long-subjects', 'job-owners']);
+  const ofTwelve = Object.keys(FEATURE_VERSIONS).filter((feature) => FEATURE_VERSIONS[feature as Feature] === 12);
+  assert.deepEqual(ofTwelve, ['mirrors']);
 });
 
 test('the directories of release 21ecdda and of each later version have a known format (rule old-data-always-opens)', () => {

@@ -6,7 +6,7 @@ import { SETTINGS, settingsRevision } from '../../src/backup/format/names.js';
 import { revisionToMs } from '../../src/base/times.js';
 import { until } from '../integration/data-directory.js';
 import { TODAY } from './builds.js';
-import { keyFlags } from './encryption.js';
+import { backupText, keyFlags } from './encryption.js';
 import type { Nodes } from './nodes.js';
 import type { State } from './stored-state.js';
 import { initAdmin } from './users.js';
@@ -26,15 +26,15 @@ export async function backUpTo(nodes: Nodes, revision: number): Promise<void> {
 
 /**
  * A backup looks for changes of its settings once a second, apart from the keys. Resolves when its
- * newest file of settings, which must not be encrypted, has all these texts and can be restored.
+ * newest file of settings has all these texts and can be restored.
  */
 export async function backUpSettings(nodes: Nodes, address: string, texts: readonly string[]): Promise<void> {
   let newest = '';
-  await until('the backup has the settings', () => {
+  await until('the backup has the settings', async () => {
     const folder = join(address, SETTINGS);
     const names = (fs.existsSync(folder) ? fs.readdirSync(folder) : []).filter((name) => /^\d+\.json$/.test(name));
     newest = SETTINGS + (names.sort().at(-1) ?? '');
-    const text = names.length === 0 ? '' : fs.readFileSync(join(address, newest), 'utf8');
+    const text = names.length === 0 ? '' : await backupText(address, newest);
     return texts.every((each) => text.includes(each));
   });
   await restorable(nodes, Math.floor(revisionToMs(settingsRevision(newest))));

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildCommit } from '../../bench/runner/commit-build.js';
-import { HIGHEST_VERSION } from '../../src/base/versions.js';
+import { featuresOf, HIGHEST_VERSION, type Feature } from '../../src/base/versions.js';
 import { CairnClient } from '../../src/client/index.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { nameOf, type Release } from './releases.js';
@@ -28,6 +28,10 @@ export async function buildOf(release: Release): Promise<Build> {
   const root = await buildCommit(release.commit);
   const client = (await import(clientUrl(root))) as { CairnClient: typeof CairnClient };
   return { name: nameOf(release), root, version: release.version, Client: client.CairnClient };
+}
+
+export function hasFeature({ version }: Build, feature: Feature): boolean {
+  return version !== null && featuresOf(version).has(feature);
 }
 
 export function clientUrl(root: string): string {

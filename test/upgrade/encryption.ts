@@ -1,9 +1,14 @@
 // From version 11 on, the directory and the backup of a fixture are encrypted. Their key lies beside them.
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { EncryptedTarget } from '../../src/backup/encrypted-target.js';
+import { ownerOf } from '../../src/backup/ownership.js';
 import { keyName } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/codec/encryption-keys.js';
 import { Keyring } from '../../src/codec/keyring.js';
+import { openTarget } from '../../src/platform/backup/open-target.js';
+import { NodeClock } from '../../src/platform/node-clock.js';
+import { NodeRandom } from '../../src/platform/node-random.js';
 import { testKey } from '../codec/test-keys.js';
 
 const KEY = testKey(11);
@@ -19,6 +24,15 @@ export function writeKeyFile(folder: string): void {
 export function keyFlags(flag: string, folder: string): string[] {
   const file = join(folder, 'keys');
   return fs.existsSync(file) ? [flag, file] : [];
+}
+
+/** The text of a file of a backup, which may be encrypted. */
+export async function backupText(address: string, name: string): Promise<string> {
+  const folder = openTarget(address);
+  const owner = await ownerOf(folder);
+  const options = { owner, key: KEY, random: new NodeRandom(), clock: new NodeClock() };
+  const target = owner.keyId === undefined ? folder : new EncryptedTarget(folder, options);
+  return Buffer.from((await target.read(name)) ?? []).toString();
 }
 
 /** The bytes of a segment as text, followed by those of its encrypted records. */

@@ -47,8 +47,10 @@ export async function checkIndexes(nodes: Nodes, prefix: string): Promise<void> 
   };
   await compare('by-a', { sort: ['a', 'n'] });
   for (const scalar of SCALARS) {
-    await compare('by-a', { filter: { a: scalar }, sort: ['n'] });
-    await compare('by-tags', { filter: { tags: scalar }, sort: ['n'] });
+    await Promise.all([
+      compare('by-a', { filter: { a: scalar }, sort: ['n'] }),
+      compare('by-tags', { filter: { tags: scalar }, sort: ['n'] }),
+    ]);
   }
 }
 

@@ -1,14 +1,17 @@
-// `npm run test:upgrade`: today's build against the real code of each release.
+// `npm run test:upgrade`: today's build against the real code of each release. Arguments such as
+// `1de8ec2` choose some of the releases.
+import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { NoBuildError } from '../../bench/runner/commit-build.js';
-import { buildOf, TODAY, type Build } from './builds.js';
+import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData, checkState } from './check-data.js';
 import { checkFixture, fixtureName } from './fixtures.js';
+import { mirrorAcrossBuilds } from './mirrors.js';
 import { nodesOf, type Nodes } from './nodes.js';
-import { runOldClient, runOldCommand } from './old-programs.js';
+import { checkOldSurface, runOldClient, runOldCommand } from './old-programs.js';
 import { nameOf, RELEASES, type Release } from './releases.js';
 import { rollUnderLoad } from './rolling-upgrade.js';
 import { writeData, type Written } from './write-data.js';
@@ -20,14 +23,22 @@ setTimeout(() => {
   process.exit(1);
 }, LIMIT_MS).unref();
 
-const builds = await Promise.all(RELEASES.map(buildOrSayWhyNot));
+const chosen = process.argv.slice(2);
+const releases = RELEASES.filter(({ commit }) => chosen.length === 0 || chosen.some((name) => commit.startsWith(name)));
+assert.ok(releases.length > 0, `expected some of ${RELEASES.map(nameOf).join(', ')}, found ${chosen.join(', ')}`);
+const builds = await Promise.all(releases.map(buildOrSayWhyNot));
 
 // Nodes mostly wait, for elections and backups. So clusters run side by side, the longest first.
-describe('releases', { concurrency: 3 }, () => {
+describe('releases', { concurrency: 4 }, () => {
   const built = builds.filter((build) => build !== null).reverse();
   for (const old of built) test(`three nodes of ${old.name}`, (t) => upgradeThree(t, old));
   for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
-  for (const release of RELEASES.filter((_, i) => builds[i] === null)) {
+  for (const old of built.filter((build) => hasFeature(build, 'mirrors'))) {
+    test(`mirrors between ${old.name} and today's build`, (t) => mirrorAcrossBuilds(t, old));
+    // Earlier releases have no list of their surface.
+    test(`the public surface has every line of ${old.name}`, () => checkOldSurface(old));
+  }
+  for (const release of releases.filter((_, i) => builds[i] === null)) {
     const name = fixtureName(release);
     test(`${nameOf(release)} was NOT BUILT: only its fixture ${name} opens`, (t) => checkFixture(t, name));
   }
@@ -60,36 +71,37 @@ async function upgradeThree(t: TestContext, old: Build): Promise<void> {
   const names = ['n1', 'n2', 'n4'];
   const nodes = await nodesOf(t, founders);
   const written = await writeData(nodes, old, founders);
-  const putBackStopped = await openAfterKillAndStop(t, nodes, names, old, written);
-  if (old.version === null) return;
+  if (old.version === null) return await openAfterKillAndStop(t, nodes, names, old, written);
+  const putBackKilled = keepCopy(t, nodes);
+  await t.test('the data opens after kill -9', () => openToday(nodes, names, old, written));
+  // Its first round opens each directory after a stop.
   await t.test('rule nothing-new-before-the-version: they roll forward, back and forward under load', async (t) => {
-    await putBackStopped();
-    await nodes.start(old, names);
-    await rollUnderLoad(t, nodes, old, written);
+    await putBackKilled();
+    await rollUnderLoad(t, nodes, names, old, written);
   });
 }
 
-/** Takes killed nodes, and leaves them running today's build. The result brings back the stopped old ones. */
+/** Takes killed nodes, and leaves them running today's build. */
 async function openAfterKillAndStop(
   t: TestContext,
   nodes: Nodes,
   names: readonly string[],
   old: Build,
   written: Written,
-): Promise<() => Promise<void>> {
-  const open = async (): Promise<void> => {
-    await nodes.start(TODAY, names);
-    await checkData(nodes, written);
-    await checkState(nodes.client(old), written);
-  };
+): Promise<void> {
+  const open = (): Promise<void> => openToday(nodes, names, old, written);
   const putBackKilled = keepCopy(t, nodes);
   await t.test('the data opens after kill -9', open);
   await putBackKilled();
   await nodes.start(old, names);
   await nodes.stop('SIGTERM');
-  const putBackStopped = keepCopy(t, nodes);
   await t.test('the data opens after a stop', open);
-  return putBackStopped;
+}
+
+async function openToday(nodes: Nodes, names: readonly string[], old: Build, written: Written): Promise<void> {
+  await nodes.start(TODAY, names);
+  await checkData(nodes, written);
+  await checkState(nodes.client(old), written);
 }
 
 /** Copies the directories of stopped nodes. The result kills all nodes and puts the copy in their place, once. */

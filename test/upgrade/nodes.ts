@@ -89,7 +89,12 @@ export class Nodes {
   }
 
   get endpoints(): string[] {
-    return this.names.map((name) => this.#address(name, 'client'));
+    return this.names.map((name) => this.endpointOf(name));
+  }
+
+  /** The address of a node's client port, which is known before the node starts. */
+  endpointOf(name: string): string {
+    return this.#address(name, 'client');
   }
 
   directory(name: string): string {

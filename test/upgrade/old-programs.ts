@@ -1,10 +1,20 @@
 // What programs do with the client and the command of a release. The node is one of today's build,
 // and alone: it never loses its leadership, so every call has one right answer.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import type { CairnClient } from '../../src/client/index.js';
-import type { Build } from './builds.js';
+import { listedSurface, SURFACE_FILE, without } from '../surface/surface.js';
+import { hasFeature, TODAY, type Build } from './builds.js';
+import { FIXTURE_KEY_NAME } from './encryption.js';
 import type { Nodes } from './nodes.js';
 import { LATER } from './stored-state.js';
+
+/** test/surface/ compares the product with today's list. This finds a line that was deleted from both. */
+export function checkOldSurface({ name }: Build): void {
+  const options = { cwd: TODAY.root, encoding: 'utf8', maxBuffer: Infinity } as const;
+  const released = execFileSync('git', ['show', `${name}:${SURFACE_FILE}`], options);
+  assert.deepEqual(without(released.trimEnd().split('\n'), listedSurface()), []);
+}
 
 export async function runOldClient(nodes: Nodes, build: Build): Promise<void> {
   const client = nodes.client(build);
@@ -28,6 +38,23 @@ export async function runOldClient(nodes: Nodes, build: Build): Promise<void> {
   assert.deepEqual(keys, [b, a]);
   assert.equal((await client.delete(b, { ifExists: true })).deleted, true);
   if (build.version !== null) await runCallsOfVersion5(client, prefix, revision);
+  if (hasFeature(build, 'indexes')) await runQueries(client, `${LATER}query:`);
+}
+
+async function runQueries(client: CairnClient, prefix: string): Promise<void> {
+  const { revision } = await client.txn({ success: [1, 2, 3].map((n) => ({ put: prefix + n, value: { n } })) });
+  const filter = { n: { $gt: 1 } };
+  const values = [];
+  for await (const { value } of client.query({ prefix, filter, sort: ['-n'], pageItems: 1 })) values.push(value);
+  assert.deepEqual(values, [{ n: 3 }, { n: 2 }]);
+  const { groups } = await client.aggregate({ prefix, filter, compute: { sum: { $sum: 'n' } } });
+  assert.deepEqual(groups[0]?.values, { sum: 5 });
+  assert.match(JSON.stringify(await client.explain({ prefix: 'log:doc:', filter: { a: 7 }, index: true })), /log-by-a/);
+  await client.put(`${prefix}3`, { n: 0 });
+  for await (const { type, key } of client.watch({ prefix, filter, since: revision })) {
+    assert.deepEqual([type, key], ['leave', `${prefix}3`]);
+    break;
+  }
 }
 
 /** The key `a` below the prefix has `{"n":2}` from `revision` on. */
@@ -61,9 +88,14 @@ export async function runOldCommand(nodes: Nodes, build: Build): Promise<void> {
   await cairn(['get', `${prefix}a`], 3);
   const { key, value } = JSON.parse(await cairn(['range', prefix])) as { key: string; value: unknown };
   assert.deepEqual([key, value], [`${prefix}b`, 2]);
-  assert.match(await cairn(['cluster', 'status']), /^n1 +serving /m);
+  assert.match(await cairn(['cluster', 'status']), /^(?:a +)?n1 +serving /m);
   if (build.version === null) return;
   assert.match(await cairn(['schema', 'get', 'log:user:']), /"required"/);
   assert.match(await cairn(['user', 'list']), /^ann +clerk/m);
   assert.match(await cairn(['export', prefix]), /"done":true,"count":1/);
+  if (!hasFeature(build, 'mirrors')) return;
+  assert.match(await cairn(['index', 'list']), /log-by-a/);
+  assert.match(await cairn(['feed', 'list']), /accounts.*paused/);
+  assert.match(await cairn(['key', 'status']), new RegExp(FIXTURE_KEY_NAME));
+  assert.match(await cairn(['mirror', 'status']), /source/);
 }

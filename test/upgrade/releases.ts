@@ -8,6 +8,7 @@ export interface Release {
 export const RELEASES: readonly Release[] = [
   { commit: '9a5227425df8ec3c14f4d58d527f6be03451d9f7', version: null },
   { commit: '21ecdda4beb56967606106175c8ef8ece7fffc37', version: 5 },
+  { commit: '1de8ec24c10a406a61d08c4f5f96bf5b487536c0', version: 12 },
 ];
 
 export function nameOf({ commit }: Release): string {

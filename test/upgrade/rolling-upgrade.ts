@@ -1,22 +1,34 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { featuresOf } from '../../src/base/versions.js';
 import { afterwards, listing, until } from '../integration/data-directory.js';
 import { assertRestored, backUpTo, restore, startBackup } from './backups.js';
-import { TODAY, type Build } from './builds.js';
+import { hasFeature, TODAY, type Build } from './builds.js';
 import { checkData } from './check-data.js';
 import { CheckedLoad } from './checked-load.js';
-import { checkFeedsAndZonesBeforeUpgrade } from './feeds.js';
+import { FIXTURE_KEY_NAME } from './encryption.js';
+import { checkFeedsAndZonesBeforeUpgrade, RunningFeeds } from './feeds.js';
 import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { LATER, newestRevision, readState } from './stored-state.js';
 import type { Written } from './write-data.js';
 
-/** Takes running nodes of a release to today's build, back, and forward for good. A backup runs all the time. */
-export async function rollUnderLoad(t: TestContext, nodes: Nodes, old: Build, written: Written): Promise<void> {
+/**
+ * Starts the stopped nodes of a release, and takes them to today's build, back, and forward for good.
+ * A backup runs all the time, and so do feeds if the release has them.
+ */
+export async function rollUnderLoad(
+  t: TestContext,
+  nodes: Nodes,
+  names: readonly string[],
+  old: Build,
+  written: Written,
+): Promise<void> {
+  const feeds = hasFeature(old, 'feeds') ? await RunningFeeds.allow(t, nodes) : null;
+  await nodes.start(old, names);
+  await feeds?.create();
   const backup = join(nodes.folder, 'backup');
-  await startBackup(nodes, backup);
+  await startBackup(nodes, backup, hasFeature(old, 'encrypted-backups') ? FIXTURE_KEY_NAME : undefined);
   const load = new CheckedLoad(nodes, [nodes.client(old), nodes.client(TODAY)], newestRevision(written.state));
   afterwards(t, () => load.close());
   const roll = async (build: Build, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> => {
@@ -24,21 +36,26 @@ export async function rollUnderLoad(t: TestContext, nodes: Nodes, old: Build, wr
       await nodes.stop(signal, [name]);
       await nodes.start(build, [name]);
       await load.goesOn();
-      if (build === TODAY && !featuresOf(old.version!).has('indexes')) await checkQueriesBeforeUpgrade(nodes, name);
-      if (build === TODAY && !featuresOf(old.version!).has('zones')) await checkFeedsAndZonesBeforeUpgrade(nodes, name);
+      await feeds?.write();
+      if (build === TODAY && !hasFeature(old, 'indexes')) await checkQueriesBeforeUpgrade(nodes, name);
+      if (build === TODAY && !hasFeature(old, 'zones')) await checkFeedsAndZonesBeforeUpgrade(nodes, name);
     }
-    await checkData(nodes, written);
+    await feeds?.checkDelivered();
   };
   await load.goesOn();
   await roll(TODAY, 'SIGTERM');
+  await checkData(nodes, written);
   // The release has to read the tables of the check, and a log tail that today's build has written.
   await load.goesOn();
   await roll(old, 'SIGKILL');
+  await checkData(nodes, written);
   await roll(TODAY, 'SIGTERM');
   if (old.version !== TODAY.version) await upgradeCluster(nodes, old, load);
   await writeIndexes(nodes, nodes.client(TODAY), LATER);
   await checkIndexes(nodes, LATER);
   await load.finish();
+  await feeds?.write();
+  await feeds?.checkDelivered();
   await checkData(nodes, written);
 
   await backUpTo(nodes, load.lastRevision);

@@ -4,11 +4,10 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { featuresOf } from '../../src/base/versions.js';
 import type { BatchOperation, CairnClient } from '../../src/client/index.js';
 import { until, valueOf } from '../integration/data-directory.js';
 import { backUpSettings, backUpTo, startBackup } from './backups.js';
-import { clientUrl, type Build } from './builds.js';
+import { clientUrl, hasFeature, type Build } from './builds.js';
 import { writeEdge } from './edge.js';
 import { FIXTURE_KEY_NAME, keyFlags, writeKeyFile } from './encryption.js';
 import { writeFeed } from './feeds.js';
@@ -67,9 +66,9 @@ const HOLDER = fileURLToPath(new URL('./dying-holder.js', import.meta.url));
  */
 export async function writeData(nodes: Nodes, build: Build, founders: readonly string[]): Promise<Written> {
   const isAlone = founders.length === 1;
-  const hasFeed = isAlone && build.version !== null && featuresOf(build.version).has('feeds');
+  const hasFeed = isAlone && hasFeature(build, 'feeds');
   if (hasFeed) nodes.flags = ['--zone', 'a', '--feed-allow', UNUSED_URL];
-  const isEncrypted = hasFeed && featuresOf(build.version).has('encrypted-backups');
+  const isEncrypted = hasFeature(build, 'encrypted-backups');
   if (isEncrypted) writeKeyFile(nodes.folder);
   nodes.flags = [...nodes.flags, ...keyFlags('--encryption-key-file', nodes.folder)];
   await nodes.start(build, founders);
@@ -80,7 +79,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   await writeValues(client, 'table:');
   const history = await writeHistory(client, ['first', null, 'second']);
   if (users !== null) await writeChanges(nodes, client, 'table:');
-  const hasIndexes = build.version !== null && featuresOf(build.version).has('indexes');
+  const hasIndexes = hasFeature(build, 'indexes');
   if (hasIndexes) await writeIndexes(nodes, client, 'table:');
   if (!isAlone) await replaceNode(nodes, build);
   await flush(nodes);
@@ -104,14 +103,14 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
 
   await writeChanges(nodes, client, 'log:');
   if (hasIndexes) await writeIndexes(nodes, client, 'log:');
-  if (hasFeed && featuresOf(build.version).has('mirrors')) await writeEdge(nodes, build);
+  if (hasFeed && hasFeature(build, 'mirrors')) await writeEdge(nodes, build);
   const held = await holdLocks(nodes, build);
   const schemas = await nodes.ask('http', 'GET', '/schemas');
   const answered = [...answeredOf('table:'), ...answeredOf('log:')];
   const answers = await Promise.all(answered.map(async (write) => ({ ...write, answer: await send(nodes, write) })));
   const state = await readWritten(client);
   const backupRevision = hasBackup ? newestRevision(state) : null;
-  if (hasBackup && !isEncrypted) await backUpSettings(nodes, join(nodes.folder, 'backup'), ['log:user:', 'log:draft:']);
+  if (hasBackup) await backUpSettings(nodes, join(nodes.folder, 'backup'), ['log:user:', 'log:draft:']);
   if (backupRevision !== null) await backUpTo(nodes, backupRevision);
   const last = await dieInTransaction(nodes, client);
   const features = {

@@ -1,0 +1,82 @@
+// A source and its mirrors are separate clusters, so no cluster version keeps their releases in step.
+// Each build must follow the other, and take over from it.
+import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
+import { until } from '../integration/data-directory.js';
+import { TODAY, type Build } from './builds.js';
+import { nodesOf, type Nodes } from './nodes.js';
+
+const NODE = ['n1'];
+const PREFIX = 'item:';
+
+export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<void> {
+  const [oldSite, newSite] = [await nodesOf(t, NODE), await nodesOf(t, NODE)];
+  const [oldEdge, newEdge] = [await nodesOf(t, NODE), await nodesOf(t, NODE)];
+  const [oldAddress, newAddress] = [oldSite.endpointOf('n1'), newSite.endpointOf('n1')];
+  oldEdge.flags = newEdge.flags = ['--mirror-from', `${oldAddress},${newAddress}`, '--mirror-prefix', PREFIX];
+  newSite.flags = ['--standby', 'new', '--mirror-from', oldAddress];
+  // Only a cluster that has data stays the source with the flags of a standby.
+  await oldSite.start(old, NODE);
+  await oldSite.client(old).put(`${PREFIX}first`, 1, { ttlSeconds: 3600 });
+  await oldSite.stop('SIGTERM');
+  oldSite.flags = ['--standby', 'old', '--mirror-from', newAddress];
+  await oldSite.start(old, NODE);
+
+  await t.test("today's standby and edge follow the release", async () => {
+    await Promise.all([newSite.start(TODAY, NODE), newEdge.start(TODAY, NODE)]);
+    await checkFollowing(oldSite, [newSite, newEdge]);
+  });
+  await t.test("today's standby takes over, and the release follows it as a standby and as a new edge", async () => {
+    await promote(newSite);
+    await oldEdge.start(old, NODE);
+    await checkFollowing(newSite, [oldSite, oldEdge, newEdge]);
+  });
+  await t.test("the release takes over from today's build", async () => {
+    await promote(oldSite);
+    await checkFollowing(oldSite, [newSite, oldEdge, newEdge]);
+  });
+  await t.test('the source is upgraded, and mirrors of both builds go on', async () => {
+    await restart(oldSite, TODAY);
+    await checkFollowing(oldSite, [newSite, oldEdge, newEdge]);
+  });
+  await t.test('the source goes back to the release, and mirrors of both builds go on', async () => {
+    await restart(oldSite, old);
+    await checkFollowing(oldSite, [newSite, oldEdge, newEdge]);
+  });
+  await t.test('a standby and an edge of the release go on after their own upgrade', async () => {
+    await promote(newSite);
+    await checkFollowing(newSite, [oldSite, oldEdge]);
+    await Promise.all([restart(oldSite, TODAY), restart(oldEdge, TODAY)]);
+    await checkFollowing(newSite, [oldSite, oldEdge, newEdge]);
+  });
+}
+
+async function restart(nodes: Nodes, build: Build): Promise<void> {
+  await nodes.stop('SIGKILL');
+  await nodes.start(build, NODE);
+}
+
+/** A promotion is refused while the standby is behind, as it may be on a busy machine. */
+function promote(standby: Nodes): Promise<void> {
+  return until('the standby is promoted', async () => {
+    return (await standby.call('management', 'POST', '/mirror/promote', { body: {} })).status === 200;
+  });
+}
+
+/** Each mirror forwards a write, and then has the keys of the source with their revisions and expiries. */
+async function checkFollowing(source: Nodes, mirrors: readonly Nodes[]): Promise<void> {
+  await Promise.all(mirrors.map((mirror, i) => mirror.ask('http', 'PUT', `/kv/${PREFIX}${i}`, { body: { value: i } })));
+  const expected = await itemsOf(source, 'linearizable');
+  assert.ok(expected.length > mirrors.length);
+  for (const [i, mirror] of mirrors.entries()) {
+    await until(`mirror ${i} has the keys of the source`, async () =>
+      isDeepStrictEqual(await itemsOf(mirror, 'stale'), expected),
+    );
+  }
+}
+
+async function itemsOf(nodes: Nodes, consistency: string): Promise<unknown[]> {
+  return (await nodes.ask<{ items: unknown[] }>('http', 'GET', `/kv/range?prefix=${PREFIX}&consistency=${consistency}`))
+    .items;
+}
