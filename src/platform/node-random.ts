@@ -7,7 +7,13 @@ import type { Random } from '../ports/random.js';
  */
 const POOL_WORDS = 1024;
 
-/** The system's secure generator. It clears used words, so a memory dump does not show them. */
+/**
+ * OpenSSL's secure generator. It clears used words, so a memory dump does not show them.
+ *
+ * Clones of a running machine draw the same numbers, with or without the pool: OpenSSL keeps its
+ * state in the process, and may take an hour to reseed from the kernel. So the nonces of
+ * codec/cipher.ts also depend on their text.
+ */
 export class NodeRandom implements Random {
   readonly #pool = new Uint32Array(POOL_WORDS);
   #next = POOL_WORDS;

@@ -10,9 +10,9 @@ import { directoryKeys, testKey } from './test-keys.js';
 const [a, b] = [testKey(1), testKey(2)];
 const PLACE = Buffer.from('place');
 
-function encrypted(plain: Uint8Array, random = new Prng(1)): Uint8Array {
+function encrypted(plain: Uint8Array, random = new Prng(1), place = PLACE): Uint8Array {
   const envelope = new Uint8Array(plain.length + ENVELOPE_BYTES);
-  new Keyring(directoryKeys(a)).forWriting('table', 7)!.encrypt(plain, PLACE, random, envelope);
+  new Keyring(directoryKeys(a)).forWriting('table', 7)!.encrypt(plain, place, random, envelope);
   return envelope;
 }
 
@@ -68,6 +68,14 @@ test('the same text at the same place gets another nonce (rule nonces-never-repe
   const random = new Prng(1);
   const [first, second] = [0, 1].map(() => encrypted(new Uint8Array(9), random).subarray(4, 16));
   assert.notDeepEqual(first, second);
+});
+
+test('clones that draw the same random bytes share a nonce only for equal envelopes (rule nonces-never-repeat)', () => {
+  const ofClone = (place: string, text: string): Buffer =>
+    Buffer.from(encrypted(Buffer.from(text), new Prng(1), Buffer.from(place)));
+  assert.deepEqual(ofClone('a', 'bc'), ofClone('a', 'bc'));
+  const envelopes = [ofClone('a', 'bc'), ofClone('a', 'bd'), ofClone('b', 'bc'), ofClone('ab', 'c')];
+  assert.equal(new Set(envelopes.map((envelope) => envelope.toString('hex', 4, 16))).size, envelopes.length);
 });
 
 test('a file of a missing key names the ids (rule wrong-key-is-not-damage)', () => {
