@@ -20,7 +20,9 @@ type Choice = Pick<BackupOptions, 'key'>;
 const START_TIMEOUT_MS = 3000;
 /** A node that hangs delays the status by this time. */
 const STATUS_TIMEOUT_MS = 500;
-const REMEDY = 'add its line to the keys there (--encryption-key-file or --encryption-key-command), and restart';
+const REMEDY =
+  'append its line to the keys there (--encryption-key-file or --encryption-key-command), and restart. ' +
+  'A node that is to stay unencrypted needs the line plain above it';
 
 /** Knows which nodes have the key of a backup. */
 export class BackupKeys {

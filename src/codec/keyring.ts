@@ -51,7 +51,12 @@ export class Keyring {
 
 export function missingKeys(what: string, needed: readonly KeyId[], { keys }: KeyList): CairnError {
   const found = keys.length === 0 ? 'no key' : keysText(keys.map(({ id }) => id));
-  const remedy = 'give what is missing with --encryption-key-file or --encryption-key-command';
+  const missing = keysText(needed.filter((id) => keys.every((key) => key.id !== id)));
+  // A node reads one list of keys, so a second file or command would not help.
+  const remedy =
+    keys.length === 0
+      ? 'give what is missing with --encryption-key-file or --encryption-key-command'
+      : `append ${missing} to the same key file, or to the output of the key command`;
   return new CairnError(
     'configuration',
     `${what} is encrypted: expected ${keysText(needed)}, found ${found}; ${remedy}`,

@@ -36,7 +36,7 @@ const OTHERS_MAY_READ = 0o004;
 const READ_PROBLEMS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file',
   EISDIR: 'a directory',
-  EACCES: 'one that this user may not read',
+  EACCES: 'one that this user may not read; give the file to this user with chown',
 };
 
 /** The keys of a node. Undefined if neither option is given. */
@@ -44,7 +44,10 @@ export async function readNodeKeys(options: NodeKeyOptions, warn: Warn): Promise
   const { encryptionKeyFile: file, encryptionKeyCommand: command, dataDir } = options;
   if (file !== '' && isInside(file, dataDir)) {
     const problem = `expected a file outside the data directory ${dataDir}, found one inside`;
-    throw refusal(NODE_FLAGS.file, `${problem}: whoever has a copy of the data would have its keys. Move the file`);
+    throw refusal(
+      NODE_FLAGS.file,
+      `${problem}: whoever has a copy of the data would have its keys. Move the file, and give its new path`,
+    );
   }
   return await readKeys({ file, command }, NODE_FLAGS, warn);
 }
@@ -71,7 +74,8 @@ export async function readKeyFile(path: string, flag: string, warn: Warn): Promi
   });
   if (bytes === null) throw refusal(source, `expected at most ${MAX_KEY_TEXT_BYTES} bytes, found more`);
   const list = keysOf(bytes, source);
-  if (isPublic && list.keys.length > 0) warn(`${source}: all users may read this file; restrict it with chmod 600`);
+  if (isPublic && list.keys.length > 0)
+    warn(`${source}: all users may read this file; give it to this user with chown, and restrict it with chmod 600`);
   return list;
 }
 
