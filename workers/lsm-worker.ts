@@ -1,10 +1,9 @@
 import { getPriority, setPriority } from 'node:os';
 import { setImmediate } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { workerData } from 'node:worker_threads';
 import { createBackupJobs, type BackupJobs } from '../src/backup/write/copy-job.js';
 import { createEngineJobs, engineJobSteps, type EngineJobs } from '../src/engine/jobs/jobs.js';
+import { garbageCollector } from '../src/platform/garbage-collector.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
 import { answerOf, type JobAnswer } from '../src/platform/job-errors.js';
 import { NodeSyncDisk } from '../src/platform/node-disk.js';
@@ -25,8 +24,7 @@ const { niceness } = workerData as PoolWorkerData;
 // the node.
 if (process.platform === 'linux' && niceness > getPriority()) setPriority(niceness);
 
-setFlagsFromString('--expose-gc');
-const collectGarbage = runInNewContext('gc') as (options?: { readonly type: 'minor' }) => void;
+const collectGarbage = garbageCollector();
 
 /**
  * V8 does not count the blocks that LZ4 allocates, because they lie outside of its heap. So it sees

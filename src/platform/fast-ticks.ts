@@ -1,4 +1,4 @@
-import { AsyncResource } from 'node:async_hooks';
+import { executionAsyncResource } from 'node:async_hooks';
 
 const kept: object[] = [];
 
@@ -7,17 +7,28 @@ const kept: object[] = [];
  *
  * Node makes a short-lived object for each tick. A full garbage collection at a moment without such
  * an object drops their hidden class, and from then on V8 makes them in its runtime: 1.2 us a tick
- * instead of 0.15. An object with the same members keeps that class alive. If a later Node has
- * other members, this has no effect.
+ * instead of 0.15. Keeping the object of one real tick keeps that class alive.
+ *
+ * Node does not document this object. So this function resolves with false, and keeps nothing, if
+ * the object is not the one that holds the tick's callback. Ticks then work as they do without it.
  */
-export function keepTicksFast(): void {
-  const symbols = Object.getOwnPropertySymbols(new AsyncResource('cairn'));
-  const named = (name: string): symbol => symbols.find(({ description }) => description === name) ?? Symbol(name);
-  // Fractions, as the class would change when Node's ids become too large for small integers.
-  kept[0] ??= {
-    [named('async_id_symbol')]: 0.5,
-    [named('trigger_async_id_symbol')]: 0.5,
-    callback: keepTicksFast,
-    args: undefined,
-  };
+export async function keepTicksFast(): Promise<boolean> {
+  const tick = await objectOfTick();
+  if (tick === null) return false;
+  // The tick has ended, so Node no longer reads its ids. They become fractions, as the class would
+  // otherwise change when ids grow too large for small integers.
+  for (const symbol of Object.getOwnPropertySymbols(tick)) {
+    if (typeof Reflect.get(tick, symbol) === 'number') Reflect.set(tick, symbol, 0.5);
+  }
+  kept[0] = tick;
+  return true;
+}
+
+function objectOfTick(): Promise<object | null> {
+  return new Promise((resolve) => {
+    process.nextTick(function callback() {
+      const resource = executionAsyncResource();
+      resolve(Object.values(resource).includes(callback) ? resource : null);
+    });
+  });
 }

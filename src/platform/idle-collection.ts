@@ -2,8 +2,8 @@
 // own heuristics find the process idle. That is 15 MB and may take long. An edge must be small, so it
 // collects by itself, once after each burst.
 
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { getHeapStatistics } from 'node:v8';
+import { garbageCollector } from './garbage-collector.js';
 
 const INTERVAL_MS = 3000;
 /** The process is idle below this share of a core. */
@@ -32,9 +32,4 @@ export function collectWhenIdle(): () => void {
 
 function heapBytes(): number {
   return getHeapStatistics().total_physical_size;
-}
-
-function garbageCollector(): () => void {
-  setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as () => void;
 }

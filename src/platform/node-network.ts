@@ -7,7 +7,7 @@ import net from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { nodesOf, userOf } from './certificates.js';
 import type { DescriptorReserve } from './descriptor-reserve.js';
-import { ChunkReader, descriptorOf, NO_DESCRIPTOR, withReader, writeAtOnce } from './plain-sockets.js';
+import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../ports/network.js';
 
@@ -60,8 +60,9 @@ export class NodeNetwork implements Network {
     this.#options = options;
   }
 
-  listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener> {
+  async listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener> {
     const { tls } = this.#options;
+    if (tls === undefined) await probeHandles();
     const accept = (socket: net.Socket, reader?: ChunkReader): void =>
       onConnection(new NodeConnection(socket, this.#writes, reader));
     const admits = this.#options.descriptors?.gate();
