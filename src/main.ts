@@ -4,7 +4,8 @@ import { createServer } from 'node:net';
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
 import type { ExternalIssuer } from './access/external-issuer.js';
 import { AuditLog } from './observability/audit-log.js';
-import { LOOP_DELAY_RESOLUTION_MS, Metrics } from './observability/metrics.js';
+import { LOOP_DELAY_RESOLUTION_MS, LoopDelaySummary } from './observability/loop-delay.js';
+import { Metrics } from './observability/metrics.js';
 import { CairnError } from './base/errors.js';
 import { PLAIN } from './base/key-id.js';
 import type { Logger } from './base/logger.js';
@@ -42,6 +43,7 @@ import { NodeRandom } from './platform/node-random.js';
 import { NodeTls } from './platform/node-tls.js';
 import { PiscinaExecutor } from './platform/piscina-executor.js';
 import { NodePluginProcesses } from './platform/plugin-process.js';
+import { probeHandles } from './platform/plain-sockets.js';
 import { readNodeKeys } from './platform/read-keys.js';
 import { NodeSinks } from './platform/sinks/node-sinks.js';
 import { Complaints } from './peers/complaints.js';
@@ -111,7 +113,7 @@ export async function startNode(
   { machine, output, encryptionKeys }: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
 ): Promise<RunningNode> {
   const startedAtMs = Date.now();
-  keepTicksFast();
+  await prepareFastPaths(logger);
   const httpServer = chooseServer(config.httpServer, config.tlsCert !== '');
   await checkPorts(config);
   const keys = encryptionKeys ?? (await readNodeKeys(config, (text) => logger.warn({}, text)));
@@ -195,11 +197,9 @@ export async function startNode(
     if (tls !== null && node.identity.upgradedFrom === 1) forgetFormat1(disk.blocking, config.dataDir);
     tls?.followMembers(() => (node.membership.map?.nodes ?? node.identity.members).length > 1);
     // They start in the same loop turn, so their timers also fire together and wake the process once.
-    const [loopDelay, historyLoopDelay] = [startLoopDelay(), startLoopDelay()];
-    open.push(() => {
-      loopDelay.disable();
-      historyLoopDelay.disable();
-    });
+    const loopDelay = new LoopDelaySummary(clock, () => startLoopDelay(open));
+    const historyLoopDelay = startLoopDelay(open);
+    open.push(() => loopDelay.close());
     const directoryToken = new AdminToken(config.dataDir, keys !== undefined && keys.writingId !== PLAIN);
     directoryToken.open(node.access.known.hasUsers);
     descriptors.start();
@@ -275,9 +275,21 @@ function foreignIssuer({ jwtIssuer, jwtAudience, jwtRolesClaim }: Config, keys: 
   };
 }
 
-function startLoopDelay(): IntervalHistogram {
+/** Two optimisations use undocumented parts of Node.js. A node also works without them. */
+async function prepareFastPaths(logger: Logger): Promise<void> {
+  const paths = { ticks: await keepTicksFast(), sockets: await probeHandles() };
+  if (paths.ticks && paths.sockets) return;
+  logger.warn(
+    { ...paths, nodeJs: process.version },
+    'an optimisation does not work here, so requests cost more CPU time',
+  );
+}
+
+/** Adds the call that stops the histogram to `open`. */
+function startLoopDelay(open: (() => unknown)[]): IntervalHistogram {
   const delay = monitorEventLoopDelay({ resolution: LOOP_DELAY_RESOLUTION_MS });
   delay.enable();
+  open.push(() => delay.disable());
   return delay;
 }
 

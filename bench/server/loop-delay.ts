@@ -11,8 +11,7 @@ async function run({ folder, rounds, seconds, say }: Bench): Promise<readonly Fi
   await httpLoad('PUT', node.httpUrl, CONNECTIONS, Math.min(seconds, 2));
   const delays: number[] = [];
   for (let round = 0; round < rounds; round++) {
-    // The node reports what it saw since the last scrape.
-    await metric(node, SAMPLE);
+    // The node reports its last one to two minutes, so a round includes the load before it.
     const perSecond = await httpLoad('PUT', node.httpUrl, CONNECTIONS, seconds);
     const delayMs = (await metric(node, SAMPLE)) * 1000;
     delays.push(delayMs);

@@ -7,7 +7,8 @@ import type { PortName } from '../api/operations/ports.js';
 import type { ConsoleFile } from '../api/operations/management/console.js';
 import { MetricsHistory, HISTORY } from '../observability/metrics-history.js';
 import { startManagementServer } from '../api/management/management-server.js';
-import { delaySeconds, type LoopDelay, type Metrics } from '../observability/metrics.js';
+import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.js';
+import type { Metrics } from '../observability/metrics.js';
 import { RecentSlowRequests } from '../observability/recent-slow-requests.js';
 import { SlowRequests } from '../observability/slow-requests.js';
 import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
@@ -74,8 +75,8 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly random: Random;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly loopDelay: LoopDelay;
-  /** Another one, as each reader resets its own. */
+  readonly loopDelay: LoopDelaySummary;
+  /** The history resets this histogram at each of its steps. */
   readonly historyLoopDelay: LoopDelay;
   readonly consoleFiles: readonly ConsoleFile[];
 }

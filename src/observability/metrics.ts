@@ -3,29 +3,14 @@ import type { Engine } from '../engine/engine.js';
 import type { GroupHost } from '../groups/group-host.js';
 import type { Log } from '../log/log.js';
 import { Durations, type FinishedSample, type Sample } from './durations.js';
+import { LOOP_DELAY_METRIC, type LoopDelaySummary } from './loop-delay.js';
 import { RequestMetrics } from './request-metrics.js';
 import { Traffic } from './traffic.js';
-
-/**
- * How often the event loop's delay is sampled. Each sample wakes the process, so a shorter interval
- * costs an idle node noticeable CPU time.
- */
-export const LOOP_DELAY_RESOLUTION_MS = 20;
 
 export interface ObservedNode {
   readonly engine: Engine;
   readonly host: GroupHost;
   readonly log: Log;
-}
-
-/** Event-loop delay in nanoseconds, as `perf_hooks` measures it. */
-export interface LoopDelay {
-  readonly count: number;
-  /** NaN without a sample. */
-  readonly mean: number;
-  readonly max: number;
-  percentile(percentile: number): number;
-  reset(): void;
 }
 
 /**
@@ -60,7 +45,7 @@ export class Metrics {
   }
 
   /** Adds the metrics of the engine, the log, the Raft groups and the event loop. */
-  observeNode({ node, loopDelay }: { readonly node: ObservedNode; readonly loopDelay: LoopDelay }): void {
+  observeNode({ node, loopDelay }: { readonly node: ObservedNode; readonly loopDelay: LoopDelaySummary }): void {
     const { engine, host, log } = node;
     this.gaugeOf('cairn_memtable_bytes', 'Bytes used in the active memtable', () => engine.stats().memtableBytes);
     this.gaugeOf('cairn_memtables_frozen', 'Memtables that wait for their flush', () => engine.stats().frozenMemtables);
@@ -143,30 +128,8 @@ export class Metrics {
       const refusal = host.proposing.trouble();
       return refusal === null ? [] : [{ labels: { reason: refusal.code }, value: 1 }];
     });
-    this.#observeLoop(loopDelay);
-  }
-
-  /**
-   * The quantiles cover the time since the last scrape. As in every summary, sum and count cover
-   * the whole life of the process.
-   */
-  #observeLoop(loopDelay: LoopDelay): void {
-    const name = 'cairn_event_loop_delay_seconds';
-    let sum = 0;
-    let count = 0;
-    this.#finished('summary', name, 'Delay of the event loop since the last scrape', () => {
-      const samples: FinishedSample[] = [0.5, 0.9, 0.99, 0.999].map((quantile) => ({
-        labels: { quantile },
-        value: delaySeconds(loopDelay.percentile(quantile * 100)),
-      }));
-      samples.push({ labels: { quantile: 1 }, value: delaySeconds(loopDelay.max) });
-      if (loopDelay.count > 0) sum += loopDelay.count * delaySeconds(loopDelay.mean);
-      count += loopDelay.count;
-      loopDelay.reset();
-      samples.push({ metricName: `${name}_sum`, labels: {}, value: sum });
-      samples.push({ metricName: `${name}_count`, labels: {}, value: count });
-      return samples;
-    });
+    const help = 'Delay of the event loop; the quantiles cover the last one to two minutes';
+    this.#finished('summary', LOOP_DELAY_METRIC, help, () => loopDelay.samples());
   }
 
   gauge(
@@ -230,9 +193,4 @@ export class Metrics {
     const get = (): object => ({ name, help, type, values: read(), aggregator: 'sum' });
     this.registry.registerMetric({ name, help, get, reset() {} } as unknown as Metric);
   }
-}
-
-/** `perf_hooks` measures the time between ticks of a timer, so each sample includes its period. */
-export function delaySeconds(nanoseconds: number): number {
-  return Math.max(0, nanoseconds / 1e9 - LOOP_DELAY_RESOLUTION_MS / 1000);
 }
