@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test from 'node:test';
 import { parse } from 'yaml';
@@ -7,6 +10,7 @@ import { OPTIONS } from '../../src/config/options.js';
 import { loadConfig } from '../../src/config/load.js';
 import { environmentName, isOfOthers } from '../../src/config/option-names.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
+import { FREE_PORTS } from '../integration/server-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { NODES } from './deployed-cluster.js';
 import { missing, runTool } from './tool.js';
@@ -96,6 +100,20 @@ test('systemd takes deploy/cairn.service', (t) => {
   writeFileSync(file, unit);
   const { status, output } = runTool('systemd-analyze', ['verify', file], root);
   assert.deepEqual([status, output], [0, '']);
+});
+
+test('deploy/cairn.service goes on starting a node that cannot bind its address yet', async (t) => {
+  const holder = createServer().listen(0, '127.0.0.1');
+  t.after(() => holder.close());
+  await once(holder, 'listening');
+  const flags = ['--data-dir', temporaryDirectory(t), '--http-port', String((holder.address() as AddressInfo).port)];
+  const command = [join(root, 'dist/src/cli/cairn.js'), 'serve', ...FREE_PORTS.slice(2), ...flags];
+  const { status, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' });
+  assert.match(stderr, /--http-port: port \d+/);
+  assert.equal(status, 1);
+  const lines = read('deploy/cairn.service').split('\n');
+  for (const line of ['Restart=on-failure', 'RestartPreventExitStatus=2', 'StartLimitIntervalSec=0'])
+    assert.ok(lines.includes(line), line);
 });
 
 test('deploy/cairn.service lets a node write the folders that the docs name', () => {
