@@ -6,6 +6,7 @@
 // A mirror keeps no backup. The plan of a fenced source stays, and runs again after its promotion.
 import { CairnError } from '../base/errors.js';
 import { PLAIN, type KeyId } from '../base/key-id.js';
+import type { SseSettings } from '../base/s3-encryption.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { everyWhenIdle, singletonJob, type JobRun, type SingletonJob } from '../cluster/jobs.js';
@@ -38,7 +39,7 @@ export interface BackupsOptions
   readonly tuning?: { readonly backups?: Partial<BackupTuning> };
 }
 
-export interface BackupStatus extends Omit<BackupOptions, 'settings' | 'version'> {
+export interface BackupStatus extends Omit<BackupOptions, 'settings' | 'version'>, SseSettings {
   readonly progress: BackupProgress | null;
   /** The job owner. */
   readonly node: string | null;
@@ -167,7 +168,9 @@ export class Backups {
     const { address, keep, baseEveryMs, key } = plan;
     const { progress, node = null, endpoint = plan.settings.endpoint ?? null } = await this.job.status();
     const warning = await this.#keys.warningOf(plan);
-    return { address, keep, baseEveryMs, progress, node, endpoint, ...(key !== undefined && { key }), warning };
+    const { sse, sseKmsKeyId } = plan.settings;
+    const encryption = { ...(key !== undefined && { key }), ...(sse !== undefined && { sse, sseKmsKeyId }) };
+    return { address, keep, baseEveryMs, progress, node, endpoint, ...encryption, warning };
   }
 
   /** Serves a request of another node, or of this one if `from` is null. */

@@ -33,6 +33,7 @@ export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
 
 /** Returns the options as the cluster version lets them be stored. Throws `not_implemented`. */
 export function planAt(features: Features, { key, ...options }: BackupOptions): BackupOptions {
+  if (options.settings.sse !== undefined) requireFeature(features, 's3-encryption', 'server-side encryption');
   if (key !== undefined && features.has('encrypted-backups')) return { ...options, key, version: 2 };
   if (key !== undefined && key !== 'plain') requireFeature(features, 'encrypted-backups', 'an encrypted backup');
   if (features.has('backup-profiles')) return { ...options, version: 2 };

@@ -1,6 +1,7 @@
 // The JSON of the calls for feeds. The node, the command line and the console share these types.
 // docs/guides/feeds.md says what they mean.
 
+import type { SseSettings } from './s3-encryption.js';
 import type { Filter } from './query-json.js';
 
 export const FEED_STATES = ['running', 'retrying', 'paused', 'lost'] as const;
@@ -16,7 +17,7 @@ export type SinkJson =
   | ({ readonly type: 'files'; readonly address: string } & S3SettingsJson);
 
 /** Where one of these is missing, the environment of the node counts. */
-export interface S3SettingsJson {
+export interface S3SettingsJson extends SseSettings {
   readonly endpoint?: string;
   readonly region?: string;
   readonly addressing?: 'path' | 'virtual';
@@ -29,7 +30,10 @@ export interface S3SettingsJson {
 export type ShownSinkJson =
   | { readonly type: 'webhook'; readonly url: string; readonly headers?: HeadersJson }
   | { readonly type: 'nats'; readonly url: string; readonly subject: string }
-  | ({ readonly type: 'files'; readonly address: string } & Pick<S3SettingsJson, 'endpoint' | 'region' | 'addressing'>);
+  | ({ readonly type: 'files'; readonly address: string } & Pick<
+      S3SettingsJson,
+      'endpoint' | 'region' | 'addressing' | keyof SseSettings
+    >);
 
 /** Where a feed begins. With neither member, a new feed begins now and a resumed one at its checkpoint. */
 export interface FeedStartJson {

@@ -127,6 +127,8 @@ const VERSIONS = {
      * copy. An earlier release would start without beginning a timeline.
      */
     'timelines',
+    /** `sse` and `sseKmsKeyId` of a backup or a feed. An earlier release would write to S3 without them. */
+    's3-encryption',
     /** The request `skip` of the RPC FEEDS. An earlier release would reject it as malformed. */
     'feed-skip',
     /** `headers` in the sink of a feed. An earlier release would send its batches without them. */

@@ -184,6 +184,7 @@ export class FeedEdits {
     const { sinks, clusterId, definitions, features } = this.#options;
     const { name, sink } = feed;
     if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
+    if (sink.type === 'files' && sink.sse) requireFeature(features, 's3-encryption', 'server-side encryption');
     withinLimits(definitions.current, name, feed);
     await sinks.check(sink);
     if (sink.type === 'files') await claimFolder(sinks, sink, { clusterId, feed: name });

@@ -1,3 +1,5 @@
+import type { SseSettings } from '../base/s3-encryption.js';
+
 /**
  * A backup target is a folder, or a bucket of an S3-compatible store. Calls reject with
  * `disk_full`, or with `unavailable` for all else that an operator or time can repair, such as a
@@ -24,7 +26,7 @@ export interface BackupTarget {
 }
 
 /** How to reach an S3-compatible store. What is missing comes from the environment. */
-export interface TargetSettings {
+export interface TargetSettings extends SseSettings {
   /** Such as `https://minio.example:9000`. Without it the bucket is Amazon's. */
   readonly endpoint?: string | undefined;
   readonly region?: string | undefined;

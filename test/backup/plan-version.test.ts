@@ -27,3 +27,9 @@ test('at version 5 a backup plan has only what release 21ecdda reads', () => {
     assert.deepEqual(planAt(featuresOf(6), wishes(settings)), { ...wishes(settings), version: 2 });
   }
 });
+
+test('server-side encryption needs cluster version 13', () => {
+  const options = wishes({ sse: 'AES256' });
+  assert.throws(() => planAt(featuresOf(12), options), { code: 'not_implemented' });
+  assert.equal(planAt(featuresOf(13), options).settings.sse, 'AES256');
+});

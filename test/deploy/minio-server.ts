@@ -5,10 +5,12 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { AwsClient } from 'aws4fetch';
 import { localPort } from '../../bench/runner/loopback.js';
+import { elementText } from '../../src/platform/backup/s3-answer.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { pathOf } from './tool.js';
 
 export const MINIO_KEYS = { accessKeyId: 'cairn-test', secretAccessKey: 'secret/of+the=test' };
+export const MINIO_KMS_KEY = 'cairn-key';
 export const MINIO_BUCKET = 'backups';
 
 /** A real MinIO with one bucket. It keeps its port and its data when it is killed and started again. */
@@ -39,6 +41,34 @@ export class MinioServer {
     return `http://${this.#address}`;
   }
 
+  /** Variables with temporary credentials whose policy denies uploads without server-side encryption. */
+  async credentialsDemandingSse(): Promise<Record<string, string>> {
+    const Resource = ['arn:aws:s3:::*'];
+    const Condition = { Null: { 's3:x-amz-server-side-encryption': ['true'] } };
+    const Statement = [
+      { Effect: 'Allow', Action: ['s3:*'], Resource },
+      { Effect: 'Deny', Action: ['s3:PutObject'], Resource, Condition },
+    ];
+    const Policy = JSON.stringify({ Version: '2012-10-17', Statement });
+    const body = new URLSearchParams({ Action: 'AssumeRole', Version: '2011-06-15', Policy }).toString();
+    const headers = { 'content-type': 'application/x-www-form-urlencoded' };
+    const client = new AwsClient({ ...MINIO_KEYS, service: 'sts', region: 'us-east-1' });
+    const answer = await (await client.fetch(this.endpoint, { method: 'POST', headers, body })).text();
+    const member = (name: string): string => elementText(answer, name) ?? assert.fail(answer);
+    return {
+      AWS_ACCESS_KEY_ID: member('AccessKeyId'),
+      AWS_SECRET_ACCESS_KEY: member('SecretAccessKey'),
+      AWS_SESSION_TOKEN: member('SessionToken'),
+    };
+  }
+
+  /** The algorithm with which MinIO has encrypted an object, or null. */
+  async encryptionOf(key: string): Promise<string | null> {
+    const client = new AwsClient({ ...MINIO_KEYS, service: 's3', region: 'us-east-1' });
+    const { headers } = await client.fetch(`${this.endpoint}/${MINIO_BUCKET}/${key}`, { method: 'HEAD' });
+    return headers.get('x-amz-server-side-encryption');
+  }
+
   async kill(): Promise<void> {
     this.#running?.child.kill('SIGKILL');
     await this.#running?.exited;
@@ -53,6 +83,7 @@ export class MinioServer {
         ...process.env,
         MINIO_ROOT_USER: MINIO_KEYS.accessKeyId,
         MINIO_ROOT_PASSWORD: MINIO_KEYS.secretAccessKey,
+        MINIO_KMS_SECRET_KEY: `${MINIO_KMS_KEY}:${Buffer.alloc(32, 1).toString('base64')}`,
         MINIO_BROWSER: 'off',
         MINIO_UPDATE: 'off',
       },

@@ -19,7 +19,7 @@ import { testKey } from '../codec/test-keys.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
 import { placeBehaviours } from '../platform/backup/target-conformance.js';
-import { MINIO_BUCKET as BUCKET, MINIO_KEYS as KEYS, MinioServer } from './minio-server.js';
+import { MINIO_BUCKET as BUCKET, MINIO_KEYS as KEYS, MINIO_KMS_KEY, MinioServer } from './minio-server.js';
 import { missing } from './tool.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
@@ -62,7 +62,8 @@ async function startNode(t: TestContext, store: Variables, flags: readonly strin
 }
 
 test('backups in MinIO', { skip }, async (suite) => {
-  const store = storeAt((await MinioServer.start(suite)).endpoint);
+  const minio = await MinioServer.start(suite);
+  const store = storeAt(minio.endpoint);
 
   await suite.test('MinIO does what every place must do', async (t) => {
     for (const [behaviour, check] of placeBehaviours()) {
@@ -172,6 +173,44 @@ test('backups in MinIO', { skip }, async (suite) => {
       ] as const) {
         await assert.rejects(claimFolder(sinks, spec, owner), { code: 'feed_refused', message });
       }
+    },
+  );
+
+  await suite.test(
+    'a policy that demands server-side encryption is met by the options that its error names',
+    async (t) => {
+      const flags = ['--partitions', '1', '--feed-allow', `s3://${BUCKET}`];
+      const node = await startNode(t, { ...store, ...(await minio.credentialsDemandingSse()) }, flags);
+      const manage = (...words: string[]): Promise<Ended> =>
+        runCli([...words, '--management', node['CAIRN_MANAGEMENT']!]);
+      const done = async (...words: string[]): Promise<string> => {
+        const { code, out, err } = await manage(...words);
+        assert.equal(code, 0, err);
+        return out;
+      };
+      const backup = ['backup', 'start', `s3://${BUCKET}/sse-backup`];
+      const feed = ['feed', 'create', 'lake', '--prefix', 'a', '--to', `s3://${BUCKET}/sse-feed`];
+      for (const command of [backup, feed]) {
+        const errorWith = async (...options: string[]): Promise<string> => (await manage(...command, ...options)).err;
+        assert.match(await errorWith(), /if the bucket demands server-side encryption, give --s3-sse AES256/);
+        assert.match(await errorWith('--s3-sse-kms-key-id', 'unknown'), /allows .* aws:kms with key unknown/);
+        assert.match(await errorWith('--s3-sse-kms-key-id', 'a b'), /sseKmsKeyId: expected/);
+        assert.match(await errorWith('--s3-sse', 'AES256', '--s3-sse-kms-key-id', 'a'), /sse: expected aws:kms/);
+        await done(...command, '--s3-sse-kms-key-id', MINIO_KMS_KEY);
+      }
+      await done('feed', 'update', 'lake', '--s3-sse', 'AES256');
+      await until('a full backup', async () => /everything up to/.test(await done('backup', 'status')));
+      assert.match(await done('backup', 'status'), /server-side encryption: aws:kms with key cairn-key/);
+      await runCli(['put', 'a', '1', '--endpoints', node['CAIRN_ENDPOINTS']!]);
+      const bucket = openTarget(`s3://${BUCKET}`, {}, store);
+      for (const [folder, algorithm] of Object.entries({
+        'sse-backup/base/': 'aws:kms',
+        'sse-feed/changes/': 'AES256',
+      })) {
+        await until(`${folder} has a file`, async () => (await bucket.list(folder)).length > 0);
+        for (const { name } of await bucket.list(folder)) assert.equal(await minio.encryptionOf(name), algorithm, name);
+      }
+      assert.equal((await runCli(['backup', 'list', backup[2]!], '', store)).code, 0);
     },
   );
 

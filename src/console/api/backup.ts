@@ -2,7 +2,7 @@ import type { BackupStatus } from './cluster-answers.js';
 import { request, requestJson } from './request.js';
 
 /** The status with the plan that the backup was started with. */
-export interface Backup extends BackupStatus {
+export interface Backup extends BackupStatus, Pick<BackupPlan, 'sse' | 'sseKmsKeyId'> {
   readonly endpoint?: string;
   readonly keep?: string;
   readonly baseEverySeconds?: number;
@@ -22,6 +22,8 @@ export interface BackupPlan {
   readonly endpoint?: string;
   readonly region?: string;
   readonly addressing?: string;
+  readonly sse?: string;
+  readonly sseKmsKeyId?: string;
   readonly accessKeyId?: string;
   readonly secretAccessKey?: string;
 }

@@ -4,6 +4,7 @@ import { startBackup, type Backup, type BackupPlan } from '../api/backup.js';
 import { startBackupSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field, Select } from '../parts/fields.js';
+import { SseFields } from '../parts/sse-fields.js';
 import { say } from '../parts/toasts.js';
 
 interface StartDialogProps {
@@ -22,7 +23,8 @@ const UNITS = [
 ] as const;
 
 /** What the node tells of the plan. It does not tell the region, the addressing and the credentials. */
-export function planOf({ address, endpoint, key, keep = '7d,4w,12m', baseEverySeconds = 86_400 }: Backup): BackupPlan {
+export function planOf(backup: Backup): BackupPlan {
+  const { address, endpoint, sse, sseKmsKeyId, key, keep = '7d,4w,12m', baseEverySeconds = 86_400 } = backup;
   const [unit, seconds] = UNITS.find(([, each]) => baseEverySeconds % each === 0) ?? ['s', 1];
   const baseEvery = `${baseEverySeconds / seconds}${unit}`;
   return {
@@ -31,6 +33,8 @@ export function planOf({ address, endpoint, key, keep = '7d,4w,12m', baseEverySe
     baseEvery,
     ...(key !== undefined && { key }),
     ...(endpoint !== undefined && { endpoint }),
+    ...(sse !== undefined && { sse }),
+    ...(sseKmsKeyId !== undefined && { sseKmsKeyId }),
   };
 }
 
@@ -98,6 +102,7 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
             options={ADDRESSING}
             onChange={field('addressing').onInput}
           />
+          <SseFields field={field} />
           <Field
             label="Access key ID"
             {...field('accessKeyId')}

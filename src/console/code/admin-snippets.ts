@@ -134,9 +134,10 @@ export function backupStatusSnippets(): Snippets {
 }
 
 export function startBackupSnippets(plan: Omit<BackupPlan, 'secretAccessKey'>): Snippets {
-  const { keep, baseEvery, key, region, addressing, accessKeyId } = plan;
+  const { keep, baseEvery, key, region, addressing, sse, sseKmsKeyId, accessKeyId } = plan;
   const [address, endpoint] = [withoutLogin(plan.address), plan.endpoint && withoutLogin(plan.endpoint)];
-  const body = JSON.stringify({ address, keep, baseEvery, key, endpoint, region, addressing, accessKeyId });
+  const store = { endpoint, region, addressing, sse, sseKmsKeyId, accessKeyId };
+  const body = JSON.stringify({ address, keep, baseEvery, key, ...store });
   const hasKey = accessKeyId !== undefined;
   return snippets(
     { method: 'PUT', path: BACKUP, body, secrets: hasKey ? { secretAccessKey: 'AWS_SECRET_ACCESS_KEY' } : {} },
@@ -147,6 +148,8 @@ export function startBackupSnippets(plan: Omit<BackupPlan, 'secretAccessKey'>): 
       's3-endpoint': endpoint,
       's3-region': region,
       's3-addressing': addressing,
+      's3-sse': sse,
+      's3-sse-kms-key-id': sseKmsKeyId,
       'access-key-id': accessKeyId,
       'secret-key-file': hasKey && 'secret-key.txt',
     }),

@@ -16,6 +16,7 @@ export function createFeedSnippets(name: string, definition: FeedDefinition): Sn
     to: sink.type === 'files' ? sink.address : sink.url,
     ...(sink.type === 'nats' && { subject: sink.subject }),
     ...(sink.type === 'files' && { 's3-endpoint': sink.endpoint, 's3-region': sink.region }),
+    ...(sink.type === 'files' && { 's3-sse': sink.sse, 's3-sse-kms-key-id': sink.sseKmsKeyId }),
     ...startOptions(definition),
     prev,
     'keys-only': keysOnly,

@@ -21,6 +21,8 @@ export interface FeedForm extends StartForm {
   readonly token: string;
   readonly endpoint: string;
   readonly region: string;
+  readonly sse: string;
+  readonly sseKmsKeyId: string;
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
 }
@@ -39,6 +41,8 @@ export const EMPTY_FORM: FeedForm = {
   token: '',
   endpoint: '',
   region: '',
+  sse: '',
+  sseKmsKeyId: '',
   accessKeyId: '',
   secretAccessKey: '',
 };
@@ -111,7 +115,8 @@ function sinkOf(form: FeedForm): SinkJson {
   const headers = filled({ [headerName.trim()]: headerValue });
   if (kind === 'webhook') return { type: 'webhook', url: address, ...(headerValue !== '' && { headers }) };
   if (kind === 'nats') return { type: 'nats', url: address, subject: subject.trim(), ...filled({ token }) };
-  return { type: 'files', address, ...(kind === 's3' && filled({ endpoint, region, accessKeyId, secretAccessKey })) };
+  const store = { endpoint, region, sse: form.sse, sseKmsKeyId: form.sseKmsKeyId, accessKeyId, secretAccessKey };
+  return { type: 'files', address, ...(kind === 's3' && filled(store)) };
 }
 
 function filled(fields: Readonly<Record<string, string>>): Record<string, string> {

@@ -7,6 +7,7 @@ import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field, Select } from '../parts/fields.js';
+import { SseFields } from '../parts/sse-fields.js';
 import { visible } from '../parts/text.js';
 import { say } from '../parts/toasts.js';
 import { ApiError } from '../api/request.js';
@@ -129,6 +130,7 @@ function SinkFields({ kind, field }: { readonly kind: SinkKind | null; readonly 
         hint="The URL of the store. Empty: that of the nodes, or Amazon."
       />
       <Field label="Region" {...field('region')} />
+      <SseFields field={field} />
       <Field
         label="Access key ID"
         {...field('accessKeyId')}

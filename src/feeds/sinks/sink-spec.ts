@@ -1,6 +1,7 @@
 // The JSON of a sink: how a request becomes what a feed stores, and what an answer may show of it.
 // No error repeats a value of the request that could be a secret.
 import { CairnError } from '../../base/errors.js';
+import { sseProblem } from '../../base/s3-encryption.js';
 import { credentialsOf, HIDDEN, parseSinkAddress, shownAddress, type SinkAddress } from '../../base/sink-address.js';
 import type { Random } from '../../ports/random.js';
 import type { FilesSpec, NatsSpec, SinkSpec, WebhookSpec } from '../../ports/sink.js';
@@ -8,7 +9,7 @@ import type { FilesSpec, NatsSpec, SinkSpec, WebhookSpec } from '../../ports/sin
 export type ShownSink =
   | Pick<WebhookSpec, 'type' | 'url' | 'headers'>
   | Pick<NatsSpec, 'type' | 'url' | 'subject'>
-  | (Pick<FilesSpec, 'type' | 'address'> & Readonly<Partial<Record<(typeof S3_LOCATION)[number], string>>>);
+  | (Pick<FilesSpec, 'type' | 'address'> & Readonly<Partial<Record<(typeof S3_SHOWN)[number], string>>>);
 
 export interface SinkContext {
   /** The sink that the feed has so far. Secrets that the request leaves out come from there. */
@@ -43,12 +44,12 @@ const HEADER_NAME = /^[a-z][\w.-]{0,63}$/;
 const RESERVED_HEADER =
   /^(?:host|content-(?:length|encoding)|transfer-encoding|connection|keep-alive|expect|upgrade|te|trailer|webhook-.*)$/;
 
-const S3_LOCATION = ['endpoint', 'region', 'addressing'] as const;
+const S3_SHOWN = ['endpoint', 'region', 'addressing', 'sse', 'sseKmsKeyId'] as const;
 const S3_KEYS = ['accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
 const MEMBERS: Readonly<Record<SinkSpec['type'], readonly string[]>> = {
   webhook: ['type', 'url', 'secret', 'headers'],
   nats: ['type', 'url', 'subject', 'token'],
-  files: ['type', 'address', ...S3_LOCATION, ...S3_KEYS],
+  files: ['type', 'address', ...S3_SHOWN, ...S3_KEYS],
 };
 
 /** Throws `invalid_request`. Whether a node may deliver there is a question for `Sinks.check`. */
@@ -158,7 +159,7 @@ function filesOf(json: Json, before: FilesSpec | null): FilesSpec {
   const kind = parseSinkAddress(address)?.kind;
   if (kind !== 's3' && kind !== 'folder')
     throw wrong('.address', 's3://bucket/prefix or the absolute path of a folder', quoted(address));
-  const location = textsOf(json, S3_LOCATION);
+  const location = textsOf(json, S3_SHOWN);
   const keepsKeys =
     S3_KEYS.every((name) => json[name] === undefined) &&
     address === before?.address &&
@@ -182,6 +183,8 @@ function checkStore(settings: Omit<FilesSpec, 'type' | 'address'>): void {
   if (region !== undefined && !REGION.test(region)) throw wrong('.region', 'a name such as eu-west-1', quoted(region));
   if (addressing !== undefined && addressing !== 'path' && addressing !== 'virtual')
     throw wrong('.addressing', '"path" or "virtual"', quoted(addressing));
+  const wrongSse = sseProblem(settings);
+  if (wrongSse !== null) throw new CairnError('invalid_request', `sink.${wrongSse}`);
   if (accessKeyId === undefined ? (secretAccessKey ?? sessionToken) !== undefined : secretAccessKey === undefined)
     throw wrong('', 'accessKeyId and secretAccessKey together, or no keys for those of the node', 'only a part');
   // They become headers, and the error for a wrong header would quote them.
@@ -196,7 +199,7 @@ export function showSink(spec: SinkSpec): ShownSink {
     return { type: 'webhook', url: shownAddress(spec.url), ...(headers && { headers }) };
   }
   if (spec.type === 'nats') return { type: 'nats', url: shownAddress(spec.url), subject: spec.subject };
-  return { type: 'files', address: spec.address, ...textsOf({ ...spec }, S3_LOCATION) };
+  return { type: 'files', address: spec.address, ...textsOf({ ...spec }, S3_SHOWN) };
 }
 
 /** Whether a stored value has the members that its type needs. */

@@ -10,7 +10,7 @@ import { locate, shown, wrongTarget } from './s3-address.js';
 import { AwsCredentials } from './s3-credentials.js';
 import { S3Target } from './s3-target.js';
 
-const SETTINGS = ['endpoint', 'region', 'addressing', 'accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
+const SETTINGS = ['endpoint', 'region', 'addressing', 'sse', 'accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
 
 /**
  * Opens `s3://bucket/prefix`, `/folder` or `file:///folder`. A relative folder is one below the
@@ -54,6 +54,7 @@ function openBucket(address: string, settings: TargetSettings, environment: Envi
     bucket,
     prefix,
     ...locate(settings, new AwsProfile(environment, settings)),
+    encryption: settings,
     credentials: new AwsCredentials(settings, environment, clock),
     clock,
     random: new NodeRandom(),

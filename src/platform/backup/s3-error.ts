@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { sseText, type SseSettings } from '../../base/s3-encryption.js';
 import { elementText, type S3Answer } from './s3-answer.js';
 
 /** What the error of a store is about. */
@@ -44,6 +45,17 @@ export function s3Error(target: S3ErrorContext, answer: S3Answer, nowMs: number)
   const isFull = status === 507 || /Full|Quota/.test(code);
   const text = `${target.address}: expected ${isFull ? 'free space' : expectation(target, answer, code, nowMs)}, found ${found}`;
   return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isTransient(answer) } });
+}
+
+/**
+ * The text to append to the error of a write, or ''. A policy that demands server-side encryption
+ * answers only `AccessDenied`, just as for a missing right.
+ */
+export function encryptionAdvice(answer: S3Answer, settings: SseSettings): string {
+  if (!/^(?:AccessDenied|InvalidArgument|InvalidRequest|NotImplemented)$|kms/i.test(errorCode(answer))) return '';
+  const options = '--s3-sse AES256, or --s3-sse aws:kms with --s3-sse-kms-key-id ("sse" and "sseKmsKeyId" in the API)';
+  if (settings.sse === undefined) return `; if the bucket demands server-side encryption, give ${options}`;
+  return `; check that the store offers and allows server-side encryption by ${sseText(settings)}. The choices are ${options}`;
 }
 
 function expectation(target: S3ErrorContext, answer: S3Answer, code: string, nowMs: number): string {

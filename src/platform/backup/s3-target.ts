@@ -1,20 +1,23 @@
 import { randomUUID } from 'node:crypto';
 import { CairnError } from '../../base/errors.js';
+import type { SseSettings } from '../../base/s3-encryption.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import { checkFileName, checkPrefix, isFileName } from './file-name.js';
 import { endpointOf } from './s3-address.js';
 import { parseListing, type S3Answer } from './s3-answer.js';
 import { S3Client, type S3ClientOptions } from './s3-client.js';
-import { errorCode } from './s3-error.js';
+import { encryptionAdvice, errorCode } from './s3-error.js';
 
 /** Tells a writer whether an object is its own. */
 const WRITER = 'x-amz-meta-cairn-writer';
+const SSE = 'x-amz-server-side-encryption';
 /** Some stores answer so to `If-None-Match`. */
 const NOT_IMPLEMENTED = 501;
 
 export interface S3TargetOptions extends Omit<S3ClientOptions, 'address'> {
   /** The prefix of the keys in the bucket, without a slash at either end. It may be empty. */
   readonly prefix: string;
+  readonly encryption?: SseSettings;
 }
 
 /**
@@ -26,6 +29,7 @@ export class S3Target implements BackupTarget {
   readonly #client: S3Client;
   /** All keys begin with this. It is empty or ends with a slash. */
   readonly #folder: string;
+  readonly #encryption: SseSettings;
 
   constructor(options: S3TargetOptions) {
     const { bucket, prefix } = options;
@@ -33,6 +37,7 @@ export class S3Target implements BackupTarget {
     this.endpoint = endpointOf(options);
     this.#client = new S3Client({ ...options, address: this.address });
     this.#folder = prefix === '' ? '' : `${prefix}/`;
+    this.#encryption = options.encryption ?? {};
   }
 
   async list(prefix: string): Promise<readonly BackupFile[]> {
@@ -74,8 +79,26 @@ export class S3Target implements BackupTarget {
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
     checkFileName(name);
-    const answer = await this.#client.send({ method: 'PUT', key: this.#folder + name, body: bytes });
-    if (answer.status !== 200) throw this.#client.error(answer);
+    const answer = await this.#put(name, bytes);
+    if (answer.status !== 200) throw this.#writeError(answer);
+  }
+
+  /** Only a PUT names the encryption: S3 decrypts by itself, and rejects a GET with these headers. */
+  async #put(name: string, body: Uint8Array, given: Readonly<Record<string, string>> = {}): Promise<S3Answer> {
+    const { sse, sseKmsKeyId } = this.#encryption;
+    const headers = { ...given };
+    if (sse !== undefined) headers[SSE] = sse;
+    if (sseKmsKeyId !== undefined) headers[`${SSE}-aws-kms-key-id`] = sseKmsKeyId;
+    const answer = await this.#client.send({ method: 'PUT', key: this.#folder + name, headers, body });
+    if (sse === undefined || answer.status !== 200 || answer.headers.has(SSE)) return answer;
+    const problem = 'expected the store to confirm server-side encryption, found that it ignores the request for it';
+    throw new CairnError('unavailable', `${this.address}: ${problem}; use another store, or leave --s3-sse out`);
+  }
+
+  #writeError(answer: S3Answer): CairnError {
+    const error = this.#client.error(answer);
+    error.message += encryptionAdvice(answer, this.#encryption);
+    return error;
   }
 
   async create(name: string, bytes: Uint8Array): Promise<boolean> {
@@ -84,13 +107,13 @@ export class S3Target implements BackupTarget {
     if ((await this.#get(name)) !== null) return false;
     const writer = randomUUID();
     const headers = { 'if-none-match': '*', [WRITER]: writer };
-    const answer = await this.#client.send({ method: 'PUT', key: this.#folder + name, headers, body: bytes });
+    const answer = await this.#put(name, bytes, headers);
     if (answer.status === 200) return true;
     if (answer.status === NOT_IMPLEMENTED || errorCode(answer) === 'NotImplemented') {
       await this.write(name, bytes);
       return true;
     }
-    if (answer.status !== 412) throw this.#client.error(answer);
+    if (answer.status !== 412) throw this.#writeError(answer);
     // The answer to an earlier attempt may have been lost, so the file may be ours.
     return (await this.#get(name))?.headers.get(WRITER) === writer;
   }

@@ -60,6 +60,7 @@ export class FileSinks {
     if (allowed.address.kind === 's3') {
       return new S3Target({
         ...this.#locate(spec, allowed),
+        encryption: spec,
         credentials: new AwsCredentials(spec, environment, clock),
         clock,
         random: new NodeRandom(),

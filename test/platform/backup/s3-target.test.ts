@@ -237,3 +237,10 @@ test('Amazon gets a checksum of each object, Cloudflare its own region, and erro
   assert.deepEqual(checksums, ['ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=', null]);
   assert.match(sent[1]!.get('authorization')!, /\/auto\/s3\//);
 });
+
+test('a write fails if the store ignores the request for server-side encryption', () =>
+  withStore(async ({ open }) => {
+    const target = open({ encryption: { sse: 'AES256' } });
+    await assert.rejects(target.write('a', BYTES), /to confirm server-side encryption/);
+    await assert.rejects(target.create('b', BYTES), /to confirm server-side encryption/);
+  }));

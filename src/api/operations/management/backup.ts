@@ -3,6 +3,7 @@ import type { BackupOptions } from '../../../backup/plan.js';
 import { parseKeep } from '../../../backup/write/retention.js';
 import { CairnError } from '../../../base/errors.js';
 import { parseKeyName } from '../../../base/key-id.js';
+import { SSE_ALGORITHMS, sseProblem } from '../../../base/s3-encryption.js';
 import { secondsOrDurationToMs } from '../../../base/times.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
@@ -16,10 +17,16 @@ const DEFAULT_KEEP = '7d,4w,12m';
 const DEFAULT_FULL_EVERY = '1d';
 const MIN_FULL_EVERY_MS = 60_000;
 
+export const SSE_MEMBERS: Readonly<Record<string, Schema>> = {
+  sse: { enum: SSE_ALGORITHMS, description: 'for S3: the server-side encryption of new objects' },
+  sseKmsKeyId: { ...string, description: 'for aws:kms: the id, alias or ARN of the key' },
+};
+
 const statusSchema: Schema = object(
   {
     address: { type: ['string', 'null'], description: 'null: there is no backup' },
     endpoint: { ...string, description: 'for S3: the store that the node writes to' },
+    ...SSE_MEMBERS,
     keep: string,
     baseEverySeconds: integer,
     key: { ...string, description: 'the id of the key that encrypts the files, or plain; absent: plain by default' },
@@ -38,7 +45,7 @@ const responses: Schema = {
   409: problem(
     'backup_refused: the place can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key. read_only: the cluster is a mirror',
   ),
-  501: problem('not_implemented: the cluster version is too low for a key or an addressing style'),
+  501: problem('not_implemented: the cluster version is too low for a key, an addressing style or sse'),
   503: problem('unavailable: the cluster map has no leader'),
 };
 
@@ -66,6 +73,7 @@ const plan = object(
     },
     region: string,
     addressing: { enum: ['path', 'virtual'], description: 'whether path or host name has the bucket' },
+    ...SSE_MEMBERS,
     accessKeyId: string,
     secretAccessKey: string,
     sessionToken: string,
@@ -135,6 +143,8 @@ function optionsOf(members: JsonMembers): BackupOptions {
     // It is not quoted, as it may be the key itself.
     throw new CairnError('invalid_request', 'key: expected the id of a key (8 hex digits) or plain, found other text');
   }
+  const wrongSse = sseProblem(settings);
+  if (wrongSse !== null) throw new CairnError('invalid_request', wrongSse);
   return { address, settings, keep, baseEveryMs, ...(key !== undefined && { key }) };
 }
 
@@ -157,6 +167,8 @@ async function statusOf(backups: BackupCalls): Promise<object> {
   return {
     address: status.address,
     endpoint: status.endpoint ?? undefined,
+    sse: status.sse,
+    sseKmsKeyId: status.sseKmsKeyId,
     keep: status.keep,
     baseEverySeconds: status.baseEveryMs / 1000,
     key: status.key,

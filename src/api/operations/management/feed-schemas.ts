@@ -3,6 +3,7 @@
 import { FEED_STATES } from '../../../base/feed-json.js';
 import { DEFAULT_BATCH_BYTES, FEED_NAME, MAX_BATCH_BYTES } from '../../../feeds/definition.js';
 import { array, boolean, inPath, integer, object, revision, string, type Schema } from '../openapi-parts.js';
+import { SSE_MEMBERS } from './backup.js';
 
 export const FEED_NAME_PARAMETER = inPath('name', { ...string, pattern: FEED_NAME.source });
 
@@ -25,6 +26,7 @@ const SINK: Schema = {
         endpoint: string,
         region: string,
         addressing: { enum: ['path', 'virtual'] },
+        ...SSE_MEMBERS,
         accessKeyId: secret,
         secretAccessKey: secret,
         sessionToken: secret,

@@ -11,6 +11,7 @@ import { locate, type S3Location } from '../../../platform/backup/s3-address.js'
 import { NodeClock } from '../../../platform/node-clock.js';
 import { NodeRandom } from '../../../platform/node-random.js';
 import { CairnError } from '../../../base/errors.js';
+import { SSE_ALGORITHMS, type SseSettings } from '../../../base/s3-encryption.js';
 import { UsageError } from '../../exit-code.js';
 import { warn, type Terminal } from '../../terminal/output.js';
 import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
@@ -21,6 +22,12 @@ export interface BackupTargetOptions {
   readonly s3Endpoint?: string;
   readonly s3Region?: string;
   readonly s3Addressing?: string;
+}
+
+/** The options of the commands that make nodes write to S3. */
+export interface SseOptions {
+  readonly s3Sse?: string;
+  readonly s3SseKmsKeyId?: string;
 }
 
 export type OpenOptions = BackupTargetOptions & KeyOptions;
@@ -38,6 +45,17 @@ export function addTargetOptions(command: Command): Command {
     .addOption(
       new Option('--s3-addressing <style>', 'virtual: the host name has the bucket').choices(['path', 'virtual']),
     );
+}
+
+export function addSseOptions(command: Command): Command {
+  return command
+    .addOption(new Option('--s3-sse <algorithm>', 'ask S3 for server-side encryption').choices(SSE_ALGORITHMS))
+    .option('--s3-sse-kms-key-id <id>', 'id, alias or ARN of the KMS key; implies --s3-sse aws:kms');
+}
+
+/** Has both members or none, so that a new algorithm also replaces a stored key. */
+export function sseOf({ s3Sse, s3SseKmsKeyId }: SseOptions): SseSettings {
+  return (s3Sse ?? s3SseKmsKeyId) === undefined ? {} : { sse: s3Sse ?? 'aws:kms', sseKmsKeyId: s3SseKmsKeyId };
 }
 
 /** Whether the text names a backup and not a key. */

@@ -1,16 +1,26 @@
 import path from 'node:path';
 import type { Command } from 'commander';
 import { parseKeyName } from '../../../base/key-id.js';
+import { sseText, type SseSettings } from '../../../base/s3-encryption.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 import { DEFAULT_KEEP } from '../../../backup/write/retention.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
-import { addTargetOptions, locationForNodes, targetText, type BackupTargetOptions } from './backup-target.js';
+import {
+  addSseOptions,
+  addTargetOptions,
+  locationForNodes,
+  sseOf,
+  targetText,
+  type BackupTargetOptions,
+  type SseOptions,
+} from './backup-target.js';
 
 type StartOptions = ManagementOptions &
-  BackupTargetOptions & {
+  BackupTargetOptions &
+  SseOptions & {
     readonly keep: string;
     readonly baseEvery: string;
     readonly key?: string;
@@ -18,7 +28,7 @@ type StartOptions = ManagementOptions &
     readonly secretKeyFile?: string;
   };
 
-interface Status {
+interface Status extends SseSettings {
   readonly address: string | null;
   /** Release 21ecdda does not send `endpoint`. */
   readonly endpoint?: string;
@@ -41,7 +51,8 @@ const NO_KEYS = /expected credentials for S3|credentials.* found no access key i
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(backup.command(name).description(description), { timeoutMs });
-  addTargetOptions(add('start <target>', 'from now on the cluster copies all that is written there', START_MS))
+  const starting = add('start <target>', 'from now on the cluster copies all that is written there', START_MS);
+  addSseOptions(addTargetOptions(starting))
     .option(
       '--keep <times>',
       'every second of 7 days, then a full backup for each of 4 weeks and 12 months',
@@ -80,7 +91,7 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
   const location = locationForNodes(terminal, address, options);
   const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
   const wanted = { address, keep, baseEvery, key, ...location, addressing, accessKeyId, secretAccessKey };
-  const status = await callManagement<Status>(options, 'PUT', PATH, wanted).catch(blameNodes);
+  const status = await callManagement<Status>(options, 'PUT', PATH, { ...wanted, ...sseOf(options) }).catch(blameNodes);
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
   const where = targetText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
@@ -128,6 +139,7 @@ function describe(status: Status): string {
   const work = state === 'copying' ? `; ${copiedKeys} keys of a new full backup are copied` : '';
   const where = typeof node === 'string' ? ` on node ${node}` : '';
   const store = endpoint === undefined ? '' : `\nendpoint: ${endpoint}`;
+  const sse = status.sse === undefined ? '' : `\nserver-side encryption: ${sseText(status)}`;
   const encryption = key === 'plain' ? '' : `\nencrypted with key ${key}`;
-  return `${address}: ${reach}${work}${store}${encryption}${trouble === null ? '' : `\ntrouble${where}: ${printable(trouble)}`}`;
+  return `${address}: ${reach}${work}${store}${sse}${encryption}${trouble === null ? '' : `\ntrouble${where}: ${printable(trouble)}`}`;
 }

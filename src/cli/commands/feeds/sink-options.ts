@@ -9,10 +9,17 @@ import type { ShownSinkJson, SinkJson } from '../../../base/feed-json.js';
 import { readToken } from '../../connect/token-option.js';
 import { UsageError } from '../../exit-code.js';
 import { warn, type Terminal } from '../../terminal/output.js';
-import { addTargetOptions, locationForNodes, type BackupTargetOptions } from '../backup/backup-target.js';
+import {
+  addSseOptions,
+  addTargetOptions,
+  locationForNodes,
+  sseOf,
+  type BackupTargetOptions,
+  type SseOptions,
+} from '../backup/backup-target.js';
 import { readHeaders } from './headers-file.js';
 
-export interface SinkOptions extends BackupTargetOptions {
+export interface SinkOptions extends BackupTargetOptions, SseOptions {
   readonly to?: string;
   readonly toFile?: string;
   readonly secretFile?: string;
@@ -39,6 +46,8 @@ const OWN_OPTIONS: readonly (readonly [keyof SinkOptions, flag: string, SinkKind
   ['s3Endpoint', '--s3-endpoint', 's3'],
   ['s3Region', '--s3-region', 's3'],
   ['s3Addressing', '--s3-addressing', 's3'],
+  ['s3Sse', '--s3-sse', 's3'],
+  ['s3SseKmsKeyId', '--s3-sse-kms-key-id', 's3'],
   ['accessKeyId', '--access-key-id', 's3'],
   ['secretKeyFile', '--secret-key-file', 's3'],
 ];
@@ -55,7 +64,7 @@ export function addSinkOptions(command: Command): Command {
     .option('--headers-file <file>', 'file with headers for a webhook, in lines such as "Authorization: Bearer TOKEN"')
     .option('--subject <subject>', 'for NATS: the subject, which a JetStream stream must take')
     .option('--nats-token-file <file>', 'file with the token of the NATS server; or put it into CAIRN_NATS_TOKEN');
-  return addTargetOptions(command)
+  return addSseOptions(addTargetOptions(command))
     .option('--access-key-id <id>', 'for S3; without it, each node takes its own variables, ~/.aws or role')
     .option(
       '--secret-key-file <file>',
@@ -99,7 +108,8 @@ export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownS
   const location = isSame ? { endpoint, region, addressing } : locationForNodes(terminal, address, options);
   const secretAccessKey = secretOf(options.secretKeyFile, '--secret-key-file');
   const given = Object.entries({ ...location, accessKeyId: options.accessKeyId, secretAccessKey });
-  return { ...(isSame && stored), type: 'files', address, ...Object.fromEntries(given.filter(([, text]) => text)) };
+  const settings = { ...Object.fromEntries(given.filter(([, text]) => text)), ...sseOf(options) };
+  return { ...(isSame && stored), type: 'files', address, ...settings };
 }
 
 /** Whether the request for this sink, or its answer, may have a secret. */
