@@ -16,7 +16,7 @@ const { panels } = JSON.parse(read('deploy/grafana/cairn.json')) as { panels: { 
 const { groups } = parse(read('deploy/prometheus/alerts.yml')) as { groups: { rules: Query[] }[] };
 const CLUSTER_METRICS = read('test/surface/public-surface.txt').match(/(?<=^metric )\w+(?= label cluster_id$)/gm)!;
 const NAMES_CLUSTER = /\b(?:cluster_id|instance)\b/;
-const GROUPING = /\b(?:sum|min|max|avg|count|quantile)\b(?: by \(.*?\))?|\bon \(.*?\)/g;
+const GROUPING = /\b(?:sum|min|max|avg|count|quantile)(?=[ (])(?: by \(.*?\))?|\bon \(.*?\)/g;
 
 function assertKeepsClustersApart(expr: string): void {
   for (const [grouping] of expr.matchAll(GROUPING)) assert.match(grouping, NAMES_CLUSTER, expr);

@@ -28,7 +28,7 @@ test('this Node.js has the undocumented parts that make Cairn faster', async () 
 
 for (const [behaviour, body] of Object.entries({
   'ignores a handle': 'super({ ...options, handle: undefined })',
-  'refuses a handle': 'throw new TypeError()',
+  'refuses a handle': 'if (options.onread) throw new TypeError(); super(options)',
   'ignores onread': 'super({ ...options, onread: undefined })',
   'does not begin paused': 'super({ ...options, pauseOnCreate: false })',
 })) {
