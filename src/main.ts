@@ -236,7 +236,7 @@ export async function startNode(
       open.push(() => tls.close());
     }
     await node.membership.start();
-    plugins?.start(clientPort, () => node.service.readiness().ready);
+    plugins?.start(clientPort, () => node.service.readiness().ready, node.mirror.role.jobHold);
     return runningNode(config, clock, node, served, audit, closeAll);
   } catch (error) {
     await closeAll();

@@ -3,7 +3,7 @@
 
 import type { TriggerJson } from './plugin-json.js';
 
-export type ToPlugin = StartMessage | CallMessage | CancelMessage | { type: 'ping' } | { type: 'stop' };
+export type ToPlugin = StartMessage | CallMessage | CancelMessage | HoldMessage | { type: 'ping' } | { type: 'stop' };
 
 export type FromPlugin = ReadyMessage | FailedMessage | AnswerMessage | PongMessage | LogMessage;
 
@@ -45,6 +45,12 @@ export interface CallMessage {
 export interface CancelMessage {
   readonly type: 'cancel';
   readonly id: number;
+}
+
+/** Why triggers must wait, or null. Only a cluster with standbys sends it, with each ping. */
+export interface HoldMessage {
+  readonly type: 'hold';
+  readonly reason: string | null;
 }
 
 export interface ReadyMessage {

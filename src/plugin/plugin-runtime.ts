@@ -13,6 +13,7 @@ import { OptionsError } from './options-error.js';
 import { RouteCalls } from './route-calls.js';
 import { checkedRouteError } from './route-error.js';
 import { Router } from './router.js';
+import { TriggerHold } from './triggers/hold.js';
 import type { TriggerLocks } from './triggers/thread-locks.js';
 import { Trigger } from './triggers/trigger.js';
 import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.js';
@@ -43,6 +44,7 @@ export class PluginRuntime {
   readonly #clients: CallerClients;
   readonly #calls: RouteCalls;
   readonly #triggers = new Map<string, Trigger>();
+  readonly #hold: TriggerHold;
   readonly #shutdown = new AbortController();
   #triggerRuns: readonly Promise<void>[] = [];
   #state: 'setup' | 'running' | 'stopping' | 'ended' = 'setup';
@@ -52,6 +54,7 @@ export class PluginRuntime {
     this.#ports = ports;
     this.#clients = new CallerClients(ports.newClient);
     this.#calls = new RouteCalls(this.#router, this.#clients, ports.log, ports.send, start.memoryMb);
+    this.#hold = new TriggerHold(ports.clock);
     setMaxListeners(0, this.#shutdown.signal);
   }
 
@@ -80,6 +83,8 @@ export class PluginRuntime {
         return void this.#calls.run(message);
       case 'cancel':
         return this.#calls.cancel(message.id);
+      case 'hold':
+        return this.#hold.reported(message.reason);
       case 'ping':
         return this.#ports.send({ type: 'pong', triggers: this.#triggerStatus() });
       case 'stop':
@@ -147,7 +152,8 @@ export class PluginRuntime {
     const { ownClient: cairn, locks, clock, random, log } = this.#ports;
     const { signal } = this.#shutdown;
     const plugin = this.#start.name;
-    this.#triggers.set(name, new Trigger({ plugin, name, options, handler, cairn, locks, clock, random, log, signal }));
+    const ports = { cairn, locks, hold: this.#hold, clock, random, log };
+    this.#triggers.set(name, new Trigger({ plugin, name, options, handler, signal, ...ports }));
   }
 
   #triggerStatus(): ReturnType<Trigger['status']>[] {

@@ -1,5 +1,6 @@
 import type { PluginCalls } from '../../api/operations/plugins.js';
 import type { PluginJson } from '../../base/plugin-json.js';
+import { NO_JOB_HOLD, type JobHold } from '../../cluster/mirror-role.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { CALL_OUTCOMES, type PluginDefinition, type PluginStatus } from '../../ports/plugins.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
@@ -18,9 +19,9 @@ export class Plugins implements PluginCalls, PluginStatus {
   }
 
   /** Starts the processes as soon as the node is ready, so that the setup of a plugin can use data. */
-  start(clientPort: number, isReady: () => boolean): void {
-    if (isReady()) for (const supervisor of this.#supervisors.values()) supervisor.start(clientPort);
-    else this.#timer = this.#clock.setTimer(READY_POLL_MS, () => this.start(clientPort, isReady));
+  start(clientPort: number, isReady: () => boolean, jobHold: JobHold = NO_JOB_HOLD): void {
+    if (isReady()) for (const supervisor of this.#supervisors.values()) supervisor.start(clientPort, jobHold);
+    else this.#timer = this.#clock.setTimer(READY_POLL_MS, () => this.start(clientPort, isReady, jobHold));
   }
 
   named(name: string): Supervisor | undefined {

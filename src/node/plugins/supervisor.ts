@@ -8,6 +8,7 @@ import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
 import type { FromPlugin } from '../../base/plugin-messages.js';
+import { NO_JOB_HOLD, type JobHold } from '../../cluster/mirror-role.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { CallOutcome, PluginDefinition, PluginProcess, PluginProcesses } from '../../ports/plugins.js';
 import { CallsUnderWay } from './calls-under-way.js';
@@ -35,6 +36,9 @@ export class Supervisor implements ServedPlugin {
   #state: PluginState = 'starting';
   #process: PluginProcess | null = null;
   #clientPort = 0;
+  #jobHold = NO_JOB_HOLD;
+  /** After its first report of the hold, the process expects further ones. */
+  #reportsHold = false;
   /** The next ping while there is a process, else the next start. */
   #timer: Timer | null = null;
   #unansweredPings = 0;
@@ -72,7 +76,8 @@ export class Supervisor implements ServedPlugin {
     };
   }
 
-  start(clientPort: number): void {
+  start(clientPort: number, jobHold: JobHold): void {
+    this.#jobHold = jobHold;
     this.#clientPort = clientPort;
     this.#state = 'starting';
     this.#unansweredPings = 0;
@@ -80,6 +85,7 @@ export class Supervisor implements ServedPlugin {
       onMessage: (message) => this.#receive(message),
       onExit: (reason) => this.#exited(reason),
     });
+    this.#reportHold();
     this.#timer = this.#options.clock.setTimer(PING_MS, this.#ping);
   }
 
@@ -127,8 +133,14 @@ export class Supervisor implements ServedPlugin {
     this.#timer?.cancel();
   }
 
+  #reportHold(): void {
+    this.#reportsHold ||= this.#jobHold.isPossible;
+    if (this.#reportsHold) this.#process?.send({ type: 'hold', reason: this.#jobHold.reason });
+  }
+
   readonly #ping = (): void => {
     if (this.#unansweredPings++ < MAX_UNANSWERED_PINGS) {
+      this.#reportHold();
       this.#process?.send({ type: 'ping' });
       this.#timer = this.#options.clock.setTimer(PING_MS, this.#ping);
       return;
@@ -193,7 +205,7 @@ export class Supervisor implements ServedPlugin {
     logger.error({ plugin: this.#plugin.name, reason: this.#error, pauseMs }, 'a plugin has failed, and starts again');
     this.#timer = clock.setTimer(pauseMs, () => {
       this.#restarts++;
-      this.start(this.#clientPort);
+      this.start(this.#clientPort, this.#jobHold);
     });
   }
 }

@@ -7,6 +7,7 @@ import { parsedEvent } from '../../client/watch.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Change, TriggerHandler } from '../types.js';
 import { pause, pauseAfter, type TriggerContext } from './context.js';
+import type { TriggerHold } from './hold.js';
 
 /** A change with the stored bytes. */
 export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
@@ -17,15 +18,18 @@ const MAX_ERROR_CHARACTERS = 500;
 /** After the thread was busy for so long, it is left to other work for `YIELD_MS`. */
 const BUSY_MS = 1000;
 const YIELD_MS = 50;
+const HOLD_POLL_MS = 100;
 
 export class HandlerCalls {
   /** Why the handler has not taken its list yet. */
   problem: string | null = null;
   readonly #context: TriggerContext;
   readonly #handler: TriggerHandler;
+  readonly #hold: TriggerHold | undefined;
   #lastCallMs = 0;
 
-  constructor(context: TriggerContext, handler: TriggerHandler) {
+  constructor(context: TriggerContext, handler: TriggerHandler, hold?: TriggerHold) {
+    this.#hold = hold;
     this.#context = context;
     this.#handler = handler;
   }
@@ -35,10 +39,16 @@ export class HandlerCalls {
    * only between calls, so that calls do not overlap.
    */
   async deliver(list: readonly RawChange[], signal: AbortSignal): Promise<void> {
-    const { log } = this.#context;
+    const { clock, log } = this.#context;
     try {
       for (let failures = 1; ; failures++) {
         await this.#yieldThread(signal);
+        const { problem } = this;
+        while (this.#hold?.reason && !signal.aborted) {
+          this.problem = this.#hold.reason;
+          await pause(clock, HOLD_POLL_MS, signal);
+        }
+        this.problem = problem;
         signal.throwIfAborted();
         try {
           await this.#call(list);

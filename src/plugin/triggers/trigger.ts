@@ -17,6 +17,7 @@ import { checkpointOf, type Position } from './checkpoint.js';
 import { pause, pauseAfter, type TriggerContext } from './context.js';
 import { Definition } from './definition.js';
 import { HandlerCalls, messageOf } from './handler-calls.js';
+import type { TriggerHold } from './hold.js';
 import { Tenure } from './tenure.js';
 import type { TriggerLocks } from './thread-locks.js';
 import { TIMINGS, type TriggerTimings } from './timings.js';
@@ -30,6 +31,7 @@ export interface TriggerSetup {
   readonly cairn: BinaryClient;
   /** Acquires and renews the lock. The default is `cairn`. */
   readonly locks?: TriggerLocks;
+  readonly hold?: TriggerHold;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -77,7 +79,7 @@ export class Trigger {
       // Node warns of a leak when a signal has more than 10 listeners, and all triggers share this one.
       stop: AbortSignal.any([signal]),
     };
-    this.#calls = new HandlerCalls(this.#context, handler);
+    this.#calls = new HandlerCalls(this.#context, handler, setup.hold);
   }
 
   /** Never rejects. Resolves when the signal has aborted and the lock is released. */
