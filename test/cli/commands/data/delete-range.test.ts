@@ -75,12 +75,8 @@ test('an empty prefix, and anything that is unclear, deletes nothing', async (t)
 
 test('when a key can no longer be deleted, del says how far it came', async (t) => {
   const { service, cairn } = await node(t);
-  const write = service.write.bind(service);
-  let writes = 0;
-  service.write = (command, done) => {
-    if (++writes > 1) service.writeError = new CairnError('disk_full', 'no room');
-    write(command, done);
-  };
+  // A page is one command, whose error counts the keys of the partitions that succeeded.
+  service.writeError = new CairnError('disk_full', 'no room', { extra: { deleted: 1 } });
   const { code, err } = await cairn('del', '--all', '--yes');
   assert.equal(code, 1);
   assert.match(err, /^1 of 3 keys are deleted\. Run the command again to go on\.\nerror: disk_full: no room\n$/);
