@@ -181,7 +181,7 @@ function isRefusedCall(message: ConsoleMessage): boolean {
 /** What reaches beyond the right edge of the window, or makes a view or a dialog scroll sideways. Tables may scroll. */
 export function tooWide(page: Page): Promise<string[]> {
   return page.evaluate<string[]>(`[
-    ...[...document.querySelectorAll('html, main, dialog[open], .virtual-list')]
+    ...[...document.querySelectorAll('html, main, nav, .page, dialog[open], .virtual-list')]
       .filter((box) => box.scrollWidth > box.clientWidth),
     ...[...document.querySelectorAll('button, input, select, .toast')]
       .filter((part) => part.closest('.scroll-x') === null && part.getBoundingClientRect().right > innerWidth),

@@ -110,6 +110,8 @@ function Plan({ backup }: { readonly backup: Backup }): JSX.Element {
     ['Target', address],
     ['Endpoint', endpoint],
     ['Encryption', isEncrypted(backup) ? `key ${backup.key}` : 'none'],
+    ['Server-side encryption', backup.sse],
+    ['KMS key', backup.sseKmsKeyId],
     ['Keeps', keep],
     ['Full backup every', baseEverySeconds === undefined ? null : duration(baseEverySeconds * 1000)],
     ['Runs on', node],

@@ -1,3 +1,4 @@
+import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
 import { CodeButton, type Action } from '../code/code-button.js';
@@ -27,7 +28,11 @@ interface EntryListProps<T> {
   readonly code: () => readonly Action[];
 }
 
-const ROW_PX = 54;
+/** admin.css has the same heights and width. */
+const [ROW_PX, PHONE_ROW_PX] = [54, 94];
+const PHONE = matchMedia('(max-width: 720px)');
+const isPhone = signal(PHONE.matches);
+PHONE.addEventListener('change', ({ matches }) => (isPhone.value = matches));
 
 /** Users, roles, tokens, schemas or indexes, in any number. The filter is a part of the address. */
 export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
@@ -71,7 +76,7 @@ export function EntryList<T>(props: EntryListProps<T>): JSX.Element {
         <VirtualList
           key={filter}
           items={shown}
-          rowPx={ROW_PX}
+          rowPx={isPhone.value ? PHONE_ROW_PX : ROW_PX}
           attributes={{ role: 'list', 'aria-label': plural }}
           render={(entry, i) => (
             <div key={idOf(entry)} role="listitem" class="entry" aria-posinset={i + 1} aria-setsize={shown.length}>
