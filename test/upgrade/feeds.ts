@@ -75,6 +75,12 @@ export class RunningFeeds {
     }
   }
 
+  /** A node of an earlier release would write to S3 without the encryption. */
+  async checkSseIsRefused(): Promise<void> {
+    const body = { prefix: '', sink: { type: 'files', address: 's3://not-allowed/lake', sse: 'AES256' } };
+    assert.equal((await this.#nodes.call('management', 'PUT', '/feeds/sse', { body })).status, 501);
+  }
+
   async write(): Promise<void> {
     const key = `${LATER}feed:${this.#keys.length}`;
     await this.#nodes.ask('http', 'PUT', `/kv/${key}`, { body: { value: 1 } });

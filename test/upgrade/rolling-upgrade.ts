@@ -50,6 +50,7 @@ export async function rollUnderLoad(
   await roll(old, 'SIGKILL');
   await checkData(nodes, written);
   await roll(TODAY, 'SIGTERM');
+  if (!hasFeature(old, 's3-encryption')) await feeds?.checkSseIsRefused();
   if (old.version !== TODAY.version) await upgradeCluster(nodes, old, load);
   await writeIndexes(nodes, nodes.client(TODAY), LATER);
   await checkIndexes(nodes, LATER);

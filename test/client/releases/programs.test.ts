@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConflictError, SchemaError } from '../../../src/client/index.js';
+import { ConflictError, QueryError, SchemaError } from '../../../src/client/index.js';
+import * as third from './program-of-1de8ec2.js';
 import * as second from './program-of-21ecdda.js';
 import * as first from './program-of-9a52274.js';
 
@@ -21,6 +22,11 @@ test('a program of release 21ecdda reads `violations` from `extra`', () => {
   const violations = [{ path: '/a', message: 'expected a number' }];
   const error = new SchemaError('schema_violation', 'message', 'refused', { extra: { violations } });
   assert.deepEqual(second.describe(error, violations).slice(0, 3), [violations, violations, violations]);
+});
+
+test('a program of release 1de8ec24 reads the path of a mistake in a query', () => {
+  const error = new QueryError('invalid_query', 'message', 'refused', { extra: { path: '/filter' } });
+  assert.equal(third.describe(error), '/filter');
 });
 
 test('`getMany` of the Keyv adapter uses the `get` of a subclass', async (t) => {
