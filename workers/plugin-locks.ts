@@ -1,8 +1,8 @@
-// The thread that holds the locks of a plugin's triggers. `src/plugin/triggers/thread-locks.ts` says why.
+// The thread that holds the locks of a plugin's triggers. `thread-locks.ts` says why.
 
 import { parentPort, workerData } from 'node:worker_threads';
 import type { StartMessage } from '../src/base/plugin-messages.js';
-import { holdLock, type LockJob } from '../src/plugin/triggers/thread-locks.js';
+import { holdLock, type LockJob } from './thread-locks.js';
 import { newOwnClient } from './plugin-clients.js';
 
 const cairn = newOwnClient(workerData as StartMessage);

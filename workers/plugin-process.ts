@@ -12,10 +12,10 @@ import { killGroup } from '../src/platform/process-group.js';
 import { SMALL_HEAP } from '../src/platform/worker-heap.js';
 import { pluginLog } from '../src/plugin/plugin-log.js';
 import { PluginRuntime } from '../src/plugin/plugin-runtime.js';
-import { ThreadLocks } from '../src/plugin/triggers/thread-locks.js';
 import { newClient, newOwnClient } from './plugin-clients.js';
 import { resolve } from './plugin-imports.js';
 import type { WatchdogJob } from './plugin-watchdog.js';
+import { ThreadLocks } from './thread-locks.js';
 
 const IMPORT_HOOK = new URL('./plugin-imports.js', import.meta.url);
 const LOCK_THREAD = new URL('./plugin-locks.js', import.meta.url);

@@ -14,8 +14,7 @@ import { RouteCalls } from './route-calls.js';
 import { checkedRouteError } from './route-error.js';
 import { Router } from './router.js';
 import { TriggerHold } from './triggers/hold.js';
-import type { TriggerLocks } from './triggers/thread-locks.js';
-import { Trigger } from './triggers/trigger.js';
+import { Trigger, type TriggerLocks } from './triggers/trigger.js';
 import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.js';
 
 export const MAX_SETUP_MS = 60_000;

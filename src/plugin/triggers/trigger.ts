@@ -19,8 +19,12 @@ import { Definition } from './definition.js';
 import { HandlerCalls, messageOf } from './handler-calls.js';
 import type { TriggerHold } from './hold.js';
 import { Tenure } from './tenure.js';
-import type { TriggerLocks } from './thread-locks.js';
 import { TIMINGS, type TriggerTimings } from './timings.js';
+
+/** The part of a client that a trigger needs for its lock. */
+export interface TriggerLocks {
+  lock(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<void>): Promise<void>;
+}
 
 export interface TriggerSetup {
   /** The name of the plugin. */

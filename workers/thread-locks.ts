@@ -5,14 +5,10 @@
 
 import { on } from 'node:events';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { AuthError } from '../../client/errors.js';
-import type { LockOptions } from '../../client/options.js';
-import type { HeldLock } from '../../client/results.js';
-
-/** The part of a client that a trigger needs for its lock. */
-export interface TriggerLocks {
-  lock(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<void>): Promise<void>;
-}
+import { AuthError } from '../src/client/errors.js';
+import type { LockOptions } from '../src/client/options.js';
+import type { HeldLock } from '../src/client/results.js';
+import type { TriggerLocks } from '../src/plugin/triggers/trigger.js';
 
 export interface LockJob {
   readonly name: string;
