@@ -54,8 +54,6 @@ export class Batches {
   /** The first keys before the cut, and the first changes behind it. Only keys that a batch names are decoded. */
   readonly #cutKeys: string[] = [];
   readonly #uncut: Change[] = [];
-  /** The used slots of `#uncut`. They are overwritten, because resizing the array for each change is slow. */
-  #uncutCount = 0;
 
   constructor(feed: Feed, position: Position, maxRevisionBytes: number) {
     this.#feed = feed;
@@ -104,7 +102,7 @@ export class Batches {
     if (revision > this.#newest || place !== null || bugPlanted('feed-transaction-split')) this.#cut(revision - 1);
     this.#format.write(this.#writer, change);
     this.#revisions.push(revision);
-    if (this.#uncutCount < MAX_NAMED_KEYS) this.#uncut[this.#uncutCount++] = change;
+    if (this.#uncut.length < MAX_NAMED_KEYS) this.#uncut.push(change);
     this.#newest = revision;
     if (this.#isOverfull) this.#full.push(this.#sealChanges());
     if (this.#writer.length > this.#maxRevisionBytes) throw this.#tooLarge(revision);
@@ -113,8 +111,6 @@ export class Batches {
   /** All changes up to this revision were added. */
   reach(revision: Revision): void {
     if (revision >= this.#newest) this.#cut(revision);
-    // An idle feed must not keep the memory of old changes.
-    this.#uncut.length = this.#uncutCount;
   }
 
   /** The next batch, or null. Only with `mayBeShort` is it one that has room for more. */
@@ -134,10 +130,10 @@ export class Batches {
   #cut(upTo: Revision): void {
     this.#cutBytes = this.#writer.length;
     this.#cutChanges = this.#revisions.length;
-    for (let i = 0; i < this.#uncutCount && this.#cutKeys.length < MAX_NAMED_KEYS; i++) {
-      this.#cutKeys.push(Buffer.from(keyOf(this.#uncut[i]!)).toString());
+    while (this.#uncut.length > 0) {
+      const change = this.#uncut.shift()!;
+      if (this.#cutKeys.length < MAX_NAMED_KEYS) this.#cutKeys.push(Buffer.from(keyOf(change)).toString());
     }
-    this.#uncutCount = 0;
     this.#cutNewest = this.#newest;
     if (upTo > this.#cutUpTo) this.#cutUpTo = upTo;
   }
