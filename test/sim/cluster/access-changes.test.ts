@@ -4,6 +4,7 @@ import type { Access, Stored } from '../../../src/access/access.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { put } from '../writing.js';
 import { HistoryViolation } from './check-history.js';
+import { flagsOf } from './features/features.js';
 import { changesAccess, runCluster } from './run.js';
 import type { Host } from './sim-cluster.js';
 import { StagedCluster } from './staged-cluster.js';
@@ -21,8 +22,8 @@ test('Rule rights-have-bounded-staleness: users keep to their rights while these
   let refused = 0;
   for (const seed of BROKEN_BEFORE) {
     assert.ok(changesAccess(seed), `the rights change in seed ${seed}`);
-    const { failure, reached } = await runCluster({ seed, features: { queries: false } });
-    assert.equal(failure?.message, undefined, `npm run sim -- --replay ${seed} --queries no`);
+    const { failure, reached, features } = await runCluster({ seed, features: { queries: false } });
+    assert.equal(failure?.message, undefined, `npm run sim -- --replay ${seed} ${flagsOf(features)}`);
     refused += reached.get('calls refused for missing rights');
   }
   assert.ok(refused > 0);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { main } from '../main.js';
+import { flagsOf } from './features/features.js';
 import { runCluster, swarmOf } from './run.js';
 import { Totals } from './campaign.js';
 
@@ -21,11 +22,7 @@ test('clusters under faults keep every promise', async () => {
   const totals = new Totals();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const result = await runCluster({ seed });
-    assert.equal(
-      result.failure?.message,
-      undefined,
-      `npm run sim -- --replay ${seed} --zones no --feeds no --encryption no`,
-    );
+    assert.equal(result.failure?.message, undefined, `npm run sim -- --replay ${seed} ${flagsOf(result.features)}`);
     totals.add(result);
     digestOfSeed.set(seed, result.digest);
   }
@@ -55,7 +52,7 @@ test('a planted bug is found, shrunk, and the smaller run fails again', async ()
   assert.ok(smaller !== undefined, text);
   const again = await sim(...smaller.split(' ').map((word) => word.replaceAll("'", '')));
   assert.equal(again.code, 1, again.text);
-  assert.equal((await sim('--seeds', '1', '--first-seed', '6')).code, 0, 'the bug is taken out again');
+  assert.equal((await sim('--seeds', '1', '--first-seed', '5')).code, 0, 'the bug is taken out again');
 });
 
 test('--help teaches, --list-mutations names all bugs, wrong options say what is expected', async () => {

@@ -113,3 +113,16 @@ test('an answer must fit the branch of its node as a whole, and at or above its 
   assert.equal(read([OLD, NEW], 25, X10), 'passed');
   assert.match(read([OLD, NEW], 25, X10, Y20), /does not belong/);
 });
+
+test('after a rewind only an answer that admits its age may show the lost branch, and none may mix both', () => {
+  const x25 = { key: 'x', revision: 25, value: '5' };
+  const rewound: Branch = { fork: null, rewoundMs: 150, history: historyOf(X10, x25) };
+  const read = (stalenessMs: number, ...items: Item[]): string => {
+    const call = { invokedMs: 200, returnedMs: 210, stalenessMs };
+    return verdictOf({ kind: 'snapshot', revision: 25, covers: () => true, items }, call, rewound);
+  };
+  assert.equal(read(0, x25), 'passed');
+  assert.equal(read(60, X20, Y20), 'passed');
+  assert.match(read(40, X20, Y20), /^mirrors-show-the-source/);
+  assert.match(read(60, x25, Y20), /^mirrors-show-the-source/);
+});

@@ -54,6 +54,11 @@ export function namesOf(features: Features): Feature[] {
   return FEATURES.filter((feature) => features[feature]);
 }
 
+/** The flags of `npm run sim` that choose exactly these features. */
+export function flagsOf(features: Features): string {
+  return FEATURES.map((feature) => `--${feature} ${features[feature] ? 'yes' : 'no'}`).join(' ');
+}
+
 function featuresWhere(has: (feature: Feature) => boolean): Features {
   return Object.fromEntries(FEATURES.map((feature) => [feature, has(feature)])) as Features;
 }

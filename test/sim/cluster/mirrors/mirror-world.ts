@@ -297,6 +297,10 @@ export class MirrorWorld implements ClientWorld {
 
   /** The source is down without intents, and is about to get older directories. */
   rewinding(): void {
+    assert.ok(
+      !this.mirrors.some(({ hasDiverged }) => hasDiverged),
+      `a mirror has diverged without a cause; ${this.#state}`,
+    );
     this.onRewind();
     this.rewind = { site: this.source, atMs: this.scheduler.nowMs, lost: this.historyAt(this.source) };
   }

@@ -50,6 +50,14 @@ test('Rule planned-promotion-loses-nothing: a seeded run switches there and back
   assert.ok(reached.get('planned promotions back') > 0);
 });
 
+test('feeds, backups, indexes and encryption are checked across promotions', async () => {
+  const features = { feeds: true, backups: true, queries: true, encryption: true };
+  const { failure, reached } = await runMirrors({ seed: 2079, untilMs: 5000, features }, SMALL_PAIR);
+  assert.ifError(failure);
+  const checks = ['feeds of a promoted source checked', 'restores of a promoted source checked', 'nonces compared'];
+  for (const check of checks) assert.ok(reached.get(check) > 0, check);
+});
+
 test('Rule forced-promotion-keeps-its-mark: seeded runs pass, and find a promotion that keeps too much', async () => {
   const run = (seed: number): Promise<RunResult> => runMirrors({ seed, untilMs: 6000 }, SMALL_PAIR);
   let forced = 0;

@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Totals } from './campaign.js';
+import { FEATURES, featuresOf, NO_FEATURES } from './features/features.js';
+import { Meetings } from './features/meetings.js';
+import { Reached } from './reached.js';
+import { swarmOf } from './run.js';
+
+/** Of 100 runs with feeds and ten calls each, which have reached nothing. */
+function totalsWith(answered: number): Totals {
+  const totals = new Totals();
+  const run = { digest: '', swarm: swarmOf(1), plan: [], reached: new Reached(), virtualMs: 0, failure: null };
+  const features = { ...NO_FEATURES, feeds: true };
+  for (let seed = 1; seed <= 100; seed++) totals.add({ ...run, seed, features, operations: 10, answered });
+  return totals;
+}
+
+test('seeds choose every set of features, and more than one in fifty has them all', () => {
+  const meetings = new Meetings();
+  for (let seed = 1; seed <= 5000; seed++) meetings.add(featuresOf(seed));
+  assert.match(meetings.table(), /^64 of the 64 sets/m);
+  assert.ok(meetings.count(...FEATURES) > 100);
+});
+
+test('a campaign reports the unreached marks of its features, and does not fail for them', () => {
+  const { unreached, shortfall } = totalsWith(10);
+  assert.ok(unreached.includes('feeds replayed') && !unreached.includes('keys rotated'));
+  assert.equal(shortfall, null);
+});
+
+test('a campaign fails if it answers hardly any call', () => {
+  assert.equal(totalsWith(1).shortfall, 'only 100 of 1000 operations were answered');
+});
