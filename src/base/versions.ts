@@ -127,6 +127,11 @@ const VERSIONS = {
      * copy. An earlier release would start without beginning a timeline.
      */
     'timelines',
+    /**
+     * `prefixChange` in the setting `mirror`, and the RPC MIRROR_PREFIXES. An earlier release would
+     * serve a prefix whose keys it has deleted.
+     */
+    'prefix-changes',
     /** `sse` and `sseKmsKeyId` of a backup or a feed. An earlier release would write to S3 without them. */
     's3-encryption',
     /** The request `skip` of the RPC FEEDS. An earlier release would reject it as malformed. */

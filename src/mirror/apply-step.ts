@@ -14,6 +14,7 @@ import { CairnError } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import { applyChange, maxChangeBytes, staleRowsOf } from '../commands/apply-change.js';
 import type { Outcome } from '../commands/command.js';
+import { EXPIRY_KEY_BYTES, writeExpiryKey } from '../commands/expiry-rows.js';
 import type { IndexSet } from '../commands/index-set.js';
 import { hashKey, keyName, systemKey, type Key } from '../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type ValueToStore } from '../commands/state.js';
@@ -21,7 +22,7 @@ import type { Engine } from '../engine/engine.js';
 import type { Group } from '../groups/group.js';
 import { RowReader, type RowWriter } from '../groups/rows.js';
 import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../lsm/record.js';
-import { CLUSTER_DATA, LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
+import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../lsm/row-key.js';
 import { Step, type Evaluation } from '../writes/step.js';
 import { readRows } from './row-list.js';
 
@@ -47,6 +48,8 @@ export interface Application {
   readonly term: number;
   /** The mirror has everything up to this revision, and compactions may have dropped tombstones there. */
   readonly doneUpTo: () => Revision;
+  /** The revision of the comparing copy that has these rows, or 0. */
+  readonly copyRevision?: Revision;
   readonly indexSet: () => IndexSet;
 }
 
@@ -107,6 +110,20 @@ function isPlainPut({ bytes, namespace, keyStart, recordStart, recordLength }: R
   return indexes.all.length === 0 || indexes.covering(bytes.subarray(keyStart, recordStart)).length === 0;
 }
 
+/** A blind deletion leaves the expiry row of a value behind. The value comes again if its prefix is added again. */
+function hasExpiryRow(state: State, { key, revision, expiresAt }: SourceChange): boolean | NeedsFetch {
+  if (expiresAt <= revision) return false;
+  const expiryKey = new Uint8Array(EXPIRY_KEY_BYTES);
+  writeExpiryKey(expiryKey, key, expiresAt, revision);
+  return state.read(systemKey(expiryKey), EXPIRIES) === NOT_HERE ? 'needs-fetch' : state.lastChange > 0;
+}
+
+/** `applyChange` would store the expiry row a second time at one revision, which the engine does not allow. */
+function putWithoutExpiryRow(rows: RowWriter, state: State, { key, revision, value, expiresAt }: SourceChange): void {
+  rows.put(USER_DATA, key, value!.value, expiresAt, value!.contentType, revision);
+  state.indexes.change(rows, key, value, expiresAt, revision, revision);
+}
+
 /** Takes as many changes as fit one entry. Without changes it only begins the generation. */
 export class ApplyStep extends Step {
   /** After the evaluation: where the changes begin that it has left for the next step. */
@@ -158,9 +175,11 @@ export class ApplyStep extends Step {
 
   /** Writes at most so many changes, and returns how many it has passed. */
   #take({ state, rows, limits }: Evaluation, most: number, storedHighest: Revision): number | NeedsFetch {
-    const { partitionCount } = this.#application;
+    const { partitionCount, copyRevision = 0 } = this.#application;
     const indexes = this.#application.indexSet();
     const doneUpTo = this.#application.doneUpTo();
+    // The values of an added prefix may have any age. Until the mark reaches the copy, no later deletion can exist.
+    const wantedAbove = doneUpTo < copyRevision ? 0 : doneUpTo;
     const maxBytes = Math.min(MAX_STEP_BYTES, limits.maxEntryBytes - SPARE_BYTES);
     // Index rows follow from the value before the entry, so an indexed key changes once in each.
     const indexed = new Set<string>();
@@ -171,18 +190,21 @@ export class ApplyStep extends Step {
       taken += this.#copyPlainPuts(rows, most - taken, Math.max(doneUpTo, storedHighest), maxBytes);
       const row = this.#rowsLeft();
       if (taken === most || !row.next()) break;
-      if (row.recordLength > 0 && row.revision > doneUpTo) {
-        const { key, revision, value, expiresAt } = changeAt(row, partitionCount);
+      if (row.recordLength > 0 && row.revision > wantedAbove) {
+        const change = changeAt(row, partitionCount);
+        const { key, revision, value, expiresAt } = change;
         const isFull = rows.length + maxChangeBytes(key, value, expiresAt > 0) > maxBytes;
         if (rows.count > 0 && (isFull || state.indexes.rowCount > MAX_STEP_INDEX_ROWS)) break;
         const isIndexed = indexes.covering(key.bytes).length > 0;
         if (isIndexed && indexed.size === indexed.add(keyName(key.bytes)).size) break;
         const mayBeOld = revision <= storedHighest;
+        const hasExpiry = mayBeOld && copyRevision > 0 && hasExpiryRow(state, change);
         // As on the source, a value that may replace one with an expiry looks for that in memory.
         const version = mayBeOld || expiresAt > 0 || value === null ? state.read(key) : null;
-        if (mayBeOld && version === NOT_HERE) isWhole = false;
+        if (hasExpiry === 'needs-fetch' || (mayBeOld && version === NOT_HERE)) isWhole = false;
         else if (!mayBeOld || state.lastChange < revision) {
-          applyChange(rows, state.indexes, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
+          if (hasExpiry) putWithoutExpiryRow(rows, state, change);
+          else applyChange(rows, state.indexes, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
           this.highest = Math.max(this.highest, revision);
         }
       }

@@ -9,7 +9,9 @@ import type { Access } from '../access/access.js';
 import { AUTH_CONFIG, type AuthConfig } from '../access/auth-config.js';
 import { adoptAccess, exportAccess, isCopiedAccess, type CopiedAccess } from '../access/copied-access.js';
 import { CairnError } from '../base/errors.js';
+import { PLAIN } from '../base/key-id.js';
 import type { Settings } from '../cluster/settings.js';
+import type { KeyList } from '../codec/encryption-keys.js';
 import { adoptSchemas, exportSchemas, isCopiedSchemas, type CopiedSchemas } from '../schemas/copied-schemas.js';
 import { SCHEMA_SET, type SchemaSet } from '../schemas/schema-set.js';
 import type { Schemas } from '../schemas/schemas.js';
@@ -20,12 +22,22 @@ export interface CopiedSettingsOptions {
   readonly schemas: Pick<Schemas, 'latest'>;
   readonly settings: Pick<Settings, 'copy'>;
   readonly clusterId: string;
+  readonly encryptionKeys?: KeyList | undefined;
+}
+
+declare module './state.js' {
+  interface MirrorState {
+    /** The source node that was followed last encrypts its data directory. */
+    readonly isSourceEncrypted?: boolean | undefined;
+  }
 }
 
 interface Copy {
   /** Null if the source never had a user. */
   readonly access: CopiedAccess | null;
   readonly schemas: CopiedSchemas;
+  /** The exporting node encrypts its data directory. */
+  readonly isEncrypted?: true;
 }
 
 interface CachedExport extends ExportedSettings {
@@ -52,13 +64,21 @@ export class CopiedSettings {
     this.#options = options;
   }
 
+  get isEncryptedHere(): boolean {
+    return (this.#options.encryptionKeys?.writingId ?? PLAIN) !== PLAIN;
+  }
+
   /** The settings for an edge or a standby, as a linearizable read on any node of the source. */
   async export(isStandby: boolean): Promise<ExportedSettings> {
     const { access, schemas, clusterId } = this.#options;
     const [config, set] = await Promise.all([access.latest(), schemas.latest()]);
     const cached = this.#exports.get(isStandby);
     if (cached?.config === config && cached.set === set) return cached;
-    const copy: Copy = { access: config && exportAccess(config, clusterId, isStandby), schemas: exportSchemas(set) };
+    const copy: Copy = {
+      access: config && exportAccess(config, clusterId, isStandby),
+      schemas: exportSchemas(set),
+      ...(this.isEncryptedHere && { isEncrypted: true }),
+    };
     const text = JSON.stringify(copy);
     // Two sources may have other settings at the same epochs.
     const tag = createHash('sha256').update(text).digest('base64url').slice(0, 22);
@@ -72,7 +92,7 @@ export class CopiedSettings {
    * false, and nothing that is stored already. Rejects with `protocol_error` for any other text,
    * and with the errors of `Setting.change`.
    */
-  async adopt(json: string, isStandby: boolean, isCurrent: () => boolean): Promise<void> {
+  async adopt(json: string, isStandby: boolean, isCurrent: () => boolean): Promise<Pick<Copy, 'isEncrypted'>> {
     const { access, settings, clusterId } = this.#options;
     const copy = parseCopy(json);
     const newKey = isStandby ? () => access.newKey() : null;
@@ -82,6 +102,7 @@ export class CopiedSettings {
       return adoptAccess(current, copy.access ?? NO_ACCESS, clusterId, newKey);
     });
     await settings.copy(SCHEMA_SET, (current) => (isCurrent() ? adoptSchemas(current, copy.schemas) : null));
+    return copy;
   }
 }
 

@@ -32,6 +32,7 @@ import { isInRanges } from '../watch/range-index.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
 import type { Forwarding } from './forwarding.js';
+import { servedPrefixes } from './prefix-change.js';
 import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
 
@@ -168,10 +169,15 @@ export class MirrorService implements Service {
     if (this.#role.isSource && !isOfPast(options.at, options)) return this.#routed.multiGet(keys, atSource(options));
     // The keys are views that last only for this call.
     const own = keys.map((key) => Uint8Array.from(key));
-    return this.#read(this.#keyRefusal(own), options.at, options, async (at, stale) => ({
-      ...(await this.#routed.multiGet(own, { ...options, at })),
-      ...stale,
-    }));
+    return this.#read(
+      () => this.#keyRefusal(own),
+      options.at,
+      options,
+      async (at, stale) => ({
+        ...(await this.#routed.multiGet(own, { ...options, at })),
+        ...stale,
+      }),
+    );
   }
 
   openScan(options: ScanOptions): Promise<Scan> {
@@ -183,8 +189,11 @@ export class MirrorService implements Service {
       endKey: endKey && Uint8Array.from(endKey),
       ...(groups && { groups: { ...groups, delimiter: Uint8Array.from(groups.delimiter) } }),
     };
-    return this.#read(this.#rangeRefusal([own]), options.at, options, async (at, stale) =>
-      Object.assign(await this.#routed.openScan({ ...own, at }), stale),
+    return this.#read(
+      () => this.#rangeRefusal([own]),
+      options.at,
+      options,
+      async (at, stale) => Object.assign(await this.#routed.openScan({ ...own, at }), stale),
     );
   }
 
@@ -196,15 +205,25 @@ export class MirrorService implements Service {
   async #query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
     const cursor = request.kind === 'query' && request.cursor !== null && decodeQueryCursor(request.cursor, request);
     const at = cursor ? cursor.revision : (request.at ?? 0);
-    return this.#read(this.#rangeRefusal([rangeOf(request)]), at, options, (instant, { stalenessMs }) => {
-      if (stalenessMs !== undefined) options.onStaleness?.(stalenessMs);
-      return this.#routed.query(request, { ...options, instant });
-    });
+    return this.#read(
+      () => this.#rangeRefusal([rangeOf(request)]),
+      at,
+      options,
+      (instant, { stalenessMs }) => {
+        if (stalenessMs !== undefined) options.onStaleness?.(stalenessMs);
+        return this.#routed.query(request, { ...options, instant });
+      },
+    );
   }
 
   async openWatch(options: WatchOptions): Promise<Watch> {
-    if (!this.#role.isSource) await this.#admit(this.#rangeRefusal(options.ranges) ?? this.stalenessRefusal());
-    return this.#routed.openWatch(options);
+    if (this.#role.isSource) return this.#routed.openWatch(options);
+    await this.#admit(this.#rangeRefusal(options.ranges) ?? this.stalenessRefusal());
+    const watch = await this.#routed.openWatch(options);
+    const dropped = this.#rangeRefusal(options.ranges);
+    if (dropped === null) return watch;
+    watch.close();
+    throw dropped;
   }
 
   write(command: Command, done: Done): void {
@@ -242,18 +261,25 @@ export class MirrorService implements Service {
     const { staleness, maxStalenessMs, mirrorView } = this.#options;
     if (mirrorView.position.mark === null || staleness.ms <= maxStalenessMs) return null;
     const text = `this mirror may be ${staleness.ms} ms behind its source, and --mirror-max-staleness is ${maxStalenessMs} ms`;
-    return new CairnError('unavailable', text);
+    const { divergence, fence } = this.#role.state;
+    const isLasting = divergence !== null || fence?.isForced === true;
+    return new CairnError('unavailable', isLasting ? `${text}; to read its data, start it without that option` : text);
   }
 
   /** Calls `read` with a timestamp, which is 0 if the cluster has turned out to be a source. */
   async #read<T>(
-    refusal: CairnError | null,
+    refusal: () => CairnError | null,
     at: Revision,
     wishes: Wishes,
     read: (at: Revision, stale: { readonly stalenessMs?: number }) => Promise<T>,
   ): Promise<T> {
     const { mirrorView, staleness } = this.#options;
-    await this.#admit(refusal);
+    await this.#admit(refusal());
+    // An edge may drop a prefix while a read waits for its timestamp.
+    const readIfServed: typeof read = (...timestamp) => {
+      const dropped = refusal();
+      return dropped === null ? read(...timestamp) : Promise.reject(dropped);
+    };
     if (at !== 0) {
       // The limit also bounds how long an offline mirror honours rights that were taken away.
       const tooStale = this.#role.isSource ? null : this.stalenessRefusal();
@@ -263,11 +289,11 @@ export class MirrorService implements Service {
     for (let attempt = 1; ; attempt++) {
       if (this.#role.isSource) return read(0, {});
       try {
-        if (wishes.consistency !== 'stale') return await read(await mirrorView.latest(), {});
+        if (wishes.consistency !== 'stale') return await readIfServed(await mirrorView.latest(), {});
         await this.#reach(wishes.minRevision ?? 0);
         const tooStale = this.stalenessRefusal();
         if (tooStale !== null) throw tooStale;
-        return await read(mirrorView.mark.revision, { stalenessMs: staleness.ms });
+        return await readIfServed(mirrorView.mark.revision, { stalenessMs: staleness.ms });
       } catch (error) {
         if (this.#role.isSource && attempt < MAX_ATTEMPTS) continue;
         const { code, message } = errorOrThrow(error);
@@ -313,10 +339,11 @@ export class MirrorService implements Service {
   }
 
   #notMirrored(found: string): CairnError {
-    const { prefixes } = this.#role.state;
+    const prefixes = servedPrefixes(this.#role.state);
     const named = prefixes.slice(0, 5).map((prefix) => JSON.stringify(prefix.slice(0, 100)));
     const list = named.join(', ') + (prefixes.length > named.length ? ', ...' : '');
-    return new CairnError('not_mirrored', `this edge has only the prefixes ${list}, found ${found}; ask its source`);
+    const served = list === '' ? 'no complete prefix yet' : `only the prefixes ${list}`;
+    return new CairnError('not_mirrored', `this edge has ${served}, found ${found}; ask its source`);
   }
 }
 

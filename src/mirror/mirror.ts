@@ -19,8 +19,10 @@ import { Follower } from './follower.js';
 import { Forwarding, noSource } from './forwarding.js';
 import { SourceLink, type MirrorFrom } from './link.js';
 import { MirrorService } from './mirror-service.js';
+import { searchForOwnSource } from './own-source.js';
 import { Partitions, type PartitionsOptions } from './partitions.js';
-import { isBlankEdge, prefixesText } from './prefix-change.js';
+import { isBlankEdge, prefixesText, servedPrefixes } from './prefix-change.js';
+import { PrefixChanger } from './prefix-changer.js';
 import type { Role } from './role.js';
 import { SourceTime } from './source-time.js';
 import { Source } from './source.js';
@@ -29,6 +31,7 @@ import { SourceCheck } from './standby/source-check.js';
 import { isSealing } from './standby/stages.js';
 import type { StandbyList } from './standby/standby-list.js';
 import { Switchover } from './standby/switchover.js';
+import { TaskRunner } from './standby/task-runner.js';
 import type { MirrorState } from './state.js';
 
 export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions {
@@ -47,6 +50,8 @@ export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions 
 /** How soon a new leader of the meta group begins to follow. */
 const TICK_MS = 200;
 const NEWS_MS = 250;
+const PLAIN_COPY =
+  'the source encrypts its data at rest, but this node stores it in plain text. Make a key with `cairn key new`, and start the node with --encryption-key-file';
 
 export class Mirror {
   readonly role: Role;
@@ -60,6 +65,9 @@ export class Mirror {
   readonly #copied: CopiedSettings;
   readonly #switchover: Switchover;
   readonly #sourceCheck: SourceCheck;
+  readonly #prefixChanger: PrefixChanger;
+  readonly #sourceSearch: TaskRunner;
+  #hasLoggedPlainCopy = false;
   #follower: { readonly term: number; readonly running: Follower } | null = null;
   #timers: readonly Timer[] = [];
   #isRunning = false;
@@ -67,7 +75,7 @@ export class Mirror {
   /** Throws `configuration` if `mirrorFrom` does not fit what the cluster has stored. */
   constructor(options: MirrorOptions) {
     const { role, mirrorFrom, mirrorView, host, clock, nodeId, access } = options;
-    if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options.dataDir);
+    if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options);
     const staleness = new Staleness(clock);
     const link = mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId);
     const pins = new TimestampPins(options);
@@ -83,6 +91,12 @@ export class Mirror {
     this.#switchover = new Switchover({ ...options, link, partitions: this.partitions, beatNow });
     role.jobHold = this.#sourceCheck = new SourceCheck({ ...options, link });
     options.standbys.onChanged = () => this.#sourceCheck.reconcile(this.#isRunning);
+    const restartFollower = (): void => {
+      this.#stopFollower();
+      this.#reconcileFollower();
+    };
+    this.#prefixChanger = new PrefixChanger({ ...options, restartFollower });
+    this.#sourceSearch = new TaskRunner(options, () => searchForOwnSource(role, link));
     this.source = new Source({
       ...options,
       fences: this.#switchover.fences,
@@ -125,7 +139,7 @@ export class Mirror {
 
   status(): MirrorStatusJson {
     const { host, mirrorFrom, standbys } = this.#options;
-    const { isStandby, prefixes, mark, divergence, unfenced } = this.role.state;
+    const { isStandby, mark, divergence, unfenced } = this.role.state;
     const warnings = this.#warnings();
     const notes = { ...(unfenced && { unfencedSource: true }), ...(warnings.length > 0 && { warnings }) };
     if (!this.role.isMirror) return { role: 'source', revision: host.now(), standbys: standbys.status(), ...notes };
@@ -135,7 +149,7 @@ export class Mirror {
       state: this.#stateName(),
       revision: mark?.revision ?? 0,
       ...(mark !== null && { stalenessMs: this.#staleness.ms }),
-      ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes }),
+      ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes: servedPrefixes(this.role.state) }),
       ...(error !== null && { error }),
       ...notes,
     };
@@ -157,7 +171,12 @@ export class Mirror {
   }
 
   #warnings(): string[] {
-    return [this.#sourceCheck.replacement].filter((warning) => warning !== null);
+    const plainCopy = this.#isPlainCopy ? PLAIN_COPY : null;
+    return [this.#sourceCheck.replacement, this.#prefixChanger.warning, plainCopy].filter((text) => text !== null);
+  }
+
+  get #isPlainCopy(): boolean {
+    return this.role.isMirror && this.role.state.isSourceEncrypted === true && !this.#copied.isEncryptedHere;
   }
 
   #stateName(): MirrorStateName {
@@ -177,11 +196,16 @@ export class Mirror {
   }
 
   #reconcile(): void {
-    const { clock, mirrorView, watches } = this.#options;
-    this.#staleness.marked(mirrorView.position.isOn ? this.role.state.mark : null);
+    const { clock, mirrorView, watches, logger } = this.#options;
+    const { mark, divergence } = this.role.state;
+    this.#staleness.marked(mirrorView.position.isOn ? mark : null, divergence !== null);
     this.#reconcileFollower();
     this.#switchover.reconcile(this.#isRunning);
     this.#sourceCheck.reconcile(this.#isRunning);
+    this.#sourceSearch.reconcile(this.#isRunning);
+    this.#prefixChanger.reconcile(this.#isRunning);
+    if (this.#isPlainCopy && !this.#hasLoggedPlainCopy) logger.warn({}, PLAIN_COPY);
+    this.#hasLoggedPlainCopy = this.#isPlainCopy;
     const isTicking = this.#isRunning && this.role.isMirror;
     if (isTicking === this.#timers.length > 0) return;
     for (const timer of this.#timers) timer.cancel();
@@ -194,6 +218,18 @@ export class Mirror {
     this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#options, NEWS_MS, refresh)] : [];
   }
 
+  #stopFollower(): void {
+    this.#follower?.running.stop();
+    this.#follower = null;
+  }
+
+  async #adoptSettings(json: string, isCurrent: () => boolean): Promise<void> {
+    const { role } = this;
+    const { isEncrypted } = await this.#copied.adopt(json, role.state.isStandby, isCurrent);
+    if (isEncrypted === role.state.isSourceEncrypted) return;
+    await role.setting.change((state) => (isCurrent() ? { ...state!, isSourceEncrypted: isEncrypted } : null));
+  }
+
   #reconcileFollower(): void {
     const { meta } = this.#options.host;
     const { role, link, partitions } = this;
@@ -201,19 +237,16 @@ export class Mirror {
     const isSwitching = (fence !== undefined && mark === null) || isSealing(promotion);
     const isWanted =
       this.#isRunning && role.isMirror && epoch > 0 && divergence === null && !isSwitching && meta.isServing;
-    if (this.#follower !== null && (!isWanted || this.#follower.term !== meta.raft.term)) {
-      this.#follower.running.stop();
-      this.#follower = null;
-    }
+    if (!isWanted || this.#follower?.term !== meta.raft.term) this.#stopFollower();
     if (!isWanted || link === null || this.#follower !== null) return;
     const adoptSettings = (json: string, isCurrent: () => boolean): Promise<void> =>
-      this.#copied.adopt(json, role.state.isStandby, isCurrent);
+      this.#adoptSettings(json, isCurrent);
     const running = new Follower({ ...this.#options, link, partitions, staleness: this.#staleness, adoptSettings });
     this.#follower = { term: meta.raft.term, running };
   }
 }
 
-function mustFit({ prefixes, standby }: MirrorFrom, state: MirrorState, dataDir: string): void {
+function mustFit({ prefixes, standby }: MirrorFrom, state: MirrorState, { dataDir, features }: MirrorOptions): void {
   const wrong = (text: string): CairnError => new CairnError('configuration', `${dataDir} ${text}`);
   if (standby === '' && state.role === 'source') {
     throw wrong('belongs to a cluster that is no mirror. An edge needs an empty --data-dir');
@@ -221,7 +254,7 @@ function mustFit({ prefixes, standby }: MirrorFrom, state: MirrorState, dataDir:
   if (standby === '' && state.isStandby) throw wrong('belongs to a standby: start it with --standby');
   if (standby !== '' && !state.isStandby) throw wrong("belongs to an edge, which can't become a standby");
   const [stored, given] = [prefixesText(state.prefixes), prefixesText(prefixes)];
-  if (stored === given || isBlankEdge(state)) return;
-  const remedy = 'Other prefixes need an empty --data-dir';
+  if (stored === given || isBlankEdge(state) || features.has('prefix-changes')) return;
+  const remedy = 'To change them, start the edge with the old prefixes and run `cairn cluster upgrade` there first';
   throw wrong(`has copied the prefixes ${stored}, found --mirror-prefix ${given}. ${remedy}`);
 }

@@ -18,6 +18,7 @@ import { sleep } from '../ports/backoff.js';
 import type { MirrorFields } from './link.js';
 import type { Page, PageQueue } from './page-queue.js';
 import type { Applied, Partitions } from './partitions.js';
+import { prefixesAfterCopy } from './prefix-change.js';
 import type { Role } from './role.js';
 import { readRows } from './row-list.js';
 import type { Staleness } from './staleness.js';
@@ -77,9 +78,11 @@ export class PageStore {
   }
 
   async #beginCopy(): Promise<void> {
-    const { change, partitions, generation } = this.#options;
+    const { role, change, partitions, generation } = this.#options;
     await change((state) => ({ generation: state.generation + 1, copy: { revision: 0, from: '', isComparing: true } }));
     const sealed = await partitions.seal(generation());
+    // Only a comparing copy stores values that are older than the mark.
+    if (role.state.prefixChange !== undefined) return;
     if (sealed.some(({ highest }) => highest > 0) && !bugPlanted('mirror-copy-keeps-deleted')) return;
     await change(({ copy }) => ({ copy: { ...copy!, isComparing: false } }));
   }
@@ -87,16 +90,20 @@ export class PageStore {
   /** Resolves with the stream when the copy has ended. The changes behind it follow there. */
   async #copy(): Promise<PageQueue> {
     const { role, change, partitions, generation, clock } = this.#options;
-    const { mark, copy } = role.state;
+    const { mark, copy, prefixChange } = role.state;
     let from: Uint8Array = Buffer.from(copy!.from, 'base64');
     const currentAtMs = clock.wallMs();
     const since = bugPlanted('mirror-copy-resumed-later') ? 0 : copy!.revision;
-    const queue = this.#open({ since, isCopy: true, copyFrom: from, valuesAbove: mark?.revision ?? 0 });
+    const valuesAbove = prefixChange?.stage === 'adding' ? 0 : (mark?.revision ?? 0);
+    const queue = this.#open({ since, isCopy: true, copyFrom: from, valuesAbove });
     for (;;) {
       const pages = await queue.take();
       const { kind, revision } = pages.at(-1)!;
       if (kind === 'changes' || revision < (mark?.revision ?? 0)) {
         throw new CairnError('protocol_error', `expected a copy above the mark, found ${kind} at revision ${revision}`);
+      }
+      if (prefixChange !== undefined && revision === mark?.revision) {
+        throw new CairnError('not_ready', 'a change of prefixes needs a revision above the mark; retry');
       }
       if (role.state.copy!.revision === 0)
         await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));
@@ -109,7 +116,12 @@ export class PageStore {
         // An earlier follower may have stored a part of the copy, at indexes that this one does not know.
         const indexes = (await partitions.seal(generation())).map(({ index }) => index);
         const historyFrom = bugPlanted('mirror-copy-hides-gap') ? 0 : revision;
-        await change((state) => ({ copy: null, historyFrom, mark: this.#markAt(revision, indexes, state) }));
+        await change((state) => ({
+          ...prefixesAfterCopy(state),
+          copy: null,
+          historyFrom,
+          mark: this.#markAt(revision, indexes, state),
+        }));
         return queue;
       }
       from = endKey;

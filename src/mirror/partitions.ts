@@ -162,6 +162,7 @@ export class Partitions {
       term,
       // A snapshot may bring a floor above the mark that this node knows.
       doneUpTo: () => Math.max(mirrorView.revision, engine.historyFloor),
+      copyRevision: request.whole?.revision ?? 0,
       indexSet,
     };
     for (let next = 0; ;) {

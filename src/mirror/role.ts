@@ -12,6 +12,7 @@ import { sleep } from '../ports/backoff.js';
 import type { MirrorView } from '../reads/mirror-view.js';
 import type { Writer } from '../writes/writer.js';
 import type { MirrorFrom } from './link.js';
+import { servedPrefixes } from './prefix-change.js';
 import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState } from './state.js';
 
 export interface RoleOptions extends ClusterContext {
@@ -31,7 +32,7 @@ const NO_WRITES = new CairnError('not_ready', 'this cluster is a mirror, and sto
 
 export class Role {
   state: MirrorState;
-  /** The keys that the mirror follows. */
+  /** The keys that the mirror serves. */
   ranges: readonly KeyRange[];
   /** False after a start, while the log has a change of the role that may be committed, or the role may be lost. */
   isKnown = true;
@@ -92,10 +93,12 @@ export class Role {
   get heldFrom(): Revision {
     const { lacksSettings, historyWindowMs } = this.#options;
     if (!this.isKnown || lacksSettings()) return 0;
-    const { fence, divergence, mark } = this.state;
+    const { fence, divergence, mark, prefixChange, historyFrom } = this.state;
     // The history may have the only copy of lost writes. It does not grow, as such a cluster stores no changes.
     if (fence !== undefined || divergence !== null) return 0;
-    return this.isMirror ? (mark?.revision ?? 0) - historyWindowMs * REVISIONS_PER_MS : Infinity;
+    if (!this.isMirror) return Infinity;
+    const windowFrom = (mark?.revision ?? 0) - historyWindowMs * REVISIONS_PER_MS;
+    return prefixChange?.stage === 'purging' ? Math.max(windowFrom, historyFrom) : windowFrom;
   }
 
   /** Reads the state linearizably. Rejects with `unavailable` while the meta group has no leader. */
@@ -124,8 +127,9 @@ export class Role {
 
   #take(state: MirrorState): void {
     const { writer, engine, mirrorView } = this.#options;
-    const { role, prefixes, mark, copy, historyFrom, history } = state;
-    if (prefixes.join('\0') !== this.state.prefixes.join('\0')) this.ranges = rangesOf(prefixes);
+    const { role, mark, copy, historyFrom, history } = state;
+    const prefixes = servedPrefixes(state);
+    if (JSON.stringify(prefixes) !== JSON.stringify(servedPrefixes(this.state))) this.ranges = rangesOf(prefixes);
     this.state = state;
     const isOn = role === 'mirror';
     this.isSource = !isOn && this.isKnown;

@@ -61,8 +61,9 @@ export class Staleness {
   }
 
   /** Null: the cluster has no mark, or is a source. */
-  marked(mark: StoredMark | null): void {
-    if (mark === null && this.#markRevision > 0) {
+  marked(mark: StoredMark | null, hasDiverged: boolean): void {
+    // The instants of a diverged mirror may come from a source that had been replaced already.
+    if (hasDiverged || (mark === null && this.#markRevision > 0)) {
       this.#pending = [];
       this.#reached = { revision: 0, asOfMs: -Infinity };
     }

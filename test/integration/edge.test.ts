@@ -7,7 +7,6 @@ import { CertificateFolder } from './certificate-folder.js';
 import { inParallel, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
 import { member, type Answer } from './http-call.js';
 import { SingleNode, startSourceAndEdge } from './mirror-processes.js';
-import { failingServer } from './server-process.js';
 
 const STALE = 'consistency=stale';
 
@@ -144,12 +143,14 @@ test('an edge follows its prefixes', async (t) => {
     assert.equal((await source.api('GET', 'kv/flags/lost')).status, 404);
   });
 
-  await t.test('it does not start with other prefixes', async () => {
+  await t.test('it takes other prefixes in the same data directory', async () => {
+    await put(source, 'added/1', 1);
+    await reaches(edge, await put(source, 'config/last', 1));
     await edge.kill();
-    const flags = ['--data-dir', edge.dataDir, '--mirror-from', link.address, '--mirror-prefix', 'config/'];
-    const { code, output } = await failingServer(flags);
-    assert.ok(code !== 0 && code !== null, output);
-    assert.match(output, /--mirror-prefix/);
+    await edge.start(['--mirror-prefix', 'added/']);
+    await until('the edge has the prefix', async () => String((await status(edge))['prefixes']) === 'added/');
+    assert.deepEqual(await items(edge, `prefix=added/&${STALE}`), await items(source, 'prefix=added/'));
+    assert.equal(refusal(await edge.api('GET', 'kv/config/last')), '421 not_mirrored');
   });
 });
 
@@ -264,5 +265,14 @@ test('an edge of a source with users and TLS', async (t) => {
     for (const text of ['$argon2id$', '"seed":"']) {
       assert.deepEqual([logHas(source, text), logHas(edge, text)], [true, false], text);
     }
+  });
+
+  await t.test('gets an added prefix when its role has got the right that the error names', async () => {
+    await edge.kill();
+    await edge.start(['--mirror-token-file', tokenFile, '--mirror-prefix', 'a/,b/']);
+    await logs(/may not read.* Add that right/);
+    assert.equal((await edge.api('GET', `kv/a/secret?${STALE}`)).status, 200);
+    await auth('PUT', '/roles/edge', { allow: [{ cluster: ['mirror'] }, { prefix: '', rights: ['read'] }] });
+    await until('the edge serves the prefix', async () => (await edge.api('GET', `kv/b/1?${STALE}`)).status === 404);
   });
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Loopback } from '../../bench/runner/loopback.js';
@@ -64,8 +64,16 @@ test('two single nodes take turns as the source while money moves between accoun
     );
     assert.equal(forced.promotion.forced, true);
     assert.ok(forced.lost.size > 0);
-    await start('eu', us);
+    const returned = await start('eu', us);
     await pair.fenced(forced);
     await pair.checkFenced(forced);
+    await returned.stop('SIGKILL');
+  });
+
+  await t.test('the old source follows with an empty data directory, and is promoted again', async () => {
+    rmSync(join(directory, 'eu'), { recursive: true });
+    await start('eu', us);
+    await pair.following();
+    await pair.underLoad(() => pair.switchAsPlanned());
   });
 });

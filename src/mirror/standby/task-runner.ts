@@ -52,7 +52,7 @@ export class TaskRunner {
     const failed = (error: unknown): string => {
       const reason = errorOrThrow(error).message;
       if (reason !== last.failure && last === this.#last)
-        logger.warn({ reason }, 'a step of a promotion will be repeated');
+        logger.warn({ reason }, 'a step of a promotion or a prefix change will be repeated');
       return reason;
     };
     // The state changes within the apply of an entry, where nothing may be proposed.

@@ -54,7 +54,7 @@ test('a standby that is away for longer than the limit holds nothing', () =>
     assert.equal(await hasToCopy(world, () => world.pass(6000)), true);
   }));
 
-test('a ninth standby is refused', () =>
+test('a ninth standby is refused until another one is forgotten', () =>
   staged(PAIR, async (world) => {
     const beat = (standby: string): Promise<unknown> => {
       const caller = { identity: null, prefixes: [''], standby, historyId: '' };
@@ -63,4 +63,6 @@ test('a ninth standby is refused', () =>
     for (let i = 2; i <= 8; i++) await beat(`s${i}`);
     assertRefused(await beat('s9'), 'mirror_refused', /8 standbys already/);
     assert.equal(world.a.status().standbys?.length, 8);
+    await world.run(world.a.node.mirror.forgetStandby('s2'));
+    assert.ok(!((await beat('s9')) instanceof Error));
   }));
