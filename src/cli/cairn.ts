@@ -22,6 +22,7 @@ const exitCode = await run(process.argv.slice(2), {
   stderr: process.stderr,
   stdin: process.stdin,
   environment: process.env,
+  ownsProcess: true,
 });
 process.exitCode = exitCode;
 // Even an empty write can fail, as on a terminal that is gone.

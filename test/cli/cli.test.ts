@@ -143,7 +143,8 @@ test('bytes are printed and stored as they are', async (t) => {
   assert.match(put.out, /^\{"keyBase64":"\/w==","revision":\d+\}\n$/);
   assert.match((await cairn(port, ['get', '/w==', '--key-base64'])).out, /"keyBase64":"\/w==","valueBase64":"\/wAK"/);
   const raw = await cairn(port, ['range', '-o', 'raw']);
-  assert.deepEqual(raw.bytes, Buffer.concat([bytes, Buffer.from('\n')]));
+  assert.equal(raw.out, '/wAK (base64)\n', 'the line feed would begin a row');
+  assert.deepEqual((await cairn(port, ['get', '/w==', '--key-base64', '-o', 'raw'])).bytes, bytes);
   assert.match((await cairn(port, ['range', '-o', 'table'])).out, /^\/w== \(base64\) +\d+ +3 bytes of image\/png$/m);
 });
 

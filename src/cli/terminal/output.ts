@@ -15,6 +15,8 @@ export interface Terminal {
   readonly stderr: Stream;
   readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean };
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The command may end the process. Absent in tests, which run many commands in one process. */
+  readonly ownsProcess?: true;
 }
 
 export function say(terminal: Terminal, message: string): void {

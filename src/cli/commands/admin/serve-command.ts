@@ -59,7 +59,7 @@ Examples:
   CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
     )
     .action((options: Readonly<Record<string, string | undefined>>) =>
-      runServe(terminal, options, repeatedFlagWarnings(serve)).finally(limitExitWait),
+      runServe(terminal, options, repeatedFlagWarnings(serve)).finally(() => limitExitWait(terminal)),
     );
 }
 

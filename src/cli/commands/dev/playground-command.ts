@@ -66,7 +66,7 @@ Examples:
   cairn playground -- --memtable-size-mb 100 --log-level debug`,
     )
     .action((serveFlags: readonly string[], options: Options) =>
-      runPlayground(terminal, serveFlags, options).finally(limitExitWait),
+      runPlayground(terminal, serveFlags, options).finally(() => limitExitWait(terminal)),
     );
   addOutputOption(playground, 'table');
 }
