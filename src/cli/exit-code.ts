@@ -106,7 +106,7 @@ const MIRROR_HINTS: Readonly<Record<string, string>> = {
 /** The error as text. Says so when the operation may have taken place although it failed. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  if (error instanceof HistoryGoneError) {
+  if (error instanceof HistoryGoneError && !error.extra['rewound'] && !error.extra['otherCluster']) {
     const begin = new Date(revisionToMs(error.minRevision)).toISOString();
     const cause = error.extra['storeBegin'] === undefined ? '' : '; the revision is from before this store began';
     return `${error.code}: the history begins at ${begin}, revision ${error.minRevision}${cause}`;

@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { ReadConsistency } from './consistency.js';
 import { ConflictError, UnavailableError, atCaller, invalid } from './errors.js';
 import { found } from './found.js';
+import { KnownCluster } from './known-cluster.js';
 import { Leaders } from './leaders.js';
 import type { CallOptions, ClientOptions, Token } from './options.js';
 import type { ClientPorts } from './client-ports.js';
@@ -54,6 +55,8 @@ export class Calls {
     }
     const pool = {
       endpoints,
+      cluster: new KnownCluster(options.sameCluster === true),
+      mayChangeCluster: false,
       token: options.token,
       clientName: options.clientName ?? 'cairn-kv',
       connectTimeoutMs,
@@ -63,7 +66,10 @@ export class Calls {
       isOnly: false,
       onSilence: () => this.#suspectAll(),
     };
-    this.pool = new EndpointPool({ ...pool, isOnly: endpoints.length === 1 }, ports);
+    this.pool = new EndpointPool(
+      { ...pool, isOnly: endpoints.length === 1, mayChangeCluster: !pool.cluster.isRequired },
+      ports,
+    );
     this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
   }
 

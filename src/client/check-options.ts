@@ -259,6 +259,7 @@ export const OPTIONS = {
     maxBackoffMs: MILLISECONDS,
     routing: FLAG,
     strict: FLAG,
+    sameCluster: FLAG,
     consistency: READ.consistency,
   } satisfies Rules<ClientOptions>,
 } as const;

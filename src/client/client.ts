@@ -80,6 +80,7 @@ import type {
   TxnAnswer,
   TxnResult,
   WatchEvent,
+  WithValue,
 } from './results.js';
 import { readRights } from './rights.js';
 import { runTransaction } from './run-transaction.js';
@@ -453,12 +454,20 @@ export class BinaryClient {
    * @example
    * for await (const event of cairn.watch({ prefix: 'order:', filter: { status: 'open' } })) show(event);
    */
+  watch<T = unknown>(
+    options: FilteredWatchOptions & { readonly keysOnly?: false },
+  ): AsyncGenerator<WithValue<FilteredWatchEvent<T>, T>, void, undefined>;
+  /** With `keysOnly` no event has a value. */
   watch<T = unknown>(options: FilteredWatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined>;
   /**
    * What happens to some keys: each change once, in one order over all keys, until the loop is left
    * or the signal aborts. Goes on by itself after a lost connection. Throws HistoryGoneError if
    * changes were missed that no node has any more; then begin again, best with `initial`.
    */
+  watch<T = unknown>(
+    options: WatchOptions & { readonly keysOnly?: false },
+  ): AsyncGenerator<WithValue<WatchEvent<T>, T>, void, undefined>;
+  /** With `keysOnly` no event has a value. */
   watch<T = unknown>(options: WatchOptions): AsyncGenerator<WatchEvent<T>, void, undefined>;
   async *watch<T>(options: WatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined> {
     for await (const event of this.watchRaw(options)) yield parsedEvent<T>(event);
@@ -545,6 +554,7 @@ export class BinaryClient {
   #lockCalls(): LockCalls {
     return {
       isClosed: () => this.#calls.isClosed,
+      clusterLeft: () => this.#calls.pool.cluster.left,
       txn: async (request, options) => parsedAnswer(await sendTxn(this.#calls, txnFields(request), options, true)),
       lastKey: async (startKey, endKey) => {
         let revision = 0;

@@ -2,16 +2,23 @@ import { CairnError } from '../base/errors.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Channel, Connecting } from './channel.js';
 import { AuthError, type ClientError, UnavailableError, clientError, outcomeOf } from './errors.js';
+import type { KnownCluster } from './known-cluster.js';
 
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
 }
 
+interface Preference {
+  readonly cluster: KnownCluster;
+  readonly mayChangeCluster: boolean;
+}
+
 /**
  * Connects to the endpoints in their order, and keeps the first channel that opens. An attempt
  * begins when the one before has failed or has had its head start (as in RFC 8305), because each
- * endpoint in a zone that drops packets would otherwise cost a whole `connectTimeoutMs`.
+ * endpoint in a zone that drops packets would otherwise cost a whole `connectTimeoutMs`. A node of
+ * another cluster is taken only after all other attempts have failed.
  */
 export class FirstChannel {
   /**
@@ -25,6 +32,9 @@ export class FirstChannel {
   readonly #headStartMs: number;
   readonly #attempts: Connecting[] = [];
   readonly #errors: ClientError[] = [];
+  readonly #preference: Preference;
+  /** The first channel to another cluster. */
+  #fallback: Awaited<FirstChannel['opened']> | null = null;
   #resolve!: (opened: Awaited<FirstChannel['opened']>) => void;
   #reject!: (error: ClientError) => void;
   #timer: Timer | null = null;
@@ -35,7 +45,9 @@ export class FirstChannel {
     connect: (endpoint: Endpoint) => Connecting,
     clock: Clock,
     headStartMs: number,
+    preference: Preference,
   ) {
+    this.#preference = preference;
     this.#endpoints = endpoints;
     this.#connect = connect;
     this.#clock = clock;
@@ -62,23 +74,34 @@ export class FirstChannel {
     if (index + 1 < this.#endpoints.length)
       this.#timer = this.#clock.setTimer(this.#headStartMs, () => this.#tryNext());
     attempt.channel.then(
-      (channel) => {
-        if (this.#isOver) return;
-        this.#end(new Error('another endpoint was faster'), attempt);
-        this.#resolve({ channel, index });
-      },
+      (channel) => this.#connected(channel, index),
       (error: Error) => this.#failed(connectError(endpoint, error)),
     );
+  }
+
+  #connected(channel: Channel, index: number): void {
+    if (this.#isOver) return;
+    const { cluster, mayChangeCluster } = this.#preference;
+    if (cluster.has(channel.server)) return this.#keep({ channel, index });
+    if (mayChangeCluster) this.#fallback ??= { channel, index };
+    const problem = `${cluster.describeOther(channel)}, and the client has the option sameCluster`;
+    this.#failed(new UnavailableError('unavailable', problem, 'not_executed'));
+  }
+
+  #keep(opened: Awaited<FirstChannel['opened']>): void {
+    this.#end(new Error('another endpoint was chosen'), this.#attempts[opened.index]!);
+    this.#resolve(opened);
   }
 
   #failed(error: ClientError): void {
     if (this.#isOver) return;
     this.#errors.push(error);
-    // All nodes know the same users.
-    if (error instanceof AuthError || this.#errors.length === this.#endpoints.length) {
-      this.#end(error, null);
-      this.#reject(asOne(this.#errors));
-    } else this.#tryNext();
+    // All nodes of one cluster know the same users.
+    const isRefused = error instanceof AuthError && this.#preference.cluster.hasId(error.extra['clusterId']);
+    if (!isRefused && this.#errors.length < this.#endpoints.length) return this.#tryNext();
+    if (!isRefused && this.#fallback?.channel.usable === true) return this.#keep(this.#fallback);
+    this.#end(error, null);
+    this.#reject(asOne(this.#errors));
   }
 
   #end(cause: Error, kept: Connecting | null): void {

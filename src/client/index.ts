@@ -64,6 +64,7 @@ export type {
   TxnAnswer,
   TxnResult,
   WatchEvent,
+  WithValue,
 } from './results.js';
 export type {
   ComputeJson as Compute,

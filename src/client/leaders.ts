@@ -88,7 +88,7 @@ export class Leaders {
     this.#nodes = new Map();
     const listed = (nodes ?? []).map(({ nodeId, host, port }) => {
       if (!nodeId || !host || !port) return null;
-      const name = `${nodeId} ${host}:${port}`;
+      const name = `${clusterId} ${nodeId} ${host}:${port}`;
       const node = before.get(name) ?? this.#newNode({ nodeId, clusterId, host, port });
       before.delete(name);
       this.#nodes.set(name, node);
@@ -135,7 +135,9 @@ class LeaderNode implements Channels {
   get ready(): Channel | null {
     if (this.#ports.clock.monotonicMs() < this.#avoidUntilMs) return this.#others.ready;
     const own = this.#own.ready;
-    if (own !== null) return own;
+    // The client may have gone on in another cluster since this connection was made.
+    if (own !== null && this.#own.cluster.has(own.server)) return own;
+    own?.end();
     this.#connect();
     return this.#others.ready;
   }

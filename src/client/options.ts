@@ -53,6 +53,12 @@ export interface ClientOptions<GivenToken extends Token = any> {
    */
   readonly strict?: boolean;
   /**
+   * The client prefers nodes of the cluster that it has reached first. If only another cluster answers,
+   * it warns and goes on there, and its watches and locks end. True: calls fail with `unavailable`
+   * instead. Mirrors and promoted standbys count as the same cluster.
+   */
+  readonly sameCluster?: boolean;
+  /**
    * `stale`: reads are stale unless they say otherwise, so a mirror answers them without its source.
    * They show the writes of this client all the same. Locks, transactions and `deleteRange` stay
    * linearizable. Default: `linearizable`.

@@ -3,6 +3,7 @@ import { Channel, type ChannelOptions } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { UnavailableError } from './errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
+import type { KnownCluster } from './known-cluster.js';
 import type { Token } from './options.js';
 import { requestToken, type TokenRequest } from './token.js';
 
@@ -15,6 +16,9 @@ const HEAD_START_MS = { first: 1000, later: 250 };
 export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'host' | 'port' | 'token'> {
   readonly token: Token | undefined;
   readonly endpoints: readonly Endpoint[];
+  readonly cluster: KnownCluster;
+  /** If no node of the known cluster answers, the pool takes a node of another cluster. */
+  readonly mayChangeCluster: boolean;
   readonly backoffMs: number;
   readonly maxBackoffMs: number;
 }
@@ -85,6 +89,10 @@ export class EndpointPool implements Channels {
     if (!this.#options.isOnly) this.ready?.suspect();
   }
 
+  get cluster(): KnownCluster {
+    return this.#options.cluster;
+  }
+
   get isClosed(): boolean {
     return this.#closed;
   }
@@ -109,6 +117,7 @@ export class EndpointPool implements Channels {
       (endpoint) => Channel.connect({ ...this.#options, ...this.#ports, ...endpoint, token }),
       this.#ports.clock,
       this.#headStartMs,
+      this.#options,
     );
     this.#attempt = attempt;
     const { channel, index } = await attempt.opened;
@@ -116,6 +125,7 @@ export class EndpointPool implements Channels {
     this.#failedRounds = 0;
     this.#headStartMs = HEAD_START_MS.later;
     this.#channel = channel;
+    this.cluster.take(channel);
     return channel;
   }
 

@@ -59,15 +59,20 @@ export async function* rangePages(
   let rest = request;
   let failures = 0;
   const limit = new PageLimit(limits, ports.clock);
+  /** Aborts when the client leaves the cluster that the first page came from. */
+  let left: AbortSignal | undefined;
   for (;;) {
     const stream = new PageStream(pagedRange(rest));
     let channel: Channel | null = null;
     try {
       channel = pool.ready ?? (await limit.waitFor(pool.connect()));
+      left?.throwIfAborted();
+      const leftNow = pool.cluster.left;
       stream.start(channel);
       for (;;) {
         limits.signal?.throwIfAborted();
         const page = await stream.next(limit);
+        left = leftNow;
         failures = 0;
         const { items, revision, lines, lineCount } = page;
         rest = remaining(rest, page);

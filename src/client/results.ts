@@ -119,6 +119,10 @@ export interface FilteredWatchEvent<T = unknown> extends Omit<WatchEvent<T>, 'ty
   readonly type: WatchEvent['type'] | 'leave';
 }
 
+/** An event of a watch without `keysOnly`. After a check of `type`, TypeScript knows that `value` is there. */
+export type WithValue<Event extends FilteredWatchEvent<T>, T> = Event &
+  ({ readonly type: 'put' | 'state'; readonly value: T } | { readonly type: Exclude<Event['type'], 'put' | 'state'> });
+
 /** A FilteredWatchEvent with the stored bytes. */
 export interface RawFilteredWatchEvent extends Omit<RawWatchEvent, 'type'> {
   readonly type: FilteredWatchEvent['type'];

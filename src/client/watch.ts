@@ -36,6 +36,15 @@ export interface WatchRequest {
   readonly consistency: ConsistencyFields;
 }
 
+/** What a watch has received so far, by which a node checks that the watch can go on there. */
+interface Received {
+  /** Aborts when the client leaves the cluster that has sent it. Null before the first page or part. */
+  left: AbortSignal | null;
+  /** See `Watch` in proto/client.proto. */
+  timeline: string;
+  lastChange: number;
+}
+
 /** Parts that the server may send ahead of the reader. */
 const PARTS_AHEAD = 8;
 /** A node sends something every second. */
@@ -53,15 +62,16 @@ export async function* watchEvents(
   ports: ClientPorts,
 ): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
   let { since } = request;
+  const received: Received = { left: null, timeline: '', lastChange: 0 };
   // A range has no filter, so with one the watch itself brings the state.
   let isLive = !request.initial || request.filter === null;
   if (request.initial && isLive) {
-    since = yield* state(request, limits, pool, ports);
+    since = yield* state(request, received, limits, pool, ports);
     yield mark('live', since);
   }
   // Keys of a revision of which more is to come. If the connection is lost, they come again.
   const partly = new Map<string, number>();
-  const parts = watchParts({ ...request, since, initial: !isLive }, limits, pool, ports);
+  const parts = watchParts({ ...request, since, initial: !isLive }, received, limits, pool, ports);
   for await (const { events, revision, live } of parts) {
     const told = revision ?? 0;
     if (!isLive) {
@@ -84,6 +94,7 @@ export async function* watchEvents(
 /** The entries of all ranges at one read timestamp, which it returns. */
 async function* state(
   { ranges, keysOnly, consistency }: WatchRequest,
+  received: Received,
   limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
@@ -92,6 +103,8 @@ async function* state(
   for (const range of ranges) {
     const rest = { reverse: false, ...consistency, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
     for await (const { revision, items } of rangePages({ ...range, ...rest, keysOnly, at }, limits, pool, ports)) {
+      received.left ??= pool.cluster.left;
+      received.left.throwIfAborted();
       at = revision;
       for (const item of items) {
         const { keyBytes, ...entry } = rangeItem(item);
@@ -108,6 +121,7 @@ async function* state(
  */
 async function* watchParts(
   request: WatchRequest,
+  received: Received,
   limits: CallLimits,
   pool: EndpointPool,
   ports: ClientPorts,
@@ -120,15 +134,22 @@ async function* watchParts(
   let limit = new PageLimit(limits, ports.clock);
   let hasBegun = false;
   for (;;) {
-    const stream = new PageStream(pagedWatch({ ...request, since }, stateFrom));
+    const stream = new PageStream(pagedWatch({ ...request, since }, stateFrom, received));
     let channel: Channel | null = null;
     try {
       channel = pool.ready ?? (await limit.waitFor(pool.connect()));
       if (request.filter !== null) requireQueries(channel);
+      received.left?.throwIfAborted();
+      const { left } = pool.cluster;
       stream.start(channel);
-      for (;;) {
+      for (let timeline = ''; ;) {
         limits.signal?.throwIfAborted();
         const part = await stream.next(limit);
+        left.throwIfAborted();
+        timeline = part.timeline ?? timeline;
+        received.left = left;
+        received.timeline = timeline;
+        received.lastChange = Math.max(received.lastChange, lastChangeIn(part));
         if (!hasBegun) limit = new PageLimit({ ...limits, deadlineMs: SILENCE_MS }, ports.clock);
         hasBegun = true;
         failures = 0;
@@ -153,6 +174,12 @@ async function* watchParts(
   }
 }
 
+/** An expiry is no write: it has a revision at which the store may have been idle, or down. */
+function lastChangeIn({ events, lastChange }: Part): number {
+  const write = events?.findLast(({ kind }) => kind !== wire.WatchKind.EXPIRE);
+  return Math.max(lastChange ?? 0, write?.revision ?? 0);
+}
+
 function stateBehind({ events, live }: Part, from: Uint8Array): Uint8Array | null {
   const last = events?.at(-1)?.key;
   return live === true ? null : last ? keyBehind(last) : from;
@@ -173,6 +200,7 @@ async function unlessAborted(work: Promise<void>, signal: AbortSignal | undefine
 function pagedWatch(
   { ranges, since, filter, previous, keysOnly }: WatchRequest,
   stateFrom: Uint8Array | null,
+  { timeline, lastChange }: Received,
 ): PagedRequest<Part> {
   const fields = ranges.map(({ startKey, endKey }) => (endKey === null ? { startKey } : { startKey, endKey }));
   const watch = {
@@ -181,6 +209,7 @@ function pagedWatch(
     previous,
     keysOnly,
     credits: PARTS_AHEAD,
+    ...(timeline !== '' && { timeline, lastChange }),
     ...(filter !== null && { filter }),
     ...(stateFrom !== null && { state: true, stateFrom }),
   };

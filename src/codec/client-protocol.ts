@@ -6,7 +6,7 @@ import { cairn } from './generated/client.js';
 /** Names and limits of the client protocol (proto/README.md). */
 export const PROTOCOL_MAGIC = 0x4e52_4943;
 export const PROTOCOL_MAJOR = 1;
-export const PROTOCOL_MINOR = 10;
+export const PROTOCOL_MINOR = 11;
 /** The last one whose nodes ignore the names of repeated writes. */
 export const MINOR_WITHOUT_SESSIONS = 4;
 /** The first one whose nodes answer queries, and filter watches. */

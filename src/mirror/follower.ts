@@ -6,6 +6,7 @@
 import { CairnError, errorOrThrow } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
 import type { ClusterContext } from '../cluster/context.js';
+import type { Position } from '../cluster/timelines.js';
 import { backOffMs, sleep } from '../ports/backoff.js';
 import { followingProblem } from './link-errors.js';
 import type { SourceConnection, SourceLink } from './link.js';
@@ -17,7 +18,7 @@ import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
 import type { Fencing } from './standby/stages.js';
 import type { History, MirrorState } from './state.js';
-import { whyDiverged } from './succession.js';
+import { whyDiverged, whyRewound } from './succession.js';
 
 export interface FollowerOptions extends ClusterContext {
   readonly role: Role;
@@ -32,6 +33,10 @@ interface Pulse {
   readonly instant: Revision;
   readonly asOfMs: number;
   readonly history: History;
+  /** See `MirrorState.timeline`. */
+  readonly timeline: string | undefined;
+  /** How much the source has of the timeline that the mirror has stored. Null if that has not ended. */
+  readonly timelineEnd: Position | null;
   /** See `MirrorState.revisionsAheadMs`. */
   readonly aheadMs: number;
   readonly settingsTag: string;
@@ -134,7 +139,7 @@ class Session {
       this.#generation = (await this.#options.role.latest()).generation;
       // Another node of the source may have a copy of its settings that is a moment older.
       const pulse = await this.#beat(true, true);
-      await this.#meet(pulse.history);
+      await this.#meet(pulse);
       await this.#take(pulse);
       this.hasBegun = true;
       void this.#keepBeating();
@@ -188,11 +193,20 @@ class Session {
   }
 
   async #beat(isFresh: boolean, withSettings: boolean): Promise<Pulse> {
-    const { clock, role, requestTimeoutMs } = this.#options;
+    const { clock, role, features, requestTimeoutMs } = this.#options;
     const sentMs = clock.monotonicMs();
     const { history, mark, copy } = role.state;
     const neededFrom = copy?.revision || mark?.revision || 0;
-    const beat = { isFresh, withSettings, settingsTag: this.#settingsTag, mark: mark?.revision ?? 0, neededFrom };
+    // The source can't be put back while the connection lasts, so only the first beat needs the check.
+    const timeline = this.hasBegun ? '' : (role.state.timeline ?? '');
+    const beat = {
+      timeline,
+      isFresh,
+      withSettings,
+      settingsTag: this.#settingsTag,
+      mark: mark?.revision ?? 0,
+      neededFrom,
+    };
     // A beat without settings serves reads, whose clients do not wait. Its failure ends no session.
     const isPatient = withSettings;
     const { pulse } = await this.#connection.call({ historyId: history?.id ?? '', beat }, requestTimeoutMs, isPatient);
@@ -206,6 +220,11 @@ class Session {
       instant: pulse.instant ?? 0,
       asOfMs: sentMs - (pulse.ageMs ?? 0),
       history: { id: pulse.historyId, beganAt: pulse.beganAt ?? 0, ancestors },
+      // A node of an earlier release would follow without replacing the stored token.
+      timeline: (features.has('timelines') && pulse.timeline) || undefined,
+      timelineEnd: pulse.timelineEnd
+        ? { lastChange: pulse.timelineEnd.lastChange ?? 0, revision: pulse.timelineEnd.revision ?? 0 }
+        : null,
       aheadMs: (pulse.aheadSeconds ?? 0) * 1000,
       settingsTag: pulse.settingsTag ?? '',
       settings: pulse.settings ?? '',
@@ -220,6 +239,7 @@ class Session {
     if (this.#ending !== null) throw this.#ending;
     if (history.id !== role.state.history?.id)
       throw new CairnError('unavailable', 'the source has begun a new history');
+    if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
     if (settings !== '') {
       await adoptSettings(settings, () => this.#isCurrent(role.state));
       this.#settingsTag = settingsTag;
@@ -242,23 +262,45 @@ class Session {
   }
 
   /** Takes the history of a source that is new to this mirror, or stores that the two have diverged. */
-  async #meet(history: History): Promise<void> {
-    const { role, partitions } = this.#options;
+  async #meet({ history, timeline, timelineEnd }: Pulse): Promise<void> {
+    const { role } = this.#options;
     const own = role.state.history;
-    if (own?.id === history.id) return;
+    if (own?.id === history.id) return this.#checkTimeline(timelineEnd);
     if (own === null) return this.#change(() => ({ history }));
     // An earlier source that was not fenced yet may answer too. Its successor is still to be found.
     if (own.ancestors.some(({ id }) => id === history.id)) {
       throw new CairnError('unavailable', `${this.#connection.endpoint} is a former source that is not fenced yet`);
     }
-    await this.#change(({ generation }) => ({ generation: generation + 1 }));
-    const sealed = await partitions.seal(this.#generation);
-    const highest = Math.max(...sealed.map((partition) => partition.highest));
+    const highest = await this.#highestRevision();
     // An edge that was first started with the address of another cluster has nothing to lose.
     const isBlank = highest === 0 && isBlankEdge(role.state);
     const divergence = isBlank ? null : whyDiverged(role.state, history, highest);
     if (divergence === null)
-      return this.#change(({ copy }) => ({ history, fence: undefined, copy: copy && { ...copy, revision: 0 } }));
+      return this.#change(({ copy }) => ({
+        history,
+        timeline,
+        fence: undefined,
+        copy: copy && { ...copy, revision: 0 },
+      }));
+    await this.#diverge(divergence);
+  }
+
+  /** Rule readers-notice-a-rewind. */
+  async #checkTimeline(end: Position | null): Promise<void> {
+    if (end === null) return;
+    const highest = await this.#highestRevision();
+    const divergence = whyRewound(this.#options.role.state, end, highest);
+    if (divergence !== null) await this.#diverge(divergence);
+  }
+
+  /** Shuts out the rows that earlier followers have under way, and returns the highest stored revision. */
+  async #highestRevision(): Promise<Revision> {
+    await this.#change(({ generation }) => ({ generation: generation + 1 }));
+    const sealed = await this.#options.partitions.seal(this.#generation);
+    return Math.max(...sealed.map((partition) => partition.highest));
+  }
+
+  async #diverge(divergence: string): Promise<never> {
     this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
     await this.#change(() => ({ divergence }));
     throw new CairnError('mirror_refused', divergence);

@@ -7,6 +7,7 @@ import type { MirrorStateName, MirrorStatusJson } from '../base/mirror-json.js';
 import type { PromotionJson } from '../base/promotion-json.js';
 import { every, everyWhenIdle } from '../cluster/jobs.js';
 import type { PartitionMap } from '../cluster/partition-map.js';
+import type { Timelines } from '../cluster/timelines.js';
 import type { Timer } from '../ports/clock.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
 import { TimestampPins } from '../reads/timestamp-pins.js';
@@ -44,6 +45,7 @@ export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions 
   readonly routed: RoutedService;
   readonly timestamps: ReadTimestamps;
   readonly historyBegin: HistoryBegin;
+  readonly timelines: Timelines;
   readonly watches: Pick<Watches, 'endAll'>;
 }
 

@@ -4,16 +4,18 @@
 import type { Authenticator } from '../access/authenticator.js';
 import type { Identity } from '../access/identity.js';
 import { copyBytes } from '../base/bytes.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorOrThrow } from '../base/errors.js';
 import { bugPlanted } from '../base/mutations.js';
 import { revisionToMs, type Revision } from '../base/times.js';
 import { requireFeature } from '../base/versions.js';
 import type { ClusterContext } from '../cluster/context.js';
+import type { Timelines } from '../cluster/timelines.js';
 import { MAX_USER_KEY_BYTES } from '../lsm/row-key.js';
 import { randomHex } from '../ports/random.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
 import type { MirrorView } from '../reads/mirror-view.js';
 import type { Service } from '../service/service.js';
+import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
 import type { MirrorAnswer, MirrorFields } from './link.js';
 import { PageSource } from './page-source.js';
@@ -35,6 +37,7 @@ export interface SourceOptions extends ClusterContext {
   readonly role: Role;
   readonly known: Authenticator;
   readonly historyBegin: HistoryBegin;
+  readonly timelines: Timelines;
   readonly mirrorView: MirrorView;
   readonly standbys: StandbyList;
   readonly fences: Fences;
@@ -84,6 +87,16 @@ export class Source {
 
   constructor(options: SourceOptions) {
     this.#options = options;
+  }
+
+  /** See `Store` in proto/client.proto. */
+  get store(): { readonly beganAt: Revision; readonly isMirrored: boolean } {
+    const { role, historyBegin } = this.#options;
+    const { history } = role.state;
+    // A new mirror has not heard of its source's begin yet, and a node that has joined may not know its role.
+    const mayBeMirror = !role.isSource;
+    const beganAt = history?.beganAt ?? (mayBeMirror ? 0 : historyBegin.revision);
+    return { beganAt, isMirrored: history !== null || mayBeMirror };
   }
 
   /** Checks who sends a request. `connected` is the user of its connection. Throws a CairnError. */
@@ -139,11 +152,24 @@ export class Source {
   }
 
   async beat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
+    const { timelines } = this.#options;
+    if (timelines.token === '') await timelines.renew().catch(unlessDiskFull);
+    const timelineEnd = await timelines.endOf(beat.timeline ?? '');
+    const { pulse } = await this.#pulse(caller, beat, timelineEnd === null);
+    return { pulse: { ...pulse, timeline: timelines.token, timelineEnd } };
+  }
+
+  /** The mark of a standby is not trusted while the standby may have changes that this source has lost. */
+  async #pulse(
+    caller: MirrorCaller,
+    beat: NonNullable<MirrorFields['beat']>,
+    isMarkTrusted: boolean,
+  ): Promise<MirrorAnswer> {
     const { clock, host, takeInstant, exportSettings, standbys } = this.#options;
     if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
     const receivedMs = clock.monotonicMs();
     const before = await this.history();
-    if (caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
+    if (isMarkTrusted && caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
       await standbys.heard(
         { name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 },
         takeInstant,
@@ -187,12 +213,26 @@ export class Source {
     const refusal = (): CairnError | null =>
       identity === null
         ? known.strangerRefusal(true)
-        : identity.clusterRefusal('standby') && identity.clusterRefusal('mirror');
+        : identity.clusterRefusal('standby') && identity.clusterRefusal(caller.standby === '' ? 'mirror' : 'standby');
     known.follow({ watch, refusal });
+    if (isCopy) await this.#writeBehindCopy(watch);
     const isOfHistory = (): boolean =>
       this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
     const pageBytes = this.#options.tuning?.mirror?.pageBytes;
     return new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
+  }
+
+  /**
+   * A copy does not show when keys were deleted, so the mirror takes the revision of the copy for that
+   * of its last change. This source must then have a write at or above that revision.
+   */
+  async #writeBehindCopy(watch: Watch): Promise<void> {
+    try {
+      await this.#options.timelines.renew();
+    } catch (error) {
+      watch.close();
+      throw error;
+    }
   }
 
   /** Rejects unless this cluster is the source of the caller's history. */
@@ -214,6 +254,11 @@ function pulseOf(
 ): NonNullable<MirrorAnswer['pulse']> {
   const changed = settings && settings.tag !== settingsTag && { settingsTag: settings.tag, settings: settings.json() };
   return { historyId, beganAt, ancestors: [...ancestors], ...changed };
+}
+
+/** Mirrors go on following a source that can't write. */
+function unlessDiskFull(error: unknown): void {
+  if (errorOrThrow(error).code !== 'disk_full') throw error;
 }
 
 function roleChanged(): CairnError {

@@ -49,6 +49,8 @@ export interface MirrorState extends Versioned {
   readonly prefixes: readonly string[];
   /** Null until a mirror has met its source, or a source its first mirror. */
   readonly history: History | null;
+  /** The token by which the source can tell whether it still has what was copied (cluster/timelines.ts). */
+  readonly timeline?: string | undefined;
   /** Rises when the steps of earlier followers must no longer take effect (apply-step.ts). */
   readonly generation: number;
   readonly mark: StoredMark | null;

@@ -1,8 +1,10 @@
 // A mirror meets a source with another history after a promotion, or when the source was built again.
-// It may go on only if all that it has is also part of that history.
+// It may go on only if all that it has is also part of that history. The same holds when the source
+// has begun a new timeline, as it may have started from an older copy of its data directory.
 
 import { shellWord } from '../base/shell-word.js';
 import type { Revision } from '../base/times.js';
+import { isBeyond, type Position } from '../cluster/timelines.js';
 import type { History, MirrorState } from './state.js';
 
 /** Returns null if the mirror can follow `found`. `highest` is the highest revision of its rows. */
@@ -22,4 +24,16 @@ export function whyDiverged(state: MirrorState, found: History, highest: Revisio
   const command = ['cairn watch', ...times, ...end, ...prefixes].join(' ');
   const rescue = `Save the writes that the source lacks first: \`${command}\` lists them here`;
   return `the source was promoted at revision ${lastRevision}, and this mirror is at ${position}. ${remedy}. ${rescue}`;
+}
+
+/** Returns null if the source, which has the mirror's timeline up to `end`, has all that the mirror has. */
+export function whyRewound(state: MirrorState, end: Position, highest: Revision): string | null {
+  const lastChange = Math.max(highest, state.historyFrom, state.copy?.revision ?? 0);
+  if (!isBeyond({ lastChange, revision: state.mark?.revision ?? 0 }, end)) return null;
+  return [
+    'the source was put back to an older copy of its data, and may lack changes that this mirror has',
+    'This mirror keeps its data, which `cairn export --consistency stale` saves',
+    'To follow the source again, start this mirror with an empty data directory',
+    ...(state.isStandby ? ['To go on with the data here, stop the source and run `cairn mirror promote --force`'] : []),
+  ].join('. ');
 }

@@ -30,6 +30,7 @@ import { Raft } from '../raft/raft.js';
 import { UncommittedBytes } from '../raft/uncommitted-bytes.js';
 import { Group } from '../groups/group.js';
 import { RevisionClock } from '../groups/revision-clock.js';
+import type { Position } from '../cluster/timelines.js';
 import { every } from '../cluster/jobs.js';
 import { initialReplicas } from '../cluster/members/bootstrap.js';
 import type { Leaders } from '../groups/leaders.js';
@@ -122,6 +123,8 @@ export interface LocalNode {
   readonly log: Log;
   readonly host: GroupHost;
   readonly revisionClock: RevisionClock;
+  /** What the disk had at the start. Null unless the node was the only member of its cluster. */
+  readonly recovered: Position | null;
   readonly encryption: Pick<KeyRotation, 'status'>;
   /** Largest payload of one entry. */
   readonly maxEntryBytes: number;
@@ -153,6 +156,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const recovered = replay.result();
     const repairs = openRepairs(options, recovered);
     const revisionClock = openClock(options, parts, engine, log, recovered);
+    const position = { lastChange: lastRevisionOf(recovered), revision: revisionClock.floor };
     const host = openGroups(options, parts, { engine, log, logWatch, recovered, repairs, revisionClock });
     tuning?.onRecovered?.(host, log);
     await host.startAlone();
@@ -179,6 +183,9 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
       log,
       host,
       revisionClock,
+      recovered: host.allGroups.every(({ isServing, raft }) => isServing && raft.configuration.members.length === 1)
+        ? position
+        : null,
       encryption: rotation,
       maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
       get isDiskHanging() {
@@ -327,12 +334,15 @@ function openClock(
   recovered: readonly RecoveredGroup[],
 ): RevisionClock {
   const flushedBound = log.recovered.endedCleanly ? 0 : engine.recovered.clockBound;
-  const lastRevisions = recovered.map(({ raft, revision }) => raft.log.entries.at(-1)?.revision ?? revision);
-  const bound = Math.max(flushedBound, log.clockBound, ...lastRevisions);
+  const bound = Math.max(flushedBound, log.clockBound, lastRevisionOf(recovered));
   // Before the groups are open, nothing is known of other clocks.
   const revisionClock = new RevisionClock(clock, bound, (ms) => parts.host?.clusterClocks.capAt(ms) ?? -Infinity);
   parts.revisionClock = revisionClock;
   return revisionClock;
+}
+
+function lastRevisionOf(recovered: readonly RecoveredGroup[]): Revision {
+  return Math.max(...recovered.map(({ raft, revision }) => raft.log.entries.at(-1)?.revision ?? revision));
 }
 
 interface OpenParts {

@@ -16,6 +16,7 @@ import { openMembers } from '../cluster/members/open-members.js';
 import type { Upgrade } from '../cluster/members/upgrade.js';
 import { partitionMap, type PartitionMap } from '../cluster/partition-map.js';
 import { Settings } from '../cluster/settings.js';
+import { Timelines } from '../cluster/timelines.js';
 import type { IndexSet } from '../commands/index-set.js';
 import { Feeds, type FeedsOptions } from '../feeds/feeds.js';
 import type { FeedTuning } from '../feeds/tuning.js';
@@ -50,6 +51,7 @@ import { OpenRecords } from '../transactions/open-records.js';
 import { Transactions } from '../transactions/transactions.js';
 import { Writer } from '../writes/writer.js';
 import { Consumers } from '../watch/consumer.js';
+import { ResumedWatches } from '../watch/resumed-watches.js';
 import { Watches } from '../watch/watches.js';
 import { IdempotencyReservations } from '../writes/idempotency/reservations.js';
 import { claimIdentity, type BootstrapOptions } from './claim-identity.js';
@@ -123,6 +125,7 @@ export interface Node extends LocalNode, Reads {
   readonly watches: Watches;
   readonly consumers: Consumers;
   readonly historyBegin: HistoryBegin;
+  readonly timelines: Timelines;
   readonly schemas: Schemas;
   readonly indexes: Indexes;
   readonly access: Access;
@@ -254,13 +257,15 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       }),
   });
   const watches = new Watches({ ...context, ...reads, records, openScan: (scan) => localService.openScan(scan) });
+  const deliveredChanges = (): number => watches.deliveredChanges;
+  const timelines = await Timelines.open({ ...context, recovered: local.recovered, deliveredChanges });
   const planner = new IndexPlanner({ engine: context.engine, indexes, groups: context.host.groups });
   const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner });
   const routed = new RoutedService({
     ...context,
     local: localService,
     queries,
-    watches: { open: async (watch) => watches.open({ ...watch, since: await historyBegin.since(watch.since) }) },
+    watches: new ResumedWatches({ ...context, watches, timelines, historyBegin }),
     claims,
     openStreams: new OpenStreams(access.known),
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
@@ -281,6 +286,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     access,
     routed,
     historyBegin,
+    timelines,
     watches,
   });
   const { service } = mirror;
@@ -292,6 +298,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     options.feeds &&
     (await Feeds.open({ ...context, ...features, sinks: options.feeds.sinks, historyBegin, service, consumers }));
   registerRpcs({ ...context, ...features, claims });
+  await timelines.start();
   access.start();
   backups?.start();
   feeds?.start();
@@ -314,11 +321,13 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     settings: context.settings,
     consumers,
     historyBegin,
+    timelines,
     schemas,
     indexes,
     backups: backups ?? null,
     feeds: feeds ?? null,
     async close() {
+      timelines.close();
       mirror.close();
       feeds?.close();
       backups?.close();

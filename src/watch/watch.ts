@@ -57,6 +57,10 @@ export class Watch implements Waiting {
   readonly state: StateScan | null;
   /** The watch begins behind this revision, that of the state. */
   readonly from: Revision;
+  /** Returns the token that the client presents when it resumes (cluster/timelines.ts). */
+  timeline: (() => string) | null = null;
+  /** On a single node, no write up to `from` has a higher revision. */
+  lastChangeBefore: Revision = 0;
   readonly #host: WatchHost;
   readonly #topic: Topic;
   readonly #filter: WatchFilter | null;

@@ -45,6 +45,8 @@ export interface WatchOptions {
   readonly ranges: readonly KeyRange[];
   /** The watch begins behind this revision; 0: now. */
   readonly since: Revision;
+  /** The client goes on with an earlier watch, from which it has `since` (resumed-watches.ts). */
+  readonly resumed?: 'by-event-id' | { readonly timeline: string; readonly lastChange: Revision };
   /** Begin with the state of the keys at the revision behind which the watch begins. */
   readonly withState: boolean;
   /** The state has only the keys from this one on: the client has the others already. */

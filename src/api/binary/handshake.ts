@@ -10,6 +10,7 @@ import {
   type Request,
   type ResponseFields,
 } from '../../codec/client-protocol.js';
+import type { Source } from '../../mirror/source.js';
 import type { Connection } from '../../ports/network.js';
 import type { Service } from '../../service/service.js';
 import { FOR_KEYS, type Admission } from '../admission.js';
@@ -19,6 +20,7 @@ export interface HandshakeHost {
   readonly service: Service;
   readonly limits: TcpLimits;
   readonly admission: Admission;
+  readonly source: Pick<Source, 'store'> | null;
 }
 
 type Hello = NonNullable<Request['hello']>;
@@ -62,7 +64,7 @@ function identify(admission: Admission, stream: Connection, token: string): Iden
 
 /** Throws `protocol_error` if the client expects another cluster. */
 export function helloResponse(
-  { service, limits }: HandshakeHost,
+  { service, limits, source }: HandshakeHost,
   hello: Hello,
   hasUser: boolean,
 ): NonNullable<ResponseFields['hello']> {
@@ -85,5 +87,6 @@ export function helloResponse(
     maxValueBytes: limits.maxValueBytes,
     partitionCount: partitions.length,
     hasUser,
+    ...(source && { store: source.store }),
   };
 }

@@ -48,6 +48,8 @@ export class WatchStream extends PageStream {
   #watch: Watch | null = null;
   /** False until the client has all of the state. */
   #isLive: boolean;
+  /** The token of the timeline that the client has. */
+  #timeline = '';
 
   constructor(id: number, fields: WatchFields, owner: WatchOwner) {
     super(id, fields.credits ?? 0, owner);
@@ -56,7 +58,8 @@ export class WatchStream extends PageStream {
     this.#isLive = fields.state !== true;
   }
 
-  start(service: Service, { ranges: given, since, previous, filter, stateFrom }: WatchFields): void {
+  start(service: Service, fields: WatchFields): void {
+    const { ranges: given, since, previous, filter, stateFrom, timeline, lastChange } = fields;
     this.begin(async () => {
       const count = given?.length ?? 0;
       if (count === 0 || count > MAX_RANGES) {
@@ -71,6 +74,7 @@ export class WatchStream extends PageStream {
       this.#watch = await service.openWatch({
         ranges,
         since: since ?? 0,
+        ...(timeline && { resumed: { timeline, lastChange: lastChange ?? 0 } }),
         withState: !this.#isLive,
         withPrevious: previous ?? false,
         ...(stateFrom?.length && { stateFrom: copyBytes(stateFrom) }),
@@ -93,10 +97,9 @@ export class WatchStream extends PageStream {
     const before = watch.deliveredRevision;
     const event = await watch.next();
     if (event === null || this.isStopped) return false;
-    const owner = this.#watchOwner;
-    if (owner.isDraining) throw shuttingDown();
-    if (event.kind === 'stalled') owner.sendPart(this.id, { revision: before, stalled: [...event.partitions] });
-    else if (event.kind === 'progress') owner.sendProgress(this.id, event.revision);
+    if (this.#watchOwner.isDraining) throw shuttingDown();
+    if (event.kind === 'stalled') this.#sendPart({ revision: before, stalled: [...event.partitions] });
+    else if (event.kind === 'progress') this.#sendProgress(event.revision);
     else this.#sendChanges(event.changes, watch.deliveredRevision);
     return false;
   }
@@ -108,14 +111,14 @@ export class WatchStream extends PageStream {
     if (this.isStopped) return false;
     if (this.#watchOwner.isDraining) throw shuttingDown();
     this.#isLive = state?.done ?? true;
-    this.#watchOwner.sendPart(this.id, { events, revision: from, live: this.#isLive });
+    this.#sendPart({ events, revision: from, live: this.#isLive });
     return false;
   }
 
   #tellProgress(revision: number): boolean {
     if (!this.mayAdd || this.#watchOwner.isDraining) return false;
     this.takeCredit();
-    this.#watchOwner.sendProgress(this.id, revision);
+    this.#sendProgress(revision);
     return true;
   }
 
@@ -127,7 +130,7 @@ export class WatchStream extends PageStream {
         // A client that loses the connection now goes on behind the last revision that it has
         // whole.
         const last = changes[i - 1]!.revision;
-        this.#watchOwner.sendPart(this.id, { events, revision: change.revision > last ? last : last - 1 });
+        this.#sendPart({ events, revision: change.revision > last ? last : last - 1 });
         this.takeCredit();
         events = [];
         bytes = 0;
@@ -135,7 +138,24 @@ export class WatchStream extends PageStream {
       events.push(eventFields(change, this.#keysOnly));
       bytes += change.keyLength + change.recordLength + (change.previous?.value.length ?? 0);
     }
-    this.#watchOwner.sendPart(this.id, { events, revision: deliveredRevision });
+    this.#sendPart({ events, revision: deliveredRevision });
+  }
+
+  #sendProgress(revision: number): void {
+    if (this.#changedTimeline() === null) this.#watchOwner.sendProgress(this.id, revision);
+    else this.#sendPart({ revision });
+  }
+
+  #sendPart(part: Part): void {
+    const timeline = this.#changedTimeline();
+    if (timeline === null) return this.#watchOwner.sendPart(this.id, part);
+    this.#timeline = timeline;
+    this.#watchOwner.sendPart(this.id, { ...part, timeline, lastChange: this.#watch!.lastChangeBefore });
+  }
+
+  #changedTimeline(): string | null {
+    const timeline = this.#watch!.timeline?.() ?? '';
+    return timeline === this.#timeline ? null : timeline;
   }
 
   protected override close(): void {

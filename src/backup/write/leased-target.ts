@@ -72,7 +72,7 @@ export class LeasedTarget implements BackupTarget {
   }
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
-    await this.keep();
+    await this.#renewNow();
     this.#refuseIfStopped();
     await this.#options.target.write(name, bytes);
   }
@@ -120,6 +120,19 @@ export class LeasedTarget implements BackupTarget {
   keep(): Promise<void> {
     const { clock, tuning } = this.#options;
     if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.beatMs) return Promise.resolve();
+    return this.#sharedRenewal();
+  }
+
+  /**
+   * Stores a count in the meta group after the content of a file was read. So a snapshot of a running
+   * node that lacks this content also lacks the count (rule readers-notice-a-rewind).
+   */
+  async #renewNow(): Promise<void> {
+    await this.#renewing;
+    await this.#sharedRenewal();
+  }
+
+  #sharedRenewal(): Promise<void> {
     return (this.#renewing ??= this.#renew().finally(() => (this.#renewing = null)));
   }
 

@@ -5,6 +5,8 @@ import type { TxnAnswer, TxnResult, WatchEvent } from '../results.js';
 export interface LockCalls {
   /** No call will succeed any more. */
   isClosed(): boolean;
+  /** Aborts when the client leaves the cluster that it has now. */
+  clusterLeft(): AbortSignal;
   txn(request: TxnRequest, options: CallOptions): Promise<TxnAnswer<TxnResult>>;
   /** The last key in [startKey, endKey), and the revision that was read. */
   lastKey(startKey: string, endKey: string): Promise<{ readonly key: string | null; readonly revision: number }>;

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { LockLostError } from '../errors.js';
 import type { HeldLock } from '../results.js';
@@ -24,6 +25,7 @@ export class RenewedLock implements HeldLock {
   readonly #calls: LockCalls;
   readonly #clock: Clock;
   readonly #end = new AbortController();
+  readonly #clusterLeft: AbortSignal;
   #safeUntilMs: number;
   #problem = '';
   #isLost = false;
@@ -43,6 +45,10 @@ export class RenewedLock implements HeldLock {
     this.#safeUntilMs = sentMs + request.ttlMs * SAFE_SHARE;
     this.#renewal = this.#renewIn(sentMs + request.ttlMs / RENEWALS_PER_TTL - clock.monotonicMs());
     this.#limit = this.#checkLater();
+    this.#clusterLeft = calls.clusterLeft();
+    // Node warns of a leak when a signal has more than 10 listeners. Each lock has one.
+    setMaxListeners(0, this.#clusterLeft);
+    this.#clusterLeft.addEventListener('abort', this.#onClusterLeft);
     request.signal?.addEventListener('abort', this.#onAbort);
     if (request.signal?.aborted) this.#onAbort();
   }
@@ -117,7 +123,10 @@ export class RenewedLock implements HeldLock {
     this.#renewal.cancel();
     this.#limit.cancel();
     this.#request.signal?.removeEventListener('abort', this.#onAbort);
+    this.#clusterLeft.removeEventListener('abort', this.#onClusterLeft);
   }
+
+  readonly #onClusterLeft = (): void => this.#lose('the client has gone on in another cluster');
 
   /** The caller wants the work to end. The lock is renewed until it has. */
   readonly #onAbort = (): void => this.#end.abort(this.#request.signal!.reason);

@@ -190,6 +190,7 @@ export class Program {
     };
     const calls: LockCalls = {
       isClosed: () => false,
+      clusterLeft: () => new AbortController().signal,
       txn: (request) => this.#ask(() => world.txn(request)),
       lastKey: (startKey, endKey) => this.#ask(() => world.lastKey(startKey, endKey)),
       watch: (options) => this.#watch(options),

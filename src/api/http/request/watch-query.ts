@@ -35,6 +35,7 @@ export function readWatchQuery(
   return {
     ranges,
     since,
+    ...(/^\d+$/.test(lastEventId) && { resumed: 'by-event-id' }),
     withState: initial && !isResumed,
     withPrevious,
     keysOnly,

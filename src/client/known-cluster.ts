@@ -1,0 +1,64 @@
+// An address can pass to a node of another cluster, as happens with containers. A client that went on
+// there in silence would read and write other data. So the client remembers the cluster of its first
+// connection, and compares each later connection with it.
+
+import type { Channel, ServerHello } from './channel.js';
+import { HistoryGoneError } from './errors.js';
+
+export class KnownCluster {
+  /** With the option `sameCluster` the client never goes on in another cluster. */
+  readonly isRequired: boolean;
+  #server: ServerHello | null = null;
+  #left = new AbortController();
+
+  constructor(isRequired: boolean) {
+    this.isRequired = isRequired;
+  }
+
+  /** Aborts with a HistoryGoneError when the client leaves the cluster that it has now. */
+  get left(): AbortSignal {
+    return this.#left.signal;
+  }
+
+  /** Whether the node serves the data that the client knows. A source and its mirrors do so together. */
+  has(server: ServerHello): boolean {
+    const known = this.#server;
+    if (known === null) return true;
+    const hasSameId = known.clusterId === server.clusterId;
+    // A node of an earlier release does not say whether it is a promoted standby.
+    if (!known.store || !server.store) return hasSameId || !this.isRequired;
+    // A cluster that is built again at the same addresses has the same id, but another begin.
+    if (known.store.beganAt && server.store.beganAt && known.store.beganAt !== server.store.beganAt) return false;
+    return hasSameId || known.store.isMirrored === true || server.store.isMirrored === true;
+  }
+
+  /** A node that refuses the token names only the id of its cluster, or nothing. */
+  hasId(clusterId: unknown): boolean {
+    return this.#server === null || clusterId === undefined || clusterId === this.#server.clusterId;
+  }
+
+  describeOther({ endpoint, server }: Channel): string {
+    const knownId = this.#server?.clusterId;
+    const found =
+      knownId === server.clusterId ? 'it was built again' : `expected ${knownId}, found ${server.clusterId}`;
+    return `${endpoint} belongs to another cluster than before (${found})`;
+  }
+
+  /** The client goes on with this connection. */
+  take(channel: Channel): void {
+    const { server } = channel;
+    if (this.has(server)) {
+      if (!this.#server?.store?.beganAt || server.store?.beganAt) this.#server = server;
+      return;
+    }
+    const message = this.describeOther(channel);
+    const detail = 'The client goes on there, and its watches and locks end. With `sameCluster: true` it refuses.';
+    process.emitWarning(message, { type: 'CairnWarning', code: 'CAIRN_OTHER_CLUSTER', detail });
+    const left = this.#left;
+    this.#server = server;
+    this.#left = new AbortController();
+    const begin = server.store?.beganAt ?? 0;
+    const extra = { minRevision: begin, storeBegin: begin, otherCluster: true };
+    left.abort(new HistoryGoneError('history_gone', `${message}; read the state again`, 'refused', { extra }));
+  }
+}
