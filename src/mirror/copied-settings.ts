@@ -25,13 +25,6 @@ export interface CopiedSettingsOptions {
   readonly encryptionKeys?: KeyList | undefined;
 }
 
-declare module './state.js' {
-  interface MirrorState {
-    /** The source node that was followed last encrypts its data directory. */
-    readonly isSourceEncrypted?: boolean | undefined;
-  }
-}
-
 interface Copy {
   /** Null if the source never had a user. */
   readonly access: CopiedAccess | null;

@@ -18,7 +18,7 @@ import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
 import type { Fencing } from './standby/stages.js';
 import type { History, MirrorState } from './state.js';
-import { whyDiverged, whyRewound } from './succession.js';
+import { divergedMark, whyDiverged, whyRewound } from './succession.js';
 
 export interface FollowerOptions extends ClusterContext {
   readonly role: Role;
@@ -89,10 +89,7 @@ export class Follower {
     const { link, role, partitions, clock, random, logger } = this.#options;
     while (!this.#isStopped) {
       try {
-        if (!(await takePrefixes(role, partitions, link.prefixes))) {
-          const { prefixes } = role.state;
-          logger.warn({ prefixes }, 'this edge has begun to copy other prefixes than --mirror-prefix, and keeps them');
-        }
+        await takePrefixes(role, partitions, link.prefixes);
         const connection = await link.connect();
         if (this.#isStopped) return;
         this.#session = new Session(this.#options, connection);
@@ -282,7 +279,7 @@ class Session {
         fence: undefined,
         copy: copy && { ...copy, revision: 0 },
       }));
-    await this.#diverge(divergence);
+    await this.#diverge(divergence, history);
   }
 
   /** Rule readers-notice-a-rewind. */
@@ -300,9 +297,9 @@ class Session {
     return Math.max(...sealed.map((partition) => partition.highest));
   }
 
-  async #diverge(divergence: string): Promise<never> {
+  async #diverge(divergence: string, found?: History): Promise<never> {
     this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
-    await this.#change(() => ({ divergence }));
+    await this.#change((state) => ({ divergence, ...(found && { mark: divergedMark(state, found) }) }));
     throw new CairnError('mirror_refused', divergence);
   }
 

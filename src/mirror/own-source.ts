@@ -5,9 +5,8 @@ import { errorOrThrow, CairnError } from '../base/errors.js';
 import type { SourceLink } from './link.js';
 import type { Role } from './role.js';
 import type { Task } from './standby/task-runner.js';
+import { UNRELATED } from './succession.js';
 
-/** How `whyDiverged` begins for an unrelated cluster. Releases store only this text, and no kind. */
-const UNRELATED = 'expected a source with history ';
 const INTERVAL_MS = 5000;
 
 /** Null unless the mirror has met an unrelated cluster. The follower then checks the source as after any absence. */

@@ -12,21 +12,7 @@
 import { CairnError } from '../base/errors.js';
 import type { Partitions } from './partitions.js';
 import type { Role } from './role.js';
-import type { MirrorState } from './state.js';
-
-export interface PrefixChange {
-  readonly stage: 'dropping' | 'purging' | 'adding';
-  /** The prefixes that are complete at the mark. `MirrorState.prefixes` has the new ones, which the edge follows. */
-  readonly served: readonly string[];
-  /** The part of the new prefixes that the edge has followed without a gap. */
-  readonly kept: readonly string[];
-}
-
-declare module './state.js' {
-  interface MirrorState {
-    readonly prefixChange?: PrefixChange | undefined;
-  }
-}
+import type { MirrorState, PrefixChange } from './state.js';
 
 export function servedPrefixes({ prefixes, prefixChange }: MirrorState): readonly string[] {
   return prefixChange?.served ?? prefixes;
@@ -42,10 +28,10 @@ export function prefixesText(prefixes: readonly string[]): string {
   return JSON.stringify([...new Set(prefixes)].sort((a, b) => (a < b ? -1 : 1)));
 }
 
-/** Changes the prefixes of a blank edge, on the leader of the meta group. Resolves with false if it has rows after all. */
-export async function takePrefixes(role: Role, partitions: Partitions, prefixes: readonly string[]): Promise<boolean> {
-  if (prefixesText(prefixes) === prefixesText(role.state.prefixes)) return true;
-  if (!isBlankEdge(await role.latest())) return true;
+/** Changes the prefixes of a blank edge, on the leader of the meta group. */
+export async function takePrefixes(role: Role, partitions: Partitions, prefixes: readonly string[]): Promise<void> {
+  if (prefixesText(prefixes) === prefixesText(role.state.prefixes)) return;
+  if (!isBlankEdge(await role.latest())) return;
   const change = (generation: number, members: Partial<MirrorState>): Promise<unknown> =>
     role.setting.change((state) => {
       if (state?.generation === generation && isBlankEdge(state)) return { ...state, ...members };
@@ -54,9 +40,8 @@ export async function takePrefixes(role: Role, partitions: Partitions, prefixes:
   const generation = role.state.generation + 1;
   await change(generation - 1, { generation });
   // Only the partitions know for certain that there is no row, and they take none of earlier followers now.
-  if ((await partitions.seal(generation)).some(({ highest }) => highest > 0)) return false;
+  if ((await partitions.seal(generation)).some(({ highest }) => highest > 0)) return;
   await change(generation, { prefixes, prefixChange: undefined });
-  return true;
 }
 
 /** The prefixes of the keys that both lists cover. */

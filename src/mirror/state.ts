@@ -41,12 +41,24 @@ export interface Copy {
   readonly isComparing: boolean;
 }
 
+/** An edge is changing its prefixes. prefix-change.ts explains the stages. */
+export interface PrefixChange {
+  readonly stage: 'dropping' | 'purging' | 'adding';
+  /** The prefixes that are complete at the mark. `MirrorState.prefixes` has the new ones, which the edge follows. */
+  readonly served: readonly string[];
+  /** The part of the new prefixes that the edge has followed without a gap. */
+  readonly kept: readonly string[];
+}
+
 export interface MirrorState extends Versioned {
   readonly role: 'source' | 'mirror';
   /** False for an edge. Every source can become a standby. */
   readonly isStandby: boolean;
   /** The empty prefix stands for all keys. */
   readonly prefixes: readonly string[];
+  readonly prefixChange?: PrefixChange | undefined;
+  /** The source node that was followed last encrypts its data directory. */
+  readonly isSourceEncrypted?: boolean | undefined;
   /** Null until a mirror has met its source, or a source its first mirror. */
   readonly history: History | null;
   /** The token by which the source can tell whether it still has what was copied (cluster/timelines.ts). */

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type TestContext } from 'node:test';
+import { keyLine, masterKey } from '../../src/codec/encryption-keys.js';
 import { done, ready, type Ports } from '../cli/commands/mirror/secured-source.js';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
@@ -18,7 +20,9 @@ async function openClusterView(t: TestContext, { managementPort }: Ports): Retur
 test('the console of a source and its standby', { skip: NO_BROWSER }, async (t) => {
   const folder = temporaryDirectory(t);
   const flags = [...SMALL, '--partitions', '2'];
-  const source = await startInProcess(path.join(folder, 'eu'), flags);
+  const keyFile = path.join(folder, 'keys');
+  writeFileSync(keyFile, keyLine(masterKey(new Uint8Array(32).fill(7))), { mode: 0o600 });
+  const source = await startInProcess(path.join(folder, 'eu'), [...flags, '--encryption-key-file', keyFile]);
   let sourceStopped: Promise<unknown> | undefined;
   afterwards(t, () => sourceStopped ?? source.stop());
   const following = ['--mirror-from', `127.0.0.1:${source.clientPort}`, '--standby', 'us'];
@@ -38,6 +42,11 @@ test('the console of a source and its standby', { skip: NO_BROWSER }, async (t) 
   const { page, origin, accessibilityFindings } = await openClusterView(t, standby);
   await t.test('the standby shows its name and state', async () => {
     await page.getByRole('region', { name: 'Standby us following' }).waitFor();
+  });
+
+  await t.test('a plain standby of an encrypted source warns', async () => {
+    await page.getByRole('region', { name: 'Warnings of this standby' }).getByText('in plain text').waitFor();
+    assert.deepEqual([...(await tooWide(page)), ...(await accessibilityFindings())], []);
   });
 
   await t.test('after a forced promotion each view warns of the old source, until that is forgotten', async () => {

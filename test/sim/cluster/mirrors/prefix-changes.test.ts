@@ -10,12 +10,14 @@ import { ALL_PREFIXES, staged, type MirrorWorld, type Story } from './mirror-wor
 import { DAY_MS, stateOf } from './promotion-stories.js';
 
 const STALE = { consistency: 'stale' } as const;
+/** A copy of two prefixes has more pages than credits, so it is stored in parts. */
 const SMALL_PAGES = { tuning: { mirror: { pageBytes: 1 } } };
 
 async function fill(world: MirrorWorld): Promise<void> {
   await world.run(world.a.node.indexes.create('color', { prefix: 'a/', fields: ['color'] }));
   for (const prefix of ALL_PREFIXES) {
-    for (let n = 0; n < 6; n++) await world.put(prefix + n, { color: COLORS[n % 3] }, { ttlSeconds: n % 2 ? 3600 : 0 });
+    for (let n = 0; n < 20; n++)
+      await world.put(prefix + n, { color: COLORS[n % 3] }, { ttlSeconds: n % 2 ? 3600 : 0 });
   }
   await world.catchUp();
   await world.run(world.b.compact());

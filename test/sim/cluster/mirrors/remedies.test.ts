@@ -39,7 +39,7 @@ test('a mirror that has met another cluster follows again when its address is co
     b.following = { ...b.following!, endpoints: other.endpoints };
     await world.restart(b);
     await world.until('the edge has diverged', () => b.hasDiverged);
-    assert.match(b.status().error!, /another cluster/);
+    assert.match(b.status().error!, /--mirror-from is wrong/);
     await world.put('a/1', 1);
     b.following = { ...b.following, endpoints: a.endpoints };
     await world.restart(b);
@@ -48,7 +48,7 @@ test('a mirror that has met another cluster follows again when its address is co
     other.cluster.stopAll();
   }));
 
-test('a diverged edge is read without its limit of staleness', () => {
+test('a diverged edge counts its staleness from the promotion, and is read without its limit', () => {
   const story: Story = async (world) => {
     const edge = await thirdSite(world, '');
     edge.following = { ...edge.following!, endpoints: world.a.endpoints };
@@ -60,7 +60,8 @@ test('a diverged edge is read without its limit of staleness', () => {
     edge.following = { ...edge.following, endpoints: world.b.endpoints, maxStalenessMs: 10_000 };
     await world.restart(edge);
     await world.until('the edge has diverged', () => stateOf(edge).divergence !== null);
-    await world.pass(10_000);
+    assert.ok(edge.status().stalenessMs! >= 20_000);
+    assert.match(edge.status().error!, /cairn export --consistency stale PREFIX/);
     await assert.rejects(world.get(edge, 'a/lost', STALE), /start it without that option/);
     edge.following = { ...edge.following, maxStalenessMs: Infinity };
     await world.restart(edge);
