@@ -52,7 +52,7 @@ import { Transactions } from '../transactions/transactions.js';
 import { Writer } from '../writes/writer.js';
 import { Consumers } from '../watch/consumer.js';
 import { ResumedWatches } from '../watch/resumed-watches.js';
-import { Watches } from '../watch/watches.js';
+import { Watches, type WatchesOptions } from '../watch/watches.js';
 import { IdempotencyReservations } from '../writes/idempotency/reservations.js';
 import { claimIdentity, type BootstrapOptions } from './claim-identity.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
@@ -98,6 +98,7 @@ export interface NodeOptions
     readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
     readonly pool?: Partial<ScanPoolLimits>;
     readonly queries?: Partial<StepLimits>;
+    readonly watches?: Pick<WatchesOptions, 'indexBytes'>;
     readonly indexes?: IndexTuning;
     readonly backups?: Partial<BackupTuning>;
     readonly feeds?: Partial<FeedTuning>;
@@ -256,7 +257,13 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
         directory,
       }),
   });
-  const watches = new Watches({ ...context, ...reads, records, openScan: (scan) => localService.openScan(scan) });
+  const watches = new Watches({
+    ...options.tuning?.watches,
+    ...context,
+    ...reads,
+    records,
+    openScan: (scan) => localService.openScan(scan),
+  });
   const deliveredChanges = (): number => watches.deliveredChanges;
   const timelines = await Timelines.open({ ...context, recovered: local.recovered, deliveredChanges });
   const planner = new IndexPlanner({ engine: context.engine, indexes, groups: context.host.groups });

@@ -147,6 +147,7 @@ for (const [where, nodes] of [
       await world.staged.until('all is told', () => watch.events.length >= count);
       assert.deepEqual(watch.story.toSorted(), keys.map((key) => `${key}=${valueOf(key)}`).sort());
       assert.ok(watch.events.every(({ revision }, i, all) => i === 0 || revision >= all[i - 1]!.revision));
+      if (nodes === 1) assert.ok(world.node.watches.stored.indexes.spills.bytes > 0, 'the pass has spilled');
       assert.ok(world.rowsRead <= count, `${world.rowsRead} rows`);
     });
   }

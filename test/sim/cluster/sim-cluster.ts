@@ -446,6 +446,8 @@ export class SimCluster {
         },
         peers: this.network.peerLimits,
         parts: { pageBytes },
+        // Watches that are far behind spill to scratch files.
+        watches: { indexBytes: limits.memtableSizeBytes / 2 },
         ...(this.exportsWithWorkers && { pool: TINY_PIECES }),
         ...(this.#queries && {
           indexes: { stepKeys: this.#queries.buildStepKeys },
