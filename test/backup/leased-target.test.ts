@@ -172,3 +172,12 @@ test('files can be removed from a full target', async () => {
   await world.run(b.write('z', new Uint8Array(1)));
   assert.ok(b.isHeld);
 });
+
+test('Rule readers-notice-a-rewind: a snapshot from just before the last file is refused', async () => {
+  const [world, cluster] = [new World(), new Cluster()];
+  const original = world.writer('a', cluster);
+  await world.run(original.take(() => false));
+  const snapshot = cluster.copy();
+  await world.run(original.write('x', new Uint8Array(1)));
+  await assert.rejects(world.run(world.writer('b', snapshot).take(() => false)), { code: 'backup_refused' });
+});

@@ -1,0 +1,180 @@
+// Rule readers-notice-a-rewind, for mirrors and for the watches of clients.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BinaryClient } from '../../../../src/client/client.js';
+import type { HistoryGoneError } from '../../../../src/client/errors.js';
+import type { ClientOptions } from '../../../../src/client/options.js';
+import { MAX_TIMELINES } from '../../../../src/cluster/timelines.js';
+import { SimClock } from '../../ports/sim-clock.js';
+import { SimRandom } from '../../ports/sim-random.js';
+import { StagedWatch } from '../staged-watch.js';
+import { staged, type MirrorWorld } from './mirror-world.js';
+import { Site } from './site.js';
+
+/** Copies the directories of the source, and returns the function that puts them back. */
+async function copySource(world: MirrorWorld, how: 'stopped' | 'running'): Promise<() => Promise<void>> {
+  const { source } = world;
+  if (how === 'stopped') source.kill('exit');
+  const putBack = source.copyDirectories(world.prng);
+  if (how === 'stopped') await world.restart(source);
+  return () => {
+    source.kill('exit');
+    world.rewinding();
+    putBack();
+    return world.restart(source);
+  };
+}
+
+function clientOf(world: MirrorWorld, sites: readonly Site[], options: Partial<ClientOptions> = {}): BinaryClient {
+  const endpoints = sites.flatMap((site) => site.endpoints.map(({ host, port }) => `${host}:${port}`));
+  const network = world.a.cluster.network.streams.host('program');
+  return new BinaryClient({ endpoints, ...options }, { network, PORTS });
+}
+
+async function watchWith(world: MirrorWorld, client: BinaryClient) {
+  const seen = { keys: [] as string[], isLive: false, error: null as HistoryGoneError | null };
+  const read = async (): Promise<void> => {
+    for await (const { type, key } of client.watch({ prefix: 'a/', progress: true })) {
+      if (type === 'progress') seen.isLive = true;
+      else seen.keys.push(key);
+    }
+  };
+  read().catch((error: HistoryGoneError) => (seen.error = error));
+  await world.until('the watch has begun', () => seen.isLive);
+  return seen;
+}
+
+async function otherCluster(world: MirrorWorld): Promise<Site> {
+  const { a, scheduler, reached, swarm, prng } = world;
+  const shared = { scheduler, reached, swarm, skewMs: 0, tuning: undefined, network: a.cluster.network };
+  const other = new Site({ ...shared, name: 'c', prng: prng.fork() });
+  await world.run(other.start());
+  return other;
+}
+
+for (const sourceNodes of [1, 3]) {
+  for (const how of ['stopped', 'running'] as const) {
+    test(`a standby and a watch notice that ${sourceNodes} nodes are back at a ${how} copy, after new writes`, () =>
+      staged({ kind: 'standby', sourceNodes }, async (world) => {
+        const watch = await watchWith(world, clientOf(world, [world.a]));
+        await world.put('a/kept', 1);
+        const putBack = await copySource(world, how);
+        await world.remove('a/kept');
+        await world.catchUp();
+        await world.until('the watch has the deletion', () => watch.keys.length === 2);
+        if (sourceNodes > 1) await world.pass(3500);
+        world.cutLink();
+        await putBack();
+        await world.pass(10_000);
+        await world.put('a/new', 1);
+        await world.restart(world.a);
+        world.healLink();
+        await world.until('both have noticed', () => world.b.hasDiverged && watch.error !== null);
+        assert.match(world.b.status().error!, /put back to an older copy/);
+        assert.deepEqual([watch.error!.code, watch.error!.extra['rewound']], ['history_gone', true]);
+        assert.deepEqual(watch.keys, ['a/kept', 'a/kept']);
+        await assert.rejects(world.promote(), { code: 'mirror_refused' });
+      }));
+  }
+
+  test(`a mirror and a watch go on after ${sourceNodes} nodes have lost power behind an expiry`, () =>
+    staged({ sourceNodes }, async (world) => {
+      const watch = await watchWith(world, clientOf(world, [world.a]));
+      await world.put('a/brief', 1, { ttlSeconds: 1 });
+      await world.pass(5000);
+      await world.restart(world.a, 'power-loss');
+      await world.put('a/new', 1);
+      await world.until('the watch goes on', () => watch.keys.length === 3);
+    }));
+}
+
+test('a mirror notices a lost deletion that it knows only from its first copy', () =>
+  staged(
+    {},
+    async (world) => {
+      await world.run(world.a.node.mirror.source.history());
+      await world.put('a/kept', 1);
+      const putBack = await copySource(world, 'running');
+      await world.remove('a/kept');
+      await world.startMirror();
+      await putBack();
+      await world.until('the edge has diverged', () => world.b.hasDiverged);
+    },
+    { startsMirror: false },
+  ));
+
+test('a mirror that has nothing from behind the copy goes on', () =>
+  staged({}, async (world) => {
+    world.cutLink();
+    const putBack = await copySource(world, 'stopped');
+    await world.put('a/lost', 1);
+    await putBack();
+    world.healLink();
+    await world.catchUp();
+    assert.equal(world.b.status().state, 'following');
+  }));
+
+test('a token that is older than all stored timelines is accepted', () =>
+  staged({}, async (world) => {
+    world.cutLink();
+    const setting = world.a.node.settings.all.find(({ definition }) => definition.name === 'timelines')!;
+    const epoch = setting.current!.epoch + 1;
+    const timelines = Array.from({ length: MAX_TIMELINES }, (_, i) => ({ id: `later${i}`, epoch }));
+    await world.run(setting.update(() => ({ timelines })));
+    await world.restart(world.a);
+    await world.put('a/new', 1);
+  }));
+
+test('the id of a lost event is refused, and that of an expiry during the downtime is not', () =>
+  staged({}, async (world) => {
+    await world.put('a/brief', 1, { ttlSeconds: 10 });
+    const putBack = await copySource(world, 'stopped');
+    const host = world.a.cluster.hosts[0]!;
+    const watch = await world.run(StagedWatch.open(host));
+    const lost = await world.put('a/lost', 1);
+    await world.pass(20_000);
+    assert.deepEqual(watch.story, ['a/lost=1', 'a/brief!']);
+    await putBack();
+    const resume = (since: number) => world.run(StagedWatch.open(host, { since, resumed: 'by-event-id' }));
+    await assert.rejects(resume(lost), { code: 'history_gone' });
+    (await resume(watch.events[1]!.revision)).close();
+  }));
+
+test('a client prefers a promoted standby to another cluster, and its watch goes on there', () =>
+  staged({ kind: 'standby' }, async (world) => {
+    const other = await otherCluster(world);
+    const sites = [world.a, other, world.b];
+    const watches = [
+      await watchWith(world, clientOf(world, sites)),
+      await watchWith(world, clientOf(world, sites, { sameCluster: true })),
+    ];
+    await world.promote();
+    world.a.kill('exit');
+    await world.put('a/new', 1);
+    await world.until('both watches go on', () => watches.every(({ keys }) => keys.includes('a/new')));
+    await world.restart(world.a);
+    other.cluster.stopAll();
+  }));
+
+test('in another cluster a client warns and ends its watches and locks, or refuses with sameCluster', (t) =>
+  staged({}, async (world) => {
+    const warned = t.mock.method(process, 'emitWarning', () => {});
+    const other = await otherCluster(world);
+    const usual = clientOf(world, [world.a, other]);
+    const bound = clientOf(world, [world.a, other], { sameCluster: true, deadlineMs: 2000 });
+    const watch = await watchWith(world, usual);
+    const { value: lock } = await world.run(usual.elect('chief', 1, { ttlSeconds: 600 }).next());
+    await world.run(bound.connect());
+    world.a.kill('exit');
+
+    await assert.rejects(world.run(bound.put('a/order', 1)), /belongs to another cluster/);
+    assert.equal(await world.run(usual.get('a/order')), null);
+    assert.match(watch.error!.message, /another cluster/);
+    assert.match((lock!.signal.reason as Error).message, /another cluster/);
+    assert.equal(warned.mock.callCount(), 1);
+
+    await world.restart(world.a);
+    await world.run(bound.get('a/order', { deadlineMs: 10_000 }));
+    other.cluster.stopAll();
+  }));
