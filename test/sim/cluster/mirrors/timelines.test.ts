@@ -6,11 +6,12 @@ import { BinaryClient } from '../../../../src/client/client.js';
 import type { HistoryGoneError } from '../../../../src/client/errors.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import { MAX_TIMELINES } from '../../../../src/cluster/timelines.js';
-import { SimClock } from '../../ports/sim-clock.js';
-import { SimRandom } from '../../ports/sim-random.js';
+import { SimMachine } from '../../sim-machine.js';
 import { StagedWatch } from '../staged-watch.js';
 import { staged, type MirrorWorld } from './mirror-world.js';
 import { Site } from './site.js';
+
+let programs = 0;
 
 /** Copies the directories of the source, and returns the function that puts them back. */
 async function copySource(world: MirrorWorld, how: 'stopped' | 'running'): Promise<() => Promise<void>> {
@@ -28,8 +29,9 @@ async function copySource(world: MirrorWorld, how: 'stopped' | 'running'): Promi
 
 function clientOf(world: MirrorWorld, sites: readonly Site[], options: Partial<ClientOptions> = {}): BinaryClient {
   const endpoints = sites.flatMap((site) => site.endpoints.map(({ host, port }) => `${host}:${port}`));
-  const network = world.a.cluster.network.streams.host('program');
-  return new BinaryClient({ endpoints, ...options }, { network, PORTS });
+  const machine = SimMachine.inWorld(world.scheduler, world.prng.fork());
+  const network = world.a.cluster.network.attach(`program${++programs}`, machine);
+  return new BinaryClient({ endpoints, ...options }, { network, clock: machine.clock, random: machine.random });
 }
 
 async function watchWith(world: MirrorWorld, client: BinaryClient) {
