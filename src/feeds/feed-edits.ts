@@ -186,7 +186,7 @@ export class FeedEdits {
     if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
     if (sink.type === 'files' && sink.sse) requireFeature(features, 's3-encryption', 'server-side encryption');
     withinLimits(definitions.current, name, feed);
-    await sinks.check(sink);
+    await sinks.check(sink, !definitions.current?.feeds.some((stored) => stored.name === name));
     if (sink.type === 'files') await claimFolder(sinks, sink, { clusterId, feed: name });
   }
 

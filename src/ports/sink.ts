@@ -41,8 +41,11 @@ export interface Sinks {
   /** The entries of this node's `--feed-allow`. */
   readonly allowed: readonly string[];
   readonly compressor: Pick<Compressor, 'gzip'>;
-  /** Rejects with `feed_refused` if this node may not deliver there. It connects to nothing. */
-  check(spec: SinkSpec): Promise<void>;
+  /**
+   * Rejects with `feed_refused` if this node may not deliver there. It connects to nothing. For a new
+   * feed it may make the folder of `--feed-allow`.
+   */
+  check(spec: SinkSpec, isNew?: boolean): Promise<void>;
   /** Never throws: a sink that is not allowed fails each attempt. The first attempt connects. */
   open(spec: WebhookSpec | NatsSpec): MessageSink;
   /** Like `open`, for a folder or a prefix in a bucket. */

@@ -29,6 +29,16 @@ export class AllowedFolder {
     return path.join(existing, ...missing);
   }
 
+  /** Makes `top` for a new feed, unless its parent is missing or empty, as an unmounted volume is. */
+  async makeTop(): Promise<void> {
+    if ((await unlessMissing(fs.lstat(this.top))) !== null) return;
+    const parent = await unlessMissing(fs.realpath(path.dirname(this.top)));
+    if (parent === null || (await fs.readdir(parent)).length === 0) return;
+    if (isWithin(parent, await fs.realpath(this.#dataDir))) return;
+    await fs.mkdir(this.top, { recursive: true, mode: FOLDER_MODE });
+    await syncFolder(parent);
+  }
+
   /** Makes the missing folders below `top`, but never `top`: that would hide a missing mount. */
   async make(): Promise<void> {
     const { existing, missing } = await this.#find();

@@ -39,11 +39,12 @@ export class FileSinks {
   }
 
   /** Rejects with `feed_refused`. */
-  async check(spec: FilesSpec): Promise<void> {
+  async check(spec: FilesSpec, isNew: boolean): Promise<void> {
     try {
       const allowed = this.#options.allowList.require(spec.address, 's3', 'folder');
       if (allowed.address.kind === 's3') return void this.#locate(spec, allowed);
       const folder = new AllowedFolder(allowed, this.#options.dataDir);
+      if (isNew) await this.#callsIn(folder.top).run(() => folder.makeTop());
       await this.#callsIn(folder.top).run(() => folder.realPath());
     } catch (error) {
       throw new CairnError('feed_refused', problemOf(folderError(spec.address, error)));

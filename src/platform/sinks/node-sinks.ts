@@ -41,8 +41,8 @@ export class NodeSinks implements Sinks {
     this.#files = new FileSinks({ allowList: this.#allowList, dataDir, clock, environment });
   }
 
-  async check(spec: SinkSpec): Promise<void> {
-    if (spec.type === 'files') await this.#files.check(spec);
+  async check(spec: SinkSpec, isNew = false): Promise<void> {
+    if (spec.type === 'files') await this.#files.check(spec, isNew);
     else this.#require(spec);
   }
 

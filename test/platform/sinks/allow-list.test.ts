@@ -152,3 +152,16 @@ test('no symbolic link leads out of an allowed folder, and nothing into the data
   }
   await checker([at('mount'), at('mount/out')], at('feeds/data'))({ address: at('mount/out/new') });
 });
+
+test('only a new feed makes the allowed folder, and not on a volume that may be unmounted', async (t) => {
+  const root = temporaryDirectory(t);
+  const at = (name: string): string => join(root, name);
+  for (const name of ['data/log', 'empty']) mkdirSync(at(name), { recursive: true });
+  const refused = ['empty/feeds', 'missing/feeds', 'data/feeds'].map(at);
+  const allow = [at('feeds'), ...refused];
+  const sinks = new NodeSinks({ allow, dataDir: at('data'), clock: new NodeClock(), environment: NO_AWS });
+  for (const address of refused) await assert.rejects(sinks.check({ type: 'files', address }, true), /does not exist/);
+  await assert.rejects(sinks.check({ type: 'files', address: at('feeds') }), /does not exist/);
+  await sinks.check({ type: 'files', address: at('feeds') }, true);
+  assert.deepEqual(readdirSync(root).sort(), ['data', 'empty', 'feeds']);
+});
