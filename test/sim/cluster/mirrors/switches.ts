@@ -23,7 +23,7 @@ export type Switch = PlannedFault<'planned-promotion' | 'forced-promotion' | 're
 const FIRST_NUMBER = 101;
 const REWIND_NUMBER = 111;
 /** A copy is up to this old when it is put back. With the first age, a mirror may have nothing that gets lost. */
-const COPY_AGES_MS = [20, 500, 3000];
+const COPY_AGES_MS = [20, 1000, 3000, 3000];
 const POLL_MS = 100;
 /** Faults last for a part of this time, and a promotion must end in the rest. */
 const PROMOTION_MS = 60_000;
@@ -205,7 +205,7 @@ export async function checkDiverged(world: MirrorWorld): Promise<void> {
 
 async function checkTakesNoWrites(world: MirrorWorld, site: Site): Promise<void> {
   // Each write goes to any node.
-  const writes = ['a/0', 'a/1', 'b/0', 'b/1', 'c/0', 'c/1'].map((key) =>
+  const writes = ['a/0', 'a/1', 'a/2', 'c/0', 'c/1', 'c/2'].map((key) =>
     world.writers.write(site, 'single', [{ key, value: '0' }]),
   );
   if ((await world.run(Promise.all(writes))).some((answer) => answer !== null)) {
