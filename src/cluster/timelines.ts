@@ -7,9 +7,10 @@
 // when they resume. A copy from before that write does not know the token.
 //
 // A snapshot of a running node does know the token of its time. Two things close that gap:
-// - A single node also stores where its log ended at the start. All earlier timelines end there.
-// - In a cluster, the log of one node says nothing about the others. There a node renews its timeline
-//   every two seconds while it delivers changes, so that readers soon hold a later token.
+// - A node renews its timeline every two seconds while it delivers changes, so that readers soon hold
+//   a later token.
+// - A single node also stores where its log ended at the start. All earlier timelines end there. In a
+//   cluster, the log of one node says nothing about the others.
 
 import { errorOrThrow } from '../base/errors.js';
 import type { Revision } from '../base/times.js';
@@ -90,8 +91,9 @@ export class Timelines {
     const { random, recovered, settings, host } = options;
     this.#options = options;
     this.#id = randomHex(random, 8);
-    // The source of a mirror went on writing while the mirror was down.
-    this.#unstoredStart = recovered && { ...recovered, downUntil: settings.role.isMirror ? 0 : host.now() };
+    // A new store has never been down, and the source of a mirror went on writing meanwhile.
+    const wasDown = recovered !== null && recovered.revision > 0 && !settings.role.isMirror;
+    this.#unstoredStart = recovered && { ...recovered, downUntil: wasDown ? host.now() : 0 };
   }
 
   static async open(options: TimelinesOptions): Promise<Timelines> {
@@ -172,9 +174,9 @@ export class Timelines {
   }
 
   #writeIfDue(): void {
-    const { others, deliveredChanges, logger } = this.#options;
+    const { deliveredChanges, logger } = this.#options;
     const delivered = deliveredChanges();
-    const isDue = this.#token === '' || (delivered > this.#deliveredAtRenewal && others().length > 0);
+    const isDue = this.#token === '' || delivered > this.#deliveredAtRenewal;
     if (!isDue) return;
     this.#writing ??= this.renew()
       .then(

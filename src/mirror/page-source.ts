@@ -14,6 +14,8 @@ const PAGE_BYTES = 256 << 10;
 const PAGE_KEYS = 4000;
 
 export class PageSource {
+  /** The copy is later than the source's last write, so with this token the mirror would take a restart for a rewind. */
+  withheldTimeline: string | null = null;
   readonly #watch: Watch;
   readonly #valuesAbove: Revision;
   readonly #isOfHistory: () => boolean;

@@ -215,21 +215,26 @@ export class Source {
         ? known.strangerRefusal(true)
         : identity.clusterRefusal('standby') && identity.clusterRefusal(caller.standby === '' ? 'mirror' : 'standby');
     known.follow({ watch, refusal });
-    if (isCopy) await this.#writeBehindCopy(watch);
+    const isProvable = !isCopy || (await this.#writeBehindCopy(watch));
     const isOfHistory = (): boolean =>
       this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
     const pageBytes = this.#options.tuning?.mirror?.pageBytes;
-    return new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
+    const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
+    if (!isProvable) pages.withheldTimeline = this.#options.timelines.token;
+    return pages;
   }
 
   /**
    * A copy does not show when keys were deleted, so the mirror takes the revision of the copy for that
-   * of its last change. This source must then have a write at or above that revision.
+   * of its last change. This source must then have a write at or above that revision. Returns false
+   * if its disk is full.
    */
-  async #writeBehindCopy(watch: Watch): Promise<void> {
+  async #writeBehindCopy(watch: Watch): Promise<boolean> {
     try {
       await this.#options.timelines.renew();
+      return true;
     } catch (error) {
+      if (errorOrThrow(error).code === 'disk_full') return false;
       watch.close();
       throw error;
     }

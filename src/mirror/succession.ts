@@ -13,6 +13,12 @@ export const UNRELATED = 'expected a source with history';
 /** A revision clock that is ahead of the wall clock runs at 15/16 of real time. */
 const MAX_TIME_PER_REVISION_TIME = 16 / 15;
 
+const REWOUND = 'the source was put back to an older copy of its data';
+
+export function isSourceRewound({ divergence }: Pick<MirrorState, 'divergence'>): boolean {
+  return divergence?.startsWith(REWOUND) === true;
+}
+
 /** Returns null if the mirror can follow `found`. `highest` is the highest revision of its rows. */
 export function whyDiverged(state: MirrorState, found: History, highest: Revision): string | null {
   const [own, mark] = [state.history!, state.mark?.revision ?? 0];
@@ -56,7 +62,7 @@ export function whyRewound(state: MirrorState, end: Position, highest: Revision)
   const lastChange = Math.max(highest, state.historyFrom, state.copy?.revision ?? 0);
   if (!isBeyond({ lastChange, revision: state.mark?.revision ?? 0 }, end)) return null;
   return [
-    'the source was put back to an older copy of its data, and may lack changes that this mirror has',
+    `${REWOUND}, and may lack changes that this mirror has`,
     `This mirror keeps its data, which ${exportCommand(state)} saves`,
     'To follow the source again, start this mirror with an empty data directory',
     ...(state.isStandby ? ['To go on with the data here, stop the source and run `cairn mirror promote --force`'] : []),

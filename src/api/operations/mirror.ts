@@ -121,7 +121,9 @@ async function answerOf(
     const answer = await source.beat(caller, fields.beat);
     // The first user may have been made meanwhile, and the settings then have its hash.
     if (answer.pulse!.settings) source.admit(session.identity, fields);
-    streams.get(session)?.hurry(answer.pulse!.instant!);
+    const pages = streams.get(session)?.pages;
+    pages?.hurry(answer.pulse!.instant!);
+    if (pages?.withheldTimeline === answer.pulse!.timeline) answer.pulse!.timeline = '';
     return answer;
   }
   if (fields.fence) return source.fence(caller, fields.fence);
@@ -146,8 +148,8 @@ class MirrorStream extends PageStream {
     });
   }
 
-  hurry(revision: number): void {
-    this.#pages?.hurry(revision);
+  get pages(): PageSource | null {
+    return this.#pages;
   }
 
   /** The stream waits for its next page most of the time. This ends the wait. */

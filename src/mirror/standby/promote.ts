@@ -14,6 +14,7 @@ import type { SourceLink } from '../link.js';
 import type { Partitions } from '../partitions.js';
 import type { Role } from '../role.js';
 import type { MirrorState } from '../state.js';
+import { isSourceRewound } from '../succession.js';
 import { answerWith, callFence, reasonsOf } from './fence-calls.js';
 import { forced } from './fence.js';
 import { sealing } from './promoter.js';
@@ -93,6 +94,7 @@ class OtherSuccessor extends CairnError {}
 
 /** `--force` is the way out only if no other cluster is known to have taken over. */
 function adviceFor({ divergence, fence }: MirrorState, refusal: CairnError): string {
+  if (isSourceRewound({ divergence })) return `The cause: ${divergence}`;
   if (divergence !== null) return `Another cluster is the source. ${TWO_SOURCES}. ${WAY_BACK}`;
   if (refusal instanceof OtherSuccessor) return `Another standby has taken over. ${TWO_SOURCES}`;
   if (fence === undefined) return FORCE;

@@ -10,6 +10,7 @@ import type { SourceLink } from '../link.js';
 import type { Partitions } from '../partitions.js';
 import type { Role } from '../role.js';
 import type { MirrorState } from '../state.js';
+import { isSourceRewound } from '../succession.js';
 import { answerWith, callFence, reasonsOf } from './fence-calls.js';
 import type { Fencing, Promotion, Sealing } from './stages.js';
 import type { StandbyList } from './standby-list.js';
@@ -61,7 +62,7 @@ export class Promoter {
 
   async undo({ generation, historyFrom }: MirrorState, promotion: Sealing): Promise<void> {
     const { partitions, undo, logger } = this.#options;
-    const sealed = await partitions.seal(generation, { above: promotion.nextRevision });
+    const sealed = await partitions.seal(generation, { above: promotion.firstRevision });
     const revision = Math.max(...sealed.map(({ entryRevision }) => entryRevision)) + 1;
     const plan = { generation, mark: promotion.lastRevision, revision };
     const { keys, inexactPartitions } = await undo.run(
@@ -114,14 +115,16 @@ export class Promoter {
 
 /** Stops at the mark: the new generation ends the follower. `now` is a revision of this cluster. */
 export function sealing(
-  { generation, mark }: MirrorState,
+  { generation, mark, divergence }: MirrorState,
   stage: Sealing['stage'],
   attempt: Pick<Sealing, 'id' | 'standbys' | 'unfencedId'>,
   now: Revision,
 ): Pick<MirrorState, 'generation' | 'promotion'> {
   const lastRevision = mark!.revision;
   // The later the new history begins, the more mirrors of the old one can go on.
-  const nextRevision = Math.max(lastRevision, now) + 1;
-  const revisions = { lastRevision, nextRevision, firstRevision: nextRevision };
+  const firstRevision = Math.max(lastRevision, now) + 1;
+  // But a mirror that has followed a rewound source beyond this mark lacks the writes that the source has lost.
+  const nextRevision = isSourceRewound({ divergence }) ? lastRevision + 1 : firstRevision;
+  const revisions = { lastRevision, nextRevision, firstRevision };
   return { generation: generation + 1, promotion: { ...attempt, ...revisions, stage, isForced: stage === 'undoing' } };
 }

@@ -2,13 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CairnError } from '../../../../src/base/errors.js';
 import { BinaryClient } from '../../../../src/client/client.js';
 import type { HistoryGoneError } from '../../../../src/client/errors.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import { MAX_TIMELINES } from '../../../../src/cluster/timelines.js';
 import { SimMachine } from '../../sim-machine.js';
 import { StagedWatch } from '../staged-watch.js';
-import { staged, type MirrorWorld } from './mirror-world.js';
+import { MirrorWorld, staged } from './mirror-world.js';
+import { PAIR, thirdSite } from './promotion-stories.js';
 import { Site } from './site.js';
 
 let programs = 0;
@@ -76,7 +78,7 @@ for (const sourceNodes of [1, 3]) {
         assert.match(world.b.status().error!, /put back to an older copy/);
         assert.deepEqual([watch.error!.code, watch.error!.extra['rewound']], ['history_gone', true]);
         assert.deepEqual(watch.keys, ['a/kept', 'a/kept']);
-        await assert.rejects(world.promote(), { code: 'mirror_refused' });
+        await assert.rejects(world.promote(), { code: 'mirror_refused', message: /older copy/ });
       }));
   }
 
@@ -117,6 +119,40 @@ test('a mirror that has nothing from behind the copy goes on', () =>
     assert.equal(world.b.status().state, 'following');
   }));
 
+test('a standby that is forced after a rewind keeps the lost writes, and an edge without them diverges', async (t) => {
+  const world = new MirrorWorld(PAIR);
+  t.after(() => world.end());
+  await world.start();
+  const putBack = await copySource(world, 'stopped');
+  await world.put('a/lost', 1);
+  await world.catchUp();
+  await world.pass(20_000);
+  await putBack();
+  await world.until('the standby has diverged', () => world.b.hasDiverged);
+  await world.pass(20_000);
+  const edge = await thirdSite(world, '');
+  t.after(() => edge.cluster.stopAll());
+  world.a.kill('exit');
+  await world.pass(20_000);
+  await world.promote({ force: true });
+  assert.equal(await world.get(world.b, 'a/lost'), 1);
+  await world.until('the edge has diverged', () => edge.hasDiverged);
+});
+
+test('an edge copies a source that has no room for its timeline, and goes on after a restart', (t) =>
+  staged(
+    {},
+    async (world) => {
+      await world.put('a/kept', 1);
+      t.mock.method(world.a.node.timelines, 'renew', () => Promise.reject(new CairnError('disk_full', 'no room')));
+      await world.startMirror();
+      await world.pass(2000);
+      await world.restart(world.a);
+      await world.put('a/new', 1);
+    },
+    { startsMirror: false },
+  ));
+
 test('a token that is older than all stored timelines is accepted', () =>
   staged({}, async (world) => {
     world.cutLink();
@@ -140,6 +176,7 @@ test('the id of a lost event is refused, and that of an expiry during the downti
     await putBack();
     const resume = (since: number) => world.run(StagedWatch.open(host, { since, resumed: 'by-event-id' }));
     await assert.rejects(resume(lost), { code: 'history_gone' });
+    (await resume(1)).close();
     (await resume(watch.events[1]!.revision)).close();
   }));
 
