@@ -147,7 +147,8 @@ test('an edge follows its prefixes', async (t) => {
     await put(source, 'added/1', 1);
     await reaches(edge, await put(source, 'config/last', 1));
     await edge.kill();
-    await edge.start(['--mirror-prefix', 'added/']);
+    edge.flags = ['--mirror-from', link.address, '--mirror-prefix', 'added/'];
+    await edge.start();
     await until('the edge has the prefix', async () => String((await status(edge))['prefixes']) === 'added/');
     assert.deepEqual(await items(edge, `prefix=added/&${STALE}`), await items(source, 'prefix=added/'));
     assert.equal(refusal(await edge.api('GET', 'kv/config/last')), '421 not_mirrored');

@@ -10,14 +10,15 @@ export class SingleNode {
   readonly dataDir: string;
   /** Sent with each call. */
   token = '';
-  readonly #flags: readonly string[];
+  /** Of each start. */
+  flags: readonly string[];
   readonly #agent: Agent;
   #server: ServerProcess | null = null;
 
   /** A node with TLS needs an `agent` that trusts it. */
   constructor(t: TestContext, flags: readonly string[], agent = new Agent()) {
     this.dataDir = temporaryDirectory(t);
-    this.#flags = flags;
+    this.flags = flags;
     this.#agent = agent;
     afterwards(t, () => this.kill());
   }
@@ -33,7 +34,7 @@ export class SingleNode {
 
   /** Resolves when its ports answer. `moreFlags` override those of the constructor. */
   async start(moreFlags: readonly string[] = []): Promise<this> {
-    this.#server = await startServer(this.dataDir, [...this.#flags, ...moreFlags]);
+    this.#server = await startServer(this.dataDir, [...this.flags, ...moreFlags]);
     return this;
   }
 

@@ -67,6 +67,7 @@ test('two single nodes take turns as the source while money moves between accoun
     const returned = await start('eu', us);
     await pair.fenced(forced);
     await pair.checkFenced(forced);
+    for (const receipt of forced.lost.keys()) tellers.acknowledged.delete(receipt);
     await returned.stop('SIGKILL');
   });
 

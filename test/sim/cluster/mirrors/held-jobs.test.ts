@@ -105,7 +105,7 @@ test('a replaced source that no fence reaches sends nothing after a pause, until
     await world.until('the backup goes on', () => a.node.backups!.progress?.state === 'following');
   }));
 
-test('a replaced source asks its standby before a feed retries after an isolation', () =>
+test('Rule former-sources-hold-their-jobs: the standby is asked before a feed retries after an isolation', () =>
   withJobs({}, async (world, outside) => {
     world.cutLink();
     outside.isReachable = false;

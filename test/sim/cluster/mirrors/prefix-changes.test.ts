@@ -64,7 +64,7 @@ for (const [mirrorNodes, skewMs] of [
   [1, DAY_MS],
   [3, -DAY_MS],
 ] as const) {
-  test(`an edge of ${mirrorNodes} nodes adds a prefix, drops others, and takes them back`, () =>
+  test(`Rule edges-serve-whole-prefixes: ${mirrorNodes} nodes add a prefix, drop others, and take them back`, () =>
     staged({ mirrorNodes, skewMs, ...SMALL_PAGES }, async (world) => {
       await fill(world);
       await change(world, ['']);
