@@ -269,7 +269,7 @@ export const OPTIONS = {
     flag: 'mirror-prefix',
     placeholder: '<prefixes>',
     defaultText: '',
-    help: 'prefixes that an edge follows, separated by commas, 100 at most; fixed once the first copy has begun (default: all keys)',
+    help: 'prefixes that an edge follows, separated by commas, 100 at most; a restart with others drops and adds keys (default: all keys)',
     parse: parseMirrorPrefixes,
     isList: true,
   },

@@ -22,7 +22,7 @@ import { SourceLink, type MirrorFrom } from './link.js';
 import { MirrorService } from './mirror-service.js';
 import { searchForOwnSource } from './own-source.js';
 import { Partitions, type PartitionsOptions } from './partitions.js';
-import { isBlankEdge, prefixesText, servedPrefixes } from './prefix-change.js';
+import { servedPrefixes } from './prefix-change.js';
 import { PrefixChanger } from './prefix-changer.js';
 import type { Role } from './role.js';
 import { SourceTime } from './source-time.js';
@@ -77,7 +77,7 @@ export class Mirror {
   /** Throws `configuration` if `mirrorFrom` does not fit what the cluster has stored. */
   constructor(options: MirrorOptions) {
     const { role, mirrorFrom, mirrorView, host, clock, nodeId, access } = options;
-    if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options);
+    if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options.dataDir);
     const staleness = new Staleness(clock);
     const link = mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId);
     const pins = new TimestampPins(options);
@@ -248,15 +248,11 @@ export class Mirror {
   }
 }
 
-function mustFit({ prefixes, standby }: MirrorFrom, state: MirrorState, { dataDir, features }: MirrorOptions): void {
+function mustFit({ standby }: MirrorFrom, state: MirrorState, dataDir: string): void {
   const wrong = (text: string): CairnError => new CairnError('configuration', `${dataDir} ${text}`);
   if (standby === '' && state.role === 'source') {
     throw wrong('belongs to a cluster that is no mirror. An edge needs an empty --data-dir');
   }
   if (standby === '' && state.isStandby) throw wrong('belongs to a standby: start it with --standby');
   if (standby !== '' && !state.isStandby) throw wrong("belongs to an edge, which can't become a standby");
-  const [stored, given] = [prefixesText(state.prefixes), prefixesText(prefixes)];
-  if (stored === given || isBlankEdge(state) || features.has('prefix-changes')) return;
-  const remedy = 'To change them, start the edge with the old prefixes and run `cairn cluster upgrade` there first';
-  throw wrong(`has copied the prefixes ${stored}, found --mirror-prefix ${given}. ${remedy}`);
 }

@@ -3,6 +3,7 @@
 // could undo the change of the leader before it.
 
 import { CairnError } from '../base/errors.js';
+import { featureMissing } from '../base/versions.js';
 import type { ClusterContext } from '../cluster/context.js';
 import { jsonRpc, RpcEndpoint } from '../cluster/leader-rpc.js';
 import { peerWire } from '../codec/peer-protocol.js';
@@ -54,6 +55,9 @@ export class PrefixChanger {
     const { state } = this.#options.role;
     const prefixes = this.#wanted ?? (state.prefixChange && state.prefixes);
     if (prefixes === undefined) return null;
+    if (!this.#options.features.has('prefix-changes')) {
+      return featureMissing('prefix-changes', 'this edge keeps its prefixes, as a change').message;
+    }
     const needs = 'it needs the source, and all nodes of this edge with that --mirror-prefix';
     return `the change to the prefixes ${prefixesText(prefixes)} has not ended: ${this.#steps.failure ?? needs}`;
   }

@@ -110,9 +110,11 @@ test('an edge below cluster version 13 changes its prefixes after the upgrade', 
     await world.put('a/1', 1);
     await world.startMirror();
     b.moreOptions = {};
-    await world.restart(b);
+    await restartWith(world, world.prefixes);
+    await world.pass(3000);
+    assert.match(b.status().warnings!.join(), /keeps its prefixes.*cairn cluster upgrade/);
     await world.run(b.node.upgrade.run());
-    await change(world, world.prefixes);
+    await world.until('the change ends', () => hasChanged(world));
   };
   return staged({}, story, { startsMirror: false });
 });
