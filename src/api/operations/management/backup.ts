@@ -18,7 +18,11 @@ const DEFAULT_FULL_EVERY = '1d';
 const MIN_FULL_EVERY_MS = 60_000;
 
 export const SSE_MEMBERS: Readonly<Record<string, Schema>> = {
-  sse: { enum: SSE_ALGORITHMS, description: 'for S3: the server-side encryption of new objects' },
+  sse: {
+    enum: SSE_ALGORITHMS,
+    examples: ['aws:kms'],
+    description: 'for S3: the server-side encryption of new objects',
+  },
   sseKmsKeyId: { ...string, description: 'for aws:kms: the id, alias or ARN of the key' },
 };
 
