@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { changesName } from '../../src/backup/format/names.js';
 import { LeasedTarget } from '../../src/backup/write/leased-target.js';
 import { DEFAULT_TUNING } from '../../src/backup/write/tuning.js';
 import { isOurs, nextLease, type BackupWriters } from '../../src/backup/write/writers.js';
@@ -178,6 +179,6 @@ test('Rule readers-notice-a-rewind: a snapshot from just before the last file is
   const original = world.writer('a', cluster);
   await world.run(original.take(() => false));
   const snapshot = cluster.copy();
-  await world.run(original.write('x', new Uint8Array(1)));
+  await world.run(original.write(changesName(1, 2), new Uint8Array(1)));
   await assert.rejects(world.run(world.writer('b', snapshot).take(() => false)), { code: 'backup_refused' });
 });

@@ -166,3 +166,8 @@ export async function listBackup(
 export function bytesIn(files: readonly BackupFile[]): number {
   return files.reduce((sum, { bytes }) => sum + bytes, 0);
 }
+
+/** The revision up to which a file of a full backup or an incremental file has data. 0 for other files. */
+export function highestRevisionIn(name: string): number {
+  return name.startsWith(SETTINGS) ? 0 : Math.max(0, ...(name.match(/\d{16}/g) ?? []).map(Number));
+}

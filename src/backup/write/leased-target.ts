@@ -7,11 +7,12 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { JobHold } from '../../cluster/mirror-role.js';
+import type { Revision } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import { excerpt, objectIn } from '../format/file-reader.js';
-import { LEASE } from '../format/names.js';
+import { highestRevisionIn, LEASE } from '../format/names.js';
 import type { BackupTuning } from './tuning.js';
 import { isLease, type Lease } from './writers.js';
 
@@ -51,6 +52,7 @@ export class LeasedTarget implements BackupTarget {
   #before: Lease | null = null;
   /** The target had a lease when this process last looked or wrote. */
   #isThere = false;
+  #renewedBehind: Revision = 0;
   #renewing: Promise<void> | null = null;
 
   constructor(options: LeaseOptions) {
@@ -72,7 +74,7 @@ export class LeasedTarget implements BackupTarget {
   }
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
-    await this.#renewNow();
+    await this.#renewBehind(highestRevisionIn(name));
     this.#refuseIfStopped();
     await this.#options.target.write(name, bytes);
   }
@@ -124,12 +126,14 @@ export class LeasedTarget implements BackupTarget {
   }
 
   /**
-   * Stores a count in the meta group after the content of a file was read. So a snapshot of a running
-   * node that lacks this content also lacks the count (rule readers-notice-a-rewind).
+   * Makes sure that a count was stored after the data of this revision was read. So a snapshot of a running
+   * node that lacks this data also lacks the count (rule readers-notice-a-rewind).
    */
-  async #renewNow(): Promise<void> {
+  async #renewBehind(revision: Revision): Promise<void> {
+    if (revision <= this.#renewedBehind) return await this.keep();
     await this.#renewing;
     await this.#sharedRenewal();
+    this.#renewedBehind = Math.max(this.#renewedBehind, revision);
   }
 
   #sharedRenewal(): Promise<void> {
