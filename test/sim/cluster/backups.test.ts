@@ -33,6 +33,8 @@ test('Rule consumers-keep-their-history: a hold that the backup overwrites is fo
 
 test('Rule backups-hide-no-gap: a gap between files is found', async () => {
   const ends = /^liveness: the backup ends|^backup: a node said that all before/;
-  assert.match(await found('backup-gap-between-files', 1), ends);
+  // If a change lies right in the gap, the restore refuses its file.
+  const endsOrIsRefused = new RegExp(`${ends.source}|^backup: .* expected revisions above`);
+  assert.match(await found('backup-gap-between-files', 1), endsOrIsRefused);
   assert.match(await found('backup-leader-own-position', 6), ends);
 });
