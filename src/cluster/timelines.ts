@@ -121,6 +121,16 @@ export class Timelines {
     return this.#token;
   }
 
+  /**
+   * As `token`, for a process whose full disk may have refused its timeline. It then names the last
+   * stored timeline and this process, so that a reader still notices a copy from before that timeline.
+   */
+  get tokenOnFullDisk(): string {
+    const last = this.#setting.current?.timelines.at(-1);
+    if (this.#token !== '' || last === undefined) return this.#token;
+    return `${this.#options.clusterId}-${last.epoch}-${last.id}-${this.#id}`;
+  }
+
   /** Stores the timeline, at a revision above all that this node has read. Rejects as a write does. */
   async renew(): Promise<void> {
     if (!this.#options.features.has('timelines')) return;
@@ -138,7 +148,7 @@ export class Timelines {
    * the token is not from this cluster. Rejects with `unavailable` if this node can't tell.
    */
   async endOf(token: string): Promise<Position | null> {
-    const [clusterId, epochText, id] = token.split('-');
+    const [clusterId, epochText, id, issuer] = token.split('-');
     if (clusterId !== this.#options.clusterId) return null;
     const epoch = Number(epochText);
     if (epoch > (this.#setting.current?.epoch ?? 0)) await this.#setting.read();
@@ -146,7 +156,8 @@ export class Timelines {
     const isKnown = timelines.some((timeline) => timeline.id === id && timeline.epoch >= epoch);
     const isForgotten = timelines.length === MAX_TIMELINES && epoch < timelines[0]!.epoch;
     if (!isKnown && !isForgotten) return NEVER_BEGUN;
-    const next = this.#starts().find((start) => start.epoch > epoch);
+    // The start of the process that has issued the token does not end what that process has sent.
+    const next = this.#starts(issuer).find((start) => start.epoch > epoch);
     return next === undefined ? null : { lastChange: next.lastChange, revision: next.revision };
   }
 
@@ -155,9 +166,10 @@ export class Timelines {
     return this.#starts().some((start) => start.revision < revision && revision < start.downUntil);
   }
 
-  #starts(): readonly Start[] {
-    const stored = (this.#setting.current?.timelines ?? []).map(({ start }) => start);
-    return [...stored, this.#pendingStart(Infinity)].filter((start) => start !== undefined);
+  #starts(exceptId?: string): readonly Start[] {
+    const pending = { id: this.#id, start: this.#pendingStart(Infinity) };
+    const all = [...(this.#setting.current?.timelines ?? []), pending];
+    return all.flatMap(({ id, start }) => (id === exceptId || start === undefined ? [] : [start]));
   }
 
   /** A node that has joined meanwhile may have given out a token, which this start must not end. */

@@ -156,7 +156,7 @@ export class Source {
     if (timelines.token === '') await timelines.renew().catch(unlessDiskFull);
     const timelineEnd = await timelines.endOf(beat.timeline ?? '');
     const { pulse } = await this.#pulse(caller, beat, timelineEnd === null);
-    return { pulse: { ...pulse, timeline: timelines.token, timelineEnd } };
+    return { pulse: { ...pulse, timeline: timelines.tokenOnFullDisk, timelineEnd } };
   }
 
   /** The mark of a standby is not trusted while the standby may have changes that this source has lost. */
@@ -220,7 +220,7 @@ export class Source {
       this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
     const pageBytes = this.#options.tuning?.mirror?.pageBytes;
     const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
-    if (!isProvable) pages.withheldTimeline = this.#options.timelines.token;
+    if (!isProvable) pages.withheldTimeline = this.#options.timelines.tokenOnFullDisk;
     return pages;
   }
 

@@ -6,7 +6,7 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { BinaryClient } from '../../../../src/client/client.js';
 import type { HistoryGoneError } from '../../../../src/client/errors.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
-import { MAX_TIMELINES } from '../../../../src/cluster/timelines.js';
+import { MAX_TIMELINES, Timelines } from '../../../../src/cluster/timelines.js';
 import { SimMachine } from '../../sim-machine.js';
 import { StagedWatch } from '../staged-watch.js';
 import { MirrorWorld, staged } from './mirror-world.js';
@@ -152,6 +152,24 @@ test('an edge copies a source that has no room for its timeline, and goes on aft
     },
     { startsMirror: false },
   ));
+
+test('a mirror follows a source that starts on a full disk, and still notices an older copy', (t) =>
+  staged({}, async (world) => {
+    const putBack = await copySource(world, 'stopped');
+    await world.put('a/lost', 1);
+    const full = t.mock.method(Timelines.prototype, 'renew', () =>
+      Promise.reject(new CairnError('disk_full', 'no room')),
+    );
+    for (let starts = 0; starts < 2; starts++) {
+      await world.restart(world.a);
+      await world.pass(5000);
+      await world.restart(world.b);
+      await world.catchUp();
+    }
+    full.mock.restore();
+    await putBack();
+    await world.until('the edge has diverged', () => world.b.hasDiverged);
+  }));
 
 test('a token that is older than all stored timelines is accepted', () =>
   staged({}, async (world) => {
