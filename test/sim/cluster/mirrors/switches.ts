@@ -53,7 +53,7 @@ export function drawSwitches(prng: Prng, durationMs: number): Switch[] {
 
 /** Adds a rewind in the first `durationMs`. The promotions are all planned then, and at most one comes after it. */
 export function withRewind(switches: readonly Switch[], prng: Prng, durationMs: number): Switch[] {
-  const atMs = (0.1 + 0.6 * prng.unit()) * durationMs;
+  const atMs = (0.25 + 0.5 * prng.unit()) * durationMs;
   const ageMs = prng.unit() * prng.pick(COPY_AGES_MS);
   const planned = switches.map((each): Switch => ({ ...each, fault: 'planned-promotion', durationMs: 0 }));
   const after = planned.filter((each) => each.atMs >= atMs).slice(0, 1);
