@@ -6,14 +6,13 @@ import { Option, type Command } from 'commander';
 /** The warning for each flag of a command that has lost a value. */
 const WARNINGS = new WeakMap<Command, Map<Option, string>>();
 
-/** A list with commas, which a repeated flag extends. An empty last value clears the list. */
+/** A list with commas, which a repeated flag extends. An empty value clears the list. */
 export class ListOption extends Option {
   constructor(flags: string, description: string, parse: (list: string) => unknown = String) {
     super(flags, description);
     let entries: string[] = [];
     this.argParser((text: string) => {
-      if (text === '') return parse(text);
-      entries = [...entries, ...text.split(',').filter((entry) => !entries.includes(entry))];
+      entries = text === '' ? [] : [...entries, ...text.split(',').filter((entry) => !entries.includes(entry))];
       return parse(entries.join(','));
     });
   }
@@ -27,9 +26,10 @@ export function trackRepeatedFlags(command: Command): void {
     const texts = new Set<string | undefined>();
     command.on(`option:${option.name()}`, (text: string | undefined) => {
       texts.add(text);
+      if (texts.size === 1 || keepsEarlierValues(command, option, text)) return;
+      const effect = option instanceof ListOption ? 'its empty value clears the list' : 'only its last value is used';
       // The values are not shown, as they may be secrets.
-      if (texts.size === 1 || keepsEarlierValues(command, option, text)) warnings.delete(option);
-      else warnings.set(option, `${option.long} is given more than once, and only its last value is used`);
+      warnings.set(option, `${option.long} is given more than once, and ${effect}`);
     });
   }
   for (const subcommand of command.commands) trackRepeatedFlags(subcommand);

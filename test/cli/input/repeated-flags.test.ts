@@ -47,7 +47,11 @@ test('any other flag takes its last value, with a warning if the values differ',
     assert.deepEqual(await parse(line, '1', '2'), ['2', 1], line);
     assert.deepEqual(await parse(line, '2', '2'), ['2', 0], line);
   }
+});
+
+test('an empty value clears a list, with a warning', async () => {
   assert.deepEqual(await parse('serve --cors-origin', '*', ''), ['', 1]);
+  assert.deepEqual(await parse('user set --roles', 'admin', '', 'reader'), ['reader', 1]);
 });
 
 test('the warning names the flag, and not its values', async () => {
