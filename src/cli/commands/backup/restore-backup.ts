@@ -93,7 +93,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       await checkSettings(settings, changes, options);
     } catch (error) {
       if (!isDry) throw error;
-      // A dry run fails too, but first shows what differs.
+      // A dry run first shows what differs.
       obstacle = error as Error;
     }
     const probe = obstacle === null ? new WriteProbe(client) : undefined;

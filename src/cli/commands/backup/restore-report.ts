@@ -1,11 +1,12 @@
+import { AuthError } from '../../../client/errors.js';
 import { EXIT_CODES, SaidError } from '../../exit-code.js';
-import { keyCell, printable, say, write, type Terminal } from '../../terminal/output.js';
+import { keyCell, printable, say, warn, write, type Terminal } from '../../terminal/output.js';
 import type { KeyCount } from './careful-writes.js';
 import type { Written } from './write-past.js';
 
 /**
  * Prints the counts of a restore to `revision`. Throws if keys have failed, or were left because of
- * others. A dry run also throws its `obstacle`: the error with which the restore would not begin.
+ * others. A dry run also reports its `obstacle`: the error with which the restore would not begin.
  */
 export async function report(
   terminal: Terminal,
@@ -19,7 +20,10 @@ export async function report(
   sayKeys(terminal, 'left as others have written them meanwhile:', changed);
   const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
   await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, revision })}\n`);
-  if (obstacle !== null) throw obstacle;
+  if (obstacle instanceof AuthError) {
+    // A user who may only read can compare the data with its past, and leave the restore to another user.
+    warn(terminal, `with your rights the restore would fail, so no write was tested: ${obstacle.message}`);
+  } else if (obstacle !== null) throw obstacle;
   if (failed > 0) throw new Error(`${failed} keys ${isDry ? 'would be refused' : 'could not be restored'}`);
   if (changed.count > 0) throw new SaidError(EXIT_CODES.conflict);
 }

@@ -26,15 +26,13 @@ test('a dry run changes nothing, and ends as the restore does', async (t) => {
   await ready(standby);
   const state = (): Promise<string[]> =>
     Promise.all(['range', 'schema get -o json'].map((line) => done(source, admin, line)));
-  /** Returns the output of the dry run. */
-  const compare = async (node: Ports, words: string, failure: RegExp | null, token = admin): Promise<string> => {
+  const compare = async (node: Ports, words: string, failure: RegExp | null): Promise<void> => {
     const before = await state();
-    const dry = await cairn(node, token, `restore ${words} --dry-run`);
+    const dry = await cairn(node, admin, `restore ${words} --dry-run`);
     assert.deepEqual(await state(), before);
-    const real = await cairn(node, token, `restore ${words}`);
+    const real = await cairn(node, admin, `restore ${words}`);
     assert.deepEqual([dry.code, real.code === 0], [real.code, failure === null], dry.err + real.err);
     if (failure !== null) for (const { err } of [dry, real]) assert.match(err, failure);
-    return dry.out;
   };
   const backupOf = (value: string, settings: Parameters<MemoryBackup['settings']>[1] = {}): string =>
     `'${folderOf(t, new MemoryBackup().base(10, [put('a', value, 5)]).settings(5, settings))}' --to newest`;
@@ -61,12 +59,15 @@ test('a dry run changes nothing, and ends as the restore does', async (t) => {
   const past = `--prefix a --at ${await done(source, admin, 'put a 3 -o raw')}`;
   await done(source, admin, 'put a 4');
 
-  await t.test('for a user who may only read, and who still sees what differs', async () => {
+  await t.test('except for a user who may only read, who sees what differs and gets a warning', async () => {
     await done(source, admin, 'role set viewer --read a');
     await done(source, admin, 'user set bob --roles viewer');
     const token = (await done(source, admin, 'token create --user bob')).trim();
     for (const words of [past, `${backupOf('5')} --prefix a`]) {
-      assert.match(await compare(source, words, /write the key "a"/, token), /"written":1/);
+      const { code, out, err } = await cairn(source, token, `restore ${words} --dry-run`);
+      assert.equal(code, 0, err);
+      assert.match(out, /"written":1/);
+      assert.match(err, /warning: .*the restore would fail.*write the key "a"/);
     }
   });
 
