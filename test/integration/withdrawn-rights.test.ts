@@ -32,6 +32,20 @@ async function errorOf(client: RawClient): Promise<string> {
   }
 }
 
+async function followAs(
+  mirror: { prefixes: string[]; standby?: string },
+  node: PluginNode,
+  token: string,
+  t: TestContext,
+): ReturnType<Reader> {
+  const client = await RawClient.open(t, node.clientPort, token);
+  client.send({ id: 3, mirror: { ...mirror, beat: {} } });
+  const historyId = (await client.next())!.mirror!.pulse!.historyId!;
+  client.send({ id: 2, mirror: { ...mirror, historyId, follow: { isCopy: true, credits: 1 } } });
+  assert.ifError((await client.next())!.error);
+  return () => errorOf(client);
+}
+
 const READERS: Readonly<Record<string, Reader>> = {
   async watch(node, token) {
     const events = node.client(token).watch({ prefix: 'k', progress: true })[Symbol.asyncIterator]();
@@ -64,14 +78,7 @@ const READERS: Readonly<Record<string, Reader>> = {
     assert.ifError((await client.next())!.error);
     return () => errorOf(client);
   },
-  async mirror(node, token, t) {
-    const client = await RawClient.open(t, node.clientPort, token);
-    client.send({ id: 3, mirror: { prefixes: ['k'], beat: {} } });
-    const historyId = (await client.next())!.mirror!.pulse!.historyId!;
-    client.send({ id: 2, mirror: { prefixes: ['k'], historyId, follow: { isCopy: true, credits: 1 } } });
-    assert.ifError((await client.next())!.error);
-    return () => errorOf(client);
-  },
+  mirror: (node, token, t) => followAs({ prefixes: ['k'] }, node, token, t),
 };
 
 test('what outlives a request ends with the rights of its user', async (all) => {
@@ -141,4 +148,13 @@ test('what outlives a request ends with the rights of its user', async (all) => 
       assert.equal(hasGot(`k after ${name}`), false);
     });
   }
+
+  await all.test("a standby's right is narrowed from standby to mirror", async (t) => {
+    const grant = (right: string): Promise<string> =>
+      change('PUT', '/roles/reader', { allow: [{ cluster: [right] }, { prefix: '', rights: ['read'] }] });
+    await grant('standby');
+    const readOn = await followAs({ prefixes: [''], standby: 'us' }, node, claimed('b'), t);
+    await grant('mirror');
+    assert.equal(await readOn(), 'forbidden');
+  });
 });

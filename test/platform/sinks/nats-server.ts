@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { jetstreamManager, type JetStreamManager, type StreamConfig } from '@nats-io/jetstream';
@@ -62,8 +62,10 @@ export class NatsServer {
     this.#running = null;
   }
 
-  async restart(): Promise<void> {
+  /** The lines of `config` override earlier lines of the configuration. */
+  async restart(config = ''): Promise<void> {
     await this.kill();
+    appendFileSync(this.#configFile, `\n${config}\n`);
     const child = spawn(pathOf('nats-server'), ['--config', this.#configFile], { stdio: ['ignore', 'ignore', 'pipe'] });
     this.#running = { child, exited: once(child, 'exit') };
     let output = '';
