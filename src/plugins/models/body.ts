@@ -25,5 +25,5 @@ export function parseJsonBytes(bytes: Uint8Array, hint?: string): unknown {
     throw new Refusal('invalid_request', `expected a body of JSON in UTF-8, found other bytes: ${cause}`);
   }
   const problem = `expected a body with at most ${MAX_CONTAINERS} objects and arrays, found more`;
-  throw new Refusal('too_large', `${problem}; send less at once`);
+  throw new Refusal('too_large', `${problem}; send less at once, or send application/json and raise memory-mb`);
 }
