@@ -143,7 +143,7 @@ export class Identity {
     return this.#isAdminOrHasRightBelow('read', prefix);
   }
 
-  /** A user who may only write sees the schema too, because its values must fit. */
+  /** A user who may only write sees the schema too, because the values that the user writes must fit it. */
   maySeeSchema(prefix: Uint8Array): boolean {
     return this.#isAdminOrHasRightBelow('read', prefix) || this.#isAdminOrHasRightBelow('write', prefix);
   }

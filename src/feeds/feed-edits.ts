@@ -84,8 +84,8 @@ export class FeedEdits {
   }
 
   /**
-   * Also removes the roles that a token gave. The owner of the job would not notice the deletion of a
-   * user who had only such roles, or whose name is given to a new user at once.
+   * Pauses the feeds of a deleted user, and removes the roles that they have from a token's claim. The
+   * check before each batch misses a user who had only such roles, or whose name is reused at once.
    */
   async pauseOfDeletedUser(user: string): Promise<void> {
     const { definitions, logger } = this.#options;
@@ -112,7 +112,7 @@ export class FeedEdits {
       if (refusal !== null && isDenial(refusal)) {
         const { revision, stateFrom } = this.#positionOf(before);
         const begin = stateFrom === null ? `since ${revision}` : 'initial';
-        // In the other order, nothing would hold the history between the two steps.
+        // If this feed were deleted first, nothing would retain the history that the new feed needs.
         const remedy = `give the user a role that may read, or create another feed with ${begin} and then delete this one`;
         throw new CairnError('feed_refused', `the feed "${name}" can not read: ${refusal.message}; ${remedy}`);
       }

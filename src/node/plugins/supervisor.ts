@@ -37,7 +37,7 @@ export class Supervisor implements ServedPlugin {
   #process: PluginProcess | null = null;
   #clientPort = 0;
   #jobHold = NO_JOB_HOLD;
-  /** After its first report of the hold, the process expects further ones. */
+  /** Stays true when the last standby is removed, because a process stops its triggers if the reports end. */
   #reportsHold = false;
   /** The next ping while there is a process, else the next start. */
   #timer: Timer | null = null;

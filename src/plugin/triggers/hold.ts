@@ -1,5 +1,6 @@
 // A source that a standby may have replaced must not call the handlers of its triggers (rule
-// former-sources-hold-their-jobs). A node with standbys reports once a second whether that is so.
+// former-sources-hold-their-jobs). A node with standbys tells its plugins once a second whether
+// their triggers must wait.
 
 import type { Clock } from '../../ports/clock.js';
 

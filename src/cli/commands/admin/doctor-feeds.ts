@@ -39,7 +39,7 @@ function needsCare({ state, error, lagSeconds }: FeedJson): boolean {
 }
 
 function remedyOf({ name, state, sink, error }: FeedJson): string {
-  // The error of an earlier release names no command.
+  // The error may have the remedy already. The errors of earlier releases do not.
   if (error?.includes('cairn feed resume')) return '';
   if (state === 'lost' && sink.type === 'files')
     return `. \`cairn feed resume ${name} --since now\` skips the gap; then copy its keys with \`cairn export\``;

@@ -25,7 +25,7 @@ import { ListOption, repeatedFlagWarnings } from '../../input/repeated-flags.js'
 export const STOP_WITH_PARENT = 'CAIRN_STOP_WITH_PARENT';
 
 const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
-/** Two such lists may name two clusters, so a repeated flag does not join them. */
+/** These flags list the nodes of one cluster. A repeated flag replaces the list, so that two clusters are never mixed. */
 const CLUSTER_FLAGS = ['cluster', 'join', 'mirror-from'];
 
 export function defineServe(serve: Command, terminal: Terminal): void {
