@@ -1,6 +1,7 @@
 /** The published entry `cairn-kv/plugin`: the types of a plugin, and the errors that it and its clients throw. */
 export type {
   Change,
+  ChangeWithValue,
   LogMethod,
   Plugin,
   PluginLogger,

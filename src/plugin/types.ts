@@ -93,7 +93,10 @@ export interface TriggerOptions {
 }
 
 /** Gets a list of changes in the order of their revisions. After an error it gets the same list again. */
-export type TriggerHandler<Value = unknown> = (changes: readonly Change<Value>[]) => unknown;
+export type TriggerHandler<Value = unknown> = {
+  // The parameters of a method are bivariant, so a handler may declare its changes as `ChangeWithValue`.
+  handle(changes: readonly Change<Value>[]): unknown;
+}['handle'];
 
 /**
  * The first run of a trigger begins with a `state` for each key that exists. `reset` has an empty
@@ -103,6 +106,20 @@ export type TriggerHandler<Value = unknown> = (changes: readonly Change<Value>[]
 export interface Change<Value = unknown> extends Omit<FilteredWatchEvent<Value>, 'type' | 'previous'> {
   readonly type: 'put' | 'delete' | 'expire' | 'leave' | 'state' | 'reset';
 }
+
+/**
+ * A `Change` for the parameter of a handler. After a check of `type`, TypeScript knows that `value` is there.
+ *
+ * @example
+ * plugin.trigger('totals', { prefix: 'order:' }, (changes: readonly ChangeWithValue<Order>[]) => {
+ *   for (const change of changes) if (change.type === 'put') plugin.log.info(`total: ${change.value.total}`);
+ * });
+ */
+export type ChangeWithValue<Value = unknown> = Change<Value> &
+  (
+    | { readonly type: 'put' | 'state'; readonly value: Value }
+    | { readonly type: Exclude<Change['type'], 'put' | 'state'> }
+  );
 
 /** Each method takes a message, or fields and a message, as those of pino do. */
 export type PluginLogger = Readonly<Record<'debug' | 'info' | 'warn' | 'error', LogMethod>>;

@@ -14,7 +14,7 @@ import {
   type RawFilteredWatchEvent,
   type WatchEvent,
 } from '../../../src/client/index.js';
-import type { Change, Plugin, TriggerOptions } from '../../../src/plugin/index.js';
+import type { Change, Plugin, TriggerHandler, TriggerOptions } from '../../../src/plugin/index.js';
 
 interface Order {
   readonly total: number;
@@ -64,4 +64,9 @@ export function setUp(plugin: Plugin): void {
   plugin.trigger('large', options, (changes: readonly Change[]) => {
     for (const { type, key, value, revision } of changes) plugin.log.info({ type, key, value, revision }, 'a change');
   });
+}
+
+/** The unit tests of a plugin call its handlers with changes of their own. */
+export function triggerForTests(changes: readonly Change<never>[], other: TriggerHandler): Plugin['trigger'] {
+  return (_name, _options, handler) => void [handler(changes), other(changes)];
 }
