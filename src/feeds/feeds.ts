@@ -234,7 +234,9 @@ export class Feeds {
       tuning: this.#tuning,
       openWatch: (feed, watch) => this.#openWatch(feed, watch),
       openSender: (feed) => this.#openSender(feed),
-      refusal: (feed) => readRefusal(this.#options.access.known, feed),
+      // After a fence the job stops only at its next tick.
+      refusal: (feed) =>
+        this.#options.settings.role.changeRefusal('a feed') ?? readRefusal(this.#options.access.known, feed),
       jobHold: this.#options.settings.role.jobHold,
       countersOf: (feed) => this.#countersOf(feed),
     });
