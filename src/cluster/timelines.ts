@@ -116,18 +116,18 @@ export class Timelines {
     this.#timer?.cancel();
   }
 
-  /** What a reader presents when it resumes. It is empty until the timeline of this process is stored. */
-  get token(): string {
-    return this.#token;
+  /** Whether the meta group has the timeline of this process. A full disk may refuse it for long. */
+  get isStored(): boolean {
+    return this.#token !== '';
   }
 
   /**
-   * As `token`, for a process whose full disk may have refused its timeline. It then names the last
+   * What a reader presents when it resumes. Until `isStored`, the token names the last
    * stored timeline and this process, so that a reader still notices a copy from before that timeline.
    */
-  get tokenOnFullDisk(): string {
+  get token(): string {
     const last = this.#setting.current?.timelines.at(-1);
-    if (this.#token !== '' || last === undefined) return this.#token;
+    if (this.isStored || last === undefined) return this.#token;
     return `${this.#options.clusterId}-${last.epoch}-${last.id}-${this.#id}`;
   }
 
@@ -179,7 +179,7 @@ export class Timelines {
   }
 
   #take({ timelines }: StoredTimelines): void {
-    if (this.#token === '' && !timelines.some(({ id }) => id === this.#id)) return;
+    if (!this.isStored && !timelines.some(({ id }) => id === this.#id)) return;
     const { epoch, id } = timelines.at(-1)!;
     this.#token = `${this.#options.clusterId}-${epoch}-${id}`;
     this.#unstoredStart = null;
@@ -188,7 +188,7 @@ export class Timelines {
   #writeIfDue(): void {
     const { deliveredChanges, logger } = this.#options;
     const delivered = deliveredChanges();
-    const isDue = this.#token === '' || delivered > this.#deliveredAtRenewal;
+    const isDue = !this.isStored || delivered > this.#deliveredAtRenewal;
     if (!isDue) return;
     this.#writing ??= this.renew()
       .then(

@@ -153,10 +153,10 @@ export class Source {
 
   async beat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
     const { timelines } = this.#options;
-    if (timelines.token === '') await timelines.renew().catch(unlessDiskFull);
+    if (!timelines.isStored) await timelines.renew().catch(unlessDiskFull);
     const timelineEnd = await timelines.endOf(beat.timeline ?? '');
     const { pulse } = await this.#pulse(caller, beat, timelineEnd === null);
-    return { pulse: { ...pulse, timeline: timelines.tokenOnFullDisk, timelineEnd } };
+    return { pulse: { ...pulse, timeline: timelines.token, timelineEnd } };
   }
 
   /** The mark of a standby is not trusted while the standby may have changes that this source has lost. */
@@ -220,7 +220,7 @@ export class Source {
       this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
     const pageBytes = this.#options.tuning?.mirror?.pageBytes;
     const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
-    if (!isProvable) pages.withheldTimeline = this.#options.timelines.tokenOnFullDisk;
+    if (!isProvable) pages.withheldTimeline = this.#options.timelines.token;
     return pages;
   }
 
