@@ -128,7 +128,7 @@ export class PluginRuntime {
       },
       trigger: (name, options, handler) => {
         this.#requireSetup('plugin.trigger');
-        this.#addTrigger(name, options, handler as TriggerHandler);
+        this.#addTrigger(name, options, handler);
       },
       error: checkedRouteError,
     };
