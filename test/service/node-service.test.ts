@@ -121,6 +121,8 @@ test('a batch is answered after the call, also when it has nothing to write', as
 test('a read that waits for the disk judges expiry at its start: the key was never absent', async () => {
   const machine = SimMachine.first(new Prng(1));
   const first = await SimNode.start(machine);
+  // A start reads the settings, so they must not share a block with the key.
+  await first.run(first.node.engine.flush());
   await first.run(first.put('timed', '1', { ttlSeconds: 60 }));
   await first.run(first.node.engine.flush());
   await first.run(first.node.close());

@@ -12,7 +12,8 @@ import { drawSwarm } from './swarm.js';
 const SEEDS = 4;
 const LIMIT_MS = 60_000;
 const SETTLING_MS = 2_000;
-const SLOW_LOG_MS = 200;
+/** It is below the election timeout, so the leader stays. */
+const SLOW_LOG_MS = 50;
 const KEY = Buffer.from('timed');
 
 afterEach(() => plantMutations([]));

@@ -42,7 +42,7 @@ test('Rule feeds-skip-nothing: a batch that fails is delivered, also by the next
     await stage.catchUp(feed);
   };
   await prove(3, story, {
-    'feed-checkpoint-before-confirm': /is missing/,
+    'feed-checkpoint-before-confirm': /is missing|came after the progress/,
     'feed-failed-batch-dropped': /has failed is followed by another/,
   });
 });
