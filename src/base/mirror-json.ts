@@ -4,6 +4,9 @@ export type MirrorRole = 'source' | 'edge' | 'standby';
 
 export type MirrorStateName = 'copying' | 'following' | 'offline' | 'diverged';
 
+/** How `error` begins after a rewind of the source. Mirrors store this text, so it must not change. */
+export const REWOUND = 'the source was put back to an older copy of its data';
+
 export interface MirrorStatusJson {
   readonly role: MirrorRole;
   /** A source has no state. */

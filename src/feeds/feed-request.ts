@@ -35,7 +35,8 @@ export function checkStart({ since, initial }: FeedStart): void {
 export function checkFits({ sink, prev, keysOnly }: Pick<Feed, 'sink' | 'prev' | 'keysOnly'>, initial: boolean): void {
   const found = Object.entries({ initial, prev, keysOnly }).find(([, isSet]) => isSet)?.[0];
   if (sink.type !== 'files' || found === undefined) return;
-  throw invalid(`expected no initial, prev or keysOnly with a sink of files, found ${found}`);
+  const remedy = initial ? 'begin the feed from now, then copy the keys with `cairn export`' : 'leave it out';
+  throw invalid(`expected no initial, prev or keysOnly with a sink of files, found ${found}; ${remedy}`);
 }
 
 /** Throws `feed_refused` if the request changes more of the feed than its sink and `maxBytes`. */

@@ -2,6 +2,7 @@
 // It may go on only if all that it has is also part of that history. The same holds when the source
 // has begun a new timeline, as it may have started from an older copy of its data directory.
 
+import { REWOUND } from '../base/mirror-json.js';
 import { shellWord } from '../base/shell-word.js';
 import { revisionToMs, type Revision } from '../base/times.js';
 import { isBeyond, type Position } from '../cluster/timelines.js';
@@ -12,8 +13,6 @@ import type { History, MirrorState, StoredMark } from './state.js';
 export const UNRELATED = 'expected a source with history';
 /** A revision clock that is ahead of the wall clock runs at 15/16 of real time. */
 const MAX_TIME_PER_REVISION_TIME = 16 / 15;
-
-const REWOUND = 'the source was put back to an older copy of its data';
 
 export function isSourceRewound({ divergence }: Pick<MirrorState, 'divergence'>): boolean {
   return divergence?.startsWith(REWOUND) === true;

@@ -294,6 +294,7 @@ test('a restore with --all to a time without schemas removes those of today, whi
   }
   assert.equal(await stored(), '{"items":[]}');
   assert.match(ran.err, /removed the schema of "user:", which did not exist then\n/);
+  assert.doesNotMatch((await restore(place, '--all', '--dry-run')).err, /schemas/);
 });
 
 test('Ctrl-C during a restore says that the command must run again', async (t) => {

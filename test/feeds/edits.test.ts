@@ -22,7 +22,7 @@ test('a request that is wrong names the member, and makes no feed', async (t) =>
     [{ since: 2 ** 52 }, 'invalid_request', /since: revision \d+ is in the future/],
     [{ since: 5 }, 'history_gone', /before this store began/],
     [{ filter: '{"a":{"$nope":1}}' }, 'invalid_query', /\$nope/],
-    [{ sink: FILES, initial: true }, 'invalid_request', /found initial/],
+    [{ sink: FILES, initial: true }, 'invalid_request', /found initial; .*cairn export/],
     [{ sink: FILES, prev: true }, 'invalid_request', /found prev/],
   ];
   for (const [request, code, message] of cases) await assert.rejects(world.create('f', request), { code, message });

@@ -141,7 +141,9 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     if (isDry) {
       const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
       const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;
-      if (hasSchemas) tell(`would ${change}`);
+      // The obstacle may be that today's schemas can't be read.
+      const isSame = hasSchemas && removesAll && obstacle === null && (await schemasOfToday(options)).length === 0;
+      if (hasSchemas && !isSame) tell(`would ${change}`);
       if (others.length > 0) tell(`would replace the settings ${others.join(', ')}`);
       if (withUsers) tell('would make the users and roles that are missing, and leave authentication as it is');
     }

@@ -36,7 +36,7 @@ export function defineRestore(restore: Command, terminal: Terminal): void {
     .addOption(toOption())
     .option('--prefix <prefix>', 'the keys that begin with this, from the history (--at) or a backup (--to)')
     .option('--all', 'of a backup: everything, also in a cluster that has keys')
-    .option('--dry-run', 'tell what would be written and deleted, and change nothing')
+    .option('--dry-run', 'of a prefix or a backup, not of one key: only tell what would be written and deleted')
     .option('-y, --yes', 'with --prefix and --at: do not ask on a terminal')
     .option('--no-schemas', 'leave the schemas as they are')
     .option('--no-indexes', 'create no indexes')

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { MirrorStatusJson } from '../../../base/mirror-json.js';
+import { REWOUND, type MirrorStatusJson } from '../../../base/mirror-json.js';
 import type { PromotionJson } from '../../../base/promotion-json.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
@@ -71,10 +71,14 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
 }
 
 async function promote(terminal: Terminal, options: PromoteOptions): Promise<void> {
-  const { role, state, revision } = await readStatus(options);
+  const { role, state, revision, error: cause } = await readStatus(options);
   // Any other cluster refuses, or repeats the answer of its promotion, so there is nothing to ask.
   const force = options.force === true && role === 'standby';
-  if (force && state === 'diverged') {
+  if (force && cause?.startsWith(REWOUND) === true) {
+    say(terminal, `The source was put back to an older copy. This standby keeps its data up to ${timeOf(revision)}.`);
+    say(terminal, 'Writes that the source has taken since it was put back are lost.');
+    await confirm(terminal, options, 'Is the source stopped?');
+  } else if (force && state === 'diverged') {
     say(terminal, `This cluster has diverged: another one is the source. It has the data up to ${timeOf(revision)}.`);
     say(terminal, 'A forced promotion makes a second source, which lacks the writes of that cluster and may fence it.');
     await confirm(terminal, options, 'Is the other cluster lost or stopped for good?');

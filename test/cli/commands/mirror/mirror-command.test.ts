@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { cpSync } from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import type { MirrorStatusJson } from '../../../../src/base/mirror-json.js';
@@ -78,4 +79,32 @@ test('an edge that is set up as edge.md says', async (t) => {
     assert.match(operator.out, /^state +offline\nerror +\S/m);
     assert.match(user.out, /^state +offline\nmark/m);
   });
+});
+
+test('a forced promotion after a rewind of the source says which writes it keeps', async (t) => {
+  const folder = temporaryDirectory(t);
+  const start = (name: string, ...words: string[]) =>
+    startInProcess(path.join(folder, name), [...SMALL, '--partitions', '1', ...words]);
+  let source = await start('source');
+  afterwards(t, () => source.stop());
+  const startStandby = () => start('standby', '--standby', 'us', '--mirror-from', `127.0.0.1:${source.clientPort}`);
+  let standby = await startStandby();
+  afterwards(t, () => standby.stop());
+  const restart = async (name: string, meanwhile?: () => void): Promise<void> => {
+    await standby.stop();
+    await source.stop();
+    meanwhile?.();
+    source = await start(name);
+    standby = await startStandby();
+  };
+  await ready(standby);
+  await restart('source', () => cpSync(path.join(folder, 'source'), path.join(folder, 'copy'), { recursive: true }));
+  await done(source, '', 'put lost 1');
+  await done(standby, '', 'get lost');
+  await restart('copy');
+  await until('the standby has diverged', async () => (await statusOf(standby, '')).state === 'diverged');
+  const forced = await cairn(standby, '', 'mirror promote --force --yes');
+  assert.equal(forced.code, 0, forced.err);
+  assert.match(forced.err, /^The source was put back to an older copy. This standby keeps its data/);
+  await done(standby, '', 'get lost');
 });

@@ -14,9 +14,11 @@ import { recordKeys } from './record-key.js';
 
 export type ParseItem = (piece: Piece) => OperationLine | ExportEnd;
 
-const OTHER_MEMBERS =
-  `. For plain records, name their key: --key 'user:{id}'. For an object of keys, use --format object. ` +
-  '--partial ignores unknown members';
+const OTHER_MEMBERS = `. For plain records, name their key: --key 'user:{id}'. For an object of keys, use --format object`;
+const WATCH_EVENT = /^\{"type":"(?:put|delete|expire)","key(?:Base64)?":/;
+const CONVERT_EVENTS =
+  '. For the output of `cairn watch`, run: ' +
+  `sed '/^{"type":"expire"/d; s/^{"type":"delete","key/{"delete/' FILE | cairn batch`;
 
 /** The parser throws a UsageError that names the line. */
 export function itemParser(source: Source, { key, partial }: ReadOptions): ParseItem {
@@ -26,9 +28,20 @@ export function itemParser(source: Source, { key, partial }: ReadOptions): Parse
       return parse(piece);
     } catch (error) {
       const isRecord = error instanceof CairnError && error.message.startsWith('unknown member');
-      throw mistakeIn(piece, error, isRecord ? OTHER_MEMBERS : '');
+      throw mistakeIn(piece, error, isRecord ? unknownMemberAdvice(piece) : '');
     }
   };
+}
+
+/** Advises --partial only if that option makes the item valid. */
+function unknownMemberAdvice({ text }: Piece): string {
+  if (WATCH_EVENT.test(text.toString())) return CONVERT_EVENTS;
+  try {
+    parseLooseLine(text, () => undefined);
+    return `${OTHER_MEMBERS}. --partial ignores unknown members`;
+  } catch {
+    return OTHER_MEMBERS;
+  }
 }
 
 function strictParser({ text }: Piece): OperationLine | ExportEnd {

@@ -54,17 +54,18 @@ async function headOf(text: Text): Promise<Buffer> {
 function layoutOptions(template: KeyTemplate | null, options: ReadOptions): LayoutOptions {
   const wanted = template?.members.map(({ name }) => name);
   const remedy = '--columns names those of a table without a header, and --delimiter what stands between them';
+  const exportRemedy = '--key takes only whole columns of an export, not members inside a cell';
   return {
     delimiter: options.delimiter ?? (options.format === 'tsv' ? '\t' : undefined),
     hasQuotes: options.literalQuotes !== true,
     columns: options.columns?.split(',').map((name) => name.trim()),
     fits: (names) =>
       wanted?.every((name) => columnOf(names, name) !== -1) ?? (isExport(names) || hasKeyAndValue(names)),
-    refusal: (found) =>
+    refusal: (found, names) =>
       wanted === undefined
         ? `expected JSON, or a table with the columns "key" and "value"; found ${found}. ` +
           `Other columns need a key, as in --key 'user:{id}'. ${remedy}`
-        : `expected the columns of --key, ${listOf(wanted)}; found ${found}. ${remedy}`,
+        : `expected the columns of --key, ${listOf(wanted)}; found ${found}. ${isExport(names) ? exportRemedy : remedy}`,
   };
 }
 

@@ -15,8 +15,8 @@ export interface LayoutOptions {
   readonly columns?: readonly string[] | undefined;
   /** Whether the table has the columns that are needed. */
   readonly fits: (names: readonly string[]) => boolean;
-  /** Makes the message for a table that lacks them. `found` describes its columns. */
-  readonly refusal: (found: string) => string;
+  /** Makes the message for a table that lacks them. `found` describes its columns, which are `names`. */
+  readonly refusal: (found: string, names: readonly string[]) => string;
 }
 
 export interface Layout extends Dialect {
@@ -61,7 +61,7 @@ export async function findLayout(head: Buffer, options: LayoutOptions): Promise<
   if (readings.length === 0) return null;
   if (columns === undefined) return withHeader(readings, options);
   const names = uniqueNames(columns);
-  if (!options.fits(names)) throw new UsageError(options.refusal(`${listOf(columns)} in --columns`));
+  if (!options.fits(names)) throw new UsageError(options.refusal(`${listOf(columns)} in --columns`, names));
   const { dialect } = readingOfWidth(readings, names.length);
   return { ...dialect, width: names.length, header: columns, names, headerLine: sepLine, titles: [] };
 }
@@ -81,7 +81,7 @@ function withHeader(readings: readonly Reading[], { fits, refusal }: LayoutOptio
   // A title may be just the name of a column.
   const wide = fitting.filter((layout) => filled(layout) > 1);
   const [first, ...others] = (wide.length > 0 ? wide : fitting).sort((a, b) => a.headerLine - b.headerLine);
-  if (first === undefined) throw new UsageError(refusal(describeLikeliest(candidates)));
+  if (first === undefined) throw new UsageError(refusalOfLikeliest(candidates, refusal));
   const rival = others.find((each) => each.headerLine === first.headerLine && each.delimiter !== first.delimiter);
   if (rival === undefined || wide.length === 0) return first;
   throw twoDelimiters(first.headerLine, first, rival);
@@ -162,9 +162,10 @@ function filled({ header }: Layout): number {
 }
 
 /** Describes the first of the widest rows, for a message. */
-function describeLikeliest(candidates: readonly Layout[]): string {
+function refusalOfLikeliest(candidates: readonly Layout[], refusal: LayoutOptions['refusal']): string {
   const [widest] = candidates.toSorted((a, b) => filled(b) - filled(a) || a.headerLine - b.headerLine);
-  return widest === undefined ? 'none' : `${listOf(widest.header)} in line ${widest.headerLine}`;
+  if (widest === undefined) return refusal('none', []);
+  return refusal(`${listOf(widest.header)} in line ${widest.headerLine}`, widest.names);
 }
 
 export function listOf(names: readonly string[]): string {
