@@ -101,6 +101,8 @@ test('a cluster has 32 feeds at most, and without feeds it watches, holds and st
   const { watches, host } = world.nodes[0]!;
   const last = await world.write('k', 2);
   assert.ok((await world.compact())[0]! >= last);
+  // The node renews its timeline once more behind the last deliveries.
+  await world.runFor(3000);
   const before = [watches.feed.rounds, host.meta.appliedIndex];
   await world.runFor(3000);
   assert.deepEqual([watches.feed.rounds, host.meta.appliedIndex], before);
