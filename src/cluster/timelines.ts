@@ -83,7 +83,7 @@ export class Timelines {
   /** The start of this process, until it is stored. */
   #unstoredStart: Omit<Start, 'epoch'> | null;
   #token = '';
-  #writing: Promise<void> | null = null;
+  #renewal: Promise<void> | null = null;
   #deliveredAtRenewal = 0;
   #timer: Timer | null = null;
 
@@ -107,9 +107,9 @@ export class Timelines {
    * where the log had ended. A failure, as on a full disk, does not stop the start.
    */
   async start(): Promise<void> {
-    this.#timer = every(this.#options.clock, RENEWAL_MS, () => this.#writeIfDue());
-    this.#writeIfDue();
-    if (this.#options.recovered !== null) await this.#writing;
+    this.#timer = every(this.#options.clock, RENEWAL_MS, () => void this.#renewIfDue());
+    const first = this.#renewIfDue();
+    if (this.#options.recovered !== null) await first;
   }
 
   close(): void {
@@ -133,6 +133,12 @@ export class Timelines {
 
   /** Stores the timeline, at a revision above all that this node has read. Rejects as a write does. */
   async renew(): Promise<void> {
+    // Thousands of edges may ask at once, so they share a write. A write that has begun may be too early.
+    if (this.#renewal !== null) await this.#renewal.catch(errorOrThrow);
+    await (this.#renewal ??= this.#store().finally(() => (this.#renewal = null)));
+  }
+
+  async #store(): Promise<void> {
     if (!this.#options.features.has('timelines')) return;
     await this.#setting.update((stored) => {
       const epoch = (stored?.epoch ?? 0) + 1;
@@ -185,16 +191,16 @@ export class Timelines {
     this.#unstoredStart = null;
   }
 
-  #writeIfDue(): void {
+  async #renewIfDue(): Promise<void> {
     const { deliveredChanges, logger } = this.#options;
     const delivered = deliveredChanges();
     const isDue = !this.isStored || delivered > this.#deliveredAtRenewal;
-    if (!isDue) return;
-    this.#writing ??= this.renew()
-      .then(
-        () => void (this.#deliveredAtRenewal = delivered),
-        (error: unknown) => logger.debug({ reason: errorOrThrow(error).message }, 'the timeline is not stored yet'),
-      )
-      .finally(() => (this.#writing = null));
+    if (!isDue || this.#renewal !== null) return;
+    try {
+      await this.renew();
+      this.#deliveredAtRenewal = delivered;
+    } catch (error) {
+      logger.debug({ reason: errorOrThrow(error).message }, 'the timeline was not stored');
+    }
   }
 }
