@@ -128,7 +128,9 @@ export interface FailedStart {
  * the flags don't name are free ones.
  */
 export async function failingServer(flags: readonly string[]): Promise<FailedStart> {
-  const child = spawnServer([...FREE_PORTS, ...flags], {});
+  // A flag that is given twice would add a warning to the output.
+  const freePorts = FREE_PORTS.filter((_, i) => !flags.includes(FREE_PORTS[i - (i % 2)]!));
+  const child = spawnServer([...freePorts, ...flags], {});
   let stdout = '';
   let stderr = '';
   const limit = setTimeout(() => child.kill('SIGKILL'), START_LIMIT_MS);
