@@ -61,8 +61,13 @@ test('a later leader goes on where the build was', async () => {
   await world.ready('n');
   await world.settle();
   await world.check();
-  const { buildsResumed, rowsWritten } = world.cluster.leaderOf(0)!.running!.node.indexes.stats;
-  assert.deepEqual({ buildsResumed, rowsWritten }, { buildsResumed: 1, rowsWritten: missing });
+  // The leadership may have moved once more since the build has ended.
+  const stats = world.cluster.hosts.flatMap(({ running }) => running?.node.indexes.stats ?? []);
+  const builders = stats.filter(({ rowsWritten }) => rowsWritten > 0);
+  assert.deepEqual(
+    builders.map(({ buildsResumed, rowsWritten }) => ({ buildsResumed, rowsWritten })),
+    [{ buildsResumed: 1, rowsWritten: missing }],
+  );
   world.cluster.stopAll();
 });
 
