@@ -13,6 +13,8 @@ import type { WriteOrigins } from './write-origins.js';
 const MOVES_AT_A_TIME = 8;
 /** A node that did not take a group is offered none for this long: 30 s. */
 const TICKS_PER_REFUSAL = 600;
+/** Each write is slower while a leader is outside the leader zone, so a node of that zone waits only 15 s. */
+const TICKS_PER_REFUSAL_IN_LEADER_ZONE = 300;
 const HAND_OVER_CHECK_MS = 20;
 /** A node that was told to lead a group keeps it for this long, wherever writes come in. */
 const KEPT_MS = 10 * 60_000;
@@ -171,7 +173,8 @@ export class Leadership {
       if (raft.role !== 'leader' || raft.term !== term) return false;
       if (raft.transferee !== NO_MEMBER) return true;
       // The core has given up the transfer.
-      this.#unwilling.set(nodeId, this.#tick + TICKS_PER_REFUSAL);
+      const ticks = this.#zones.leaders.includes(nodeId) ? TICKS_PER_REFUSAL_IN_LEADER_ZONE : TICKS_PER_REFUSAL;
+      this.#unwilling.set(nodeId, this.#tick + ticks);
       return false;
     });
   }
