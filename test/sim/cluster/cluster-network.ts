@@ -200,7 +200,8 @@ export class ClusterNetwork {
     return {
       maxFrameBytes: 4 * largestBytes,
       maxQueuedBytes: Math.ceil((largestBytes * 8) / 7) + limits.sendQueueBytes,
-      frameTargetBytes: limits.windowBytes,
+      // A frame ends with the first message beyond its target, which may have half the size of a frame.
+      frameTargetBytes: Math.min(limits.windowBytes, 2 * largestBytes),
       partBytes: Math.min(limits.windowBytes, MAX_PART_BYTES),
       maxBulkBufferedBytes: limits.windowBytes,
       maxRequests: limits.requestsUnderWay,
