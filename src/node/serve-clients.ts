@@ -38,13 +38,20 @@ import { observeFeeds } from '../observability/feed-metrics.js';
 import { observeMirror } from '../observability/mirror-metrics.js';
 import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
-import type { Plugins } from './plugins/plugins.js';
+import type { PluginCalls } from '../api/operations/plugins.js';
+import type { PluginStatus } from '../ports/plugins.js';
 import { observePlugins } from '../observability/plugin-metrics.js';
 import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
 import { observeEncryption } from '../observability/encryption-metrics.js';
 import { observeZones } from '../observability/zone-metrics.js';
 import { WriteMonitor } from './write-monitor.js';
+
+/** The plugins of a node, as its ports use them. */
+interface ServedPlugins extends PluginCalls, PluginStatus {
+  stop(timeoutMs: number): Promise<void>;
+  close(): void;
+}
 
 export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
   readonly host: string;
@@ -65,7 +72,7 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   /** Null: requests are not recorded. */
   readonly audit: AuditLog | null;
   /** Absent or null without plugins. The caller starts them, and they stop with the ports. */
-  readonly plugins?: Plugins | null;
+  readonly plugins?: ServedPlugins | null;
   readonly network: Network;
   readonly dataHttp: Http;
   readonly managementHttp: Http;
