@@ -1,4 +1,4 @@
-// `node proto/generate.mjs [OUTPUT_DIR...]` generates src/codec/generated/ from the .proto files in
+// `node proto/generate.mjs [OUTPUT_DIR...]` generates src/encoding/codec/generated/ from the .proto files in
 // this folder, and copies the result to each OUTPUT_DIR (for example dist), as tsc does not.
 import { cpSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 
 const { pbjs, pbts } = createRequire(import.meta.url)('protobufjs-cli');
 const proto = dirname(fileURLToPath(import.meta.url));
-const generated = join(proto, '../src/codec/generated');
+const generated = join(proto, '../src/encoding/codec/generated');
 const flags = ['--wrap', 'esm', '--dependency', 'protobufjs/minimal.js', '--force-number'];
 const leftOut = ['create', 'verify', 'convert', 'delimited', 'typeurl', 'service'].map((part) => `--no-${part}`);
 
@@ -43,5 +43,5 @@ for (const file of readdirSync(proto).filter((entry) => entry.endsWith('.proto')
   edit(types, 'import Long = require("long");\n', '');
 }
 for (const outputDir of process.argv.slice(2)) {
-  cpSync(generated, join(outputDir, 'src/codec/generated'), { recursive: true });
+  cpSync(generated, join(outputDir, 'src/encoding/codec/generated'), { recursive: true });
 }

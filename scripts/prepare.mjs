@@ -3,7 +3,7 @@
 //   node scripts/prepare.mjs [--with PACKAGE]...
 // Four steps, each skipped when its inputs have not changed:
 //   1. install: node_modules holds exactly what package-lock.json names, perhaps without the large packages
-//   2. generate: src/codec/generated/ from proto/*.proto
+//   2. generate: src/encoding/codec/generated/ from proto/*.proto
 //   3. build: dist/ from every .ts file, then the command and its threads in few files (bundle.mjs)
 //   4. console: dist/console/ from src/console/ (console.mjs)
 import { spawnSync } from 'node:child_process';
@@ -14,8 +14,8 @@ import { fileURLToPath } from 'node:url';
 
 export const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 
-const SOURCE_FOLDERS = ['src', 'workers', 'bench', 'test'];
-const GENERATED = 'src/codec/generated';
+const SOURCE_FOLDERS = ['src', 'workers', 'sim', 'bench', 'test'];
+const GENERATED = 'src/encoding/codec/generated';
 const STAMP = 'dist/.stamp';
 /**
  * What programs import (`exports` in package.json). In a package that npm made without a build, no code of ours runs
@@ -255,7 +255,12 @@ function writeEntries() {
   fs.mkdirSync(path.join(root, ENTRIES), { recursive: true });
   const write = (name, text) => fs.writeFileSync(path.join(root, ENTRIES, name), text);
   write('client.js', "export * from '../src/client/index.js';\n");
-  write('plugin.js', "export * from '../src/plugin/index.js';\n");
+  write('plugin.js', "export * from '../src/plugins/runtime/index.js';\n");
+  // Programs that were written against a checkout of 0.2.0 import the plugin API from this path.
+  fs.mkdirSync(path.join(root, 'dist/src/plugin'), { recursive: true });
+  for (const name of ['index.js', 'index.d.ts']) {
+    write(`../src/plugin/${name}`, "export * from '../plugins/runtime/index.js';\n");
+  }
   write('keyv.js', "export * from '../src/client/keyv.js';\n");
   const driver = "from '../src/client/unstorage.js';\n";
   write('unstorage.js', `export * ${driver}export { default } ${driver}`);

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { prepare, root } from './prepare.mjs';
 
 prepare();
-const { main } = await import(pathToFileURL(path.join(root, 'dist/test/sim/main.js')).href);
+const { main } = await import(pathToFileURL(path.join(root, 'dist/sim/main.js')).href);
 process.exitCode = await main(process.argv.slice(2), {
   command: 'npm run sim --',
   out: (text) => process.stdout.write(text),

@@ -13,7 +13,7 @@ await import(pathToFileURL(command).href);
 // `npm start --data-dir=x`, without the two dashes in front: npm takes the flag for one of its own,
 // and the node would start without it.
 async function refuseTakenFlags() {
-  const { OPTIONS } = await import(pathToFileURL(path.join(root, 'dist/src/config/options.js')).href);
+  const { OPTIONS } = await import(pathToFileURL(path.join(root, 'dist/src/server/config/options.js')).href);
   const taken = Object.values(OPTIONS)
     .map(({ flag, repeatedFlag = flag }) => ({ flag: repeatedFlag }))
     .find(({ flag }) => `npm_config_${flag.replaceAll('-', '_')}` in process.env);

@@ -32,7 +32,8 @@ const SYSTEM_TESTS = [
  * These run on simulated time and wait for nothing real, so they pass however little CPU time they get. A folder
  * whose tests use a real timer, socket or process does not belong here.
  */
-const SIMULATED = /^(?:sim|raft|transactions|groups|reads|cluster|indexes|writes|service|commands|schemas)\//;
+const SIMULATED =
+  /^(?:sim|replication\/(?:raft|groups|cluster)|database\/(?:transactions|reads|indexes|writes|service|commands|schemas))\//;
 const WITH_REAL_CLOCK = /^sim\/cluster\/backup-keys\./;
 
 /** These wait for real processes, or change what all tests of a process have in common. */

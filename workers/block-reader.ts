@@ -1,8 +1,8 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
-import { ReadLoop, type ReadLoopJob } from '../src/engine/block-reader/read-loop.js';
-import { SharedSlots, WORD_ASLEEP, WORD_REQUESTS, WORD_STOP } from '../src/engine/block-reader/shared-slots.js';
-import { NodeSyncDisk } from '../src/platform/node-disk.js';
+import { ReadLoop, type ReadLoopJob } from '../src/storage/engine/block-reader/read-loop.js';
+import { SharedSlots, WORD_ASLEEP, WORD_REQUESTS, WORD_STOP } from '../src/storage/engine/block-reader/shared-slots.js';
+import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
 
 /** Answers requests until it is told to stop, and sleeps while there are none. */
 function run(job: ReadLoopJob, tell: () => void): void {

@@ -1,8 +1,8 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
-import { ControlArea, WORD_CALLS, WORD_STOP } from '../src/log/shared-area.js';
-import { WriteLoop } from '../src/log/write-loop.js';
-import { NodeSyncDisk } from '../src/platform/node-disk.js';
+import { ControlArea, WORD_CALLS, WORD_STOP } from '../src/storage/log/shared-area.js';
+import { WriteLoop } from '../src/storage/log/write-loop.js';
+import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
 import { NodeRandom } from '../src/platform/node-random.js';
 import { DiskError } from '../src/ports/disk.js';
 import type { LogThreadMessage, LogWriterJob } from '../src/ports/log-writer.js';

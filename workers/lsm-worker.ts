@@ -1,17 +1,17 @@
 import { getPriority, setPriority } from 'node:os';
 import { setImmediate } from 'node:timers/promises';
 import { workerData } from 'node:worker_threads';
-import { createBackupJobs, type BackupJobs } from '../src/backup/write/copy-job.js';
-import { createEngineJobs, engineJobSteps, type EngineJobs } from '../src/engine/jobs/jobs.js';
-import { garbageCollector } from '../src/platform/garbage-collector.js';
+import { createBackupJobs, type BackupJobs } from '../src/streams/backup/write/copy-job.js';
+import { createEngineJobs, engineJobSteps, type EngineJobs } from '../src/storage/engine/jobs/jobs.js';
+import { garbageCollector } from '../src/platform/process/garbage-collector.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
-import { answerOf, type JobAnswer } from '../src/platform/job-errors.js';
-import { NodeSyncDisk } from '../src/platform/node-disk.js';
-import { schemaJobs, type SchemaJobs } from '../src/json/schema/jobs.js';
+import { answerOf, type JobAnswer } from '../src/platform/threads/job-errors.js';
+import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
+import { schemaJobs, type SchemaJobs } from '../src/encoding/json/schema/jobs.js';
 import { NodeRandom } from '../src/platform/node-random.js';
-import type { PoolWorkerData } from '../src/platform/piscina-executor.js';
-import { queryPiece as collect, type QueryPieceInput } from '../src/queries/piece-job.js';
-import { reduceScan as reduce, type ReduceScanInput } from '../src/reads/pool/scan-job.js';
+import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.js';
+import { queryPiece as collect, type QueryPieceInput } from '../src/database/queries/piece-job.js';
+import { reduceScan as reduce, type ReduceScanInput } from '../src/database/reads/pool/scan-job.js';
 
 /** The module of the pool's workers. It exports one function for each job of NodeJobs. */
 const disk = new NodeSyncDisk();

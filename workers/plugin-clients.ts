@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs';
 import type { StartMessage } from '../src/base/plugin-messages.js';
 import { CairnClient, type ClientOptions, type Token } from '../src/client/index.js';
-import { readTokenFile } from '../src/platform/token-file.js';
-import { decodeAsciiFormat } from '../src/platform/user-text.js';
-import type { SharedClient } from '../src/plugin/caller-clients.js';
+import { readTokenFile } from '../src/platform/secrets/token-file.js';
+import { decodeAsciiFormat } from '../src/platform/disk/user-text.js';
+import type { SharedClient } from '../src/plugins/runtime/caller-clients.js';
 
 class NodeClient extends CairnClient implements SharedClient {
   override close(): Promise<void> {

@@ -5,7 +5,7 @@
 const OWN_MODULES: ReadonlyMap<string, string> = new Map([
   ['cairn-kv', new URL('../src/client/index.js', import.meta.url).href],
   ['cairn-kv/client', new URL('../src/client/index.js', import.meta.url).href],
-  ['cairn-kv/plugin', new URL('../src/plugin/index.js', import.meta.url).href],
+  ['cairn-kv/plugin', new URL('../src/plugins/runtime/index.js', import.meta.url).href],
 ]);
 
 export function resolve<Context, Result>(

@@ -8,7 +8,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { AuthError } from '../src/client/errors.js';
 import type { LockOptions } from '../src/client/options.js';
 import type { HeldLock } from '../src/client/results.js';
-import type { TriggerLocks } from '../src/plugin/triggers/trigger.js';
+import type { TriggerLocks } from '../src/plugins/runtime/triggers/trigger.js';
 
 export interface LockJob {
   readonly name: string;

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { xxHash32 } from '../../src/base/hash.js';
 import { Prng } from '../../src/base/prng.js';
-import { Engine } from '../../src/engine/engine.js';
-import type { EngineJobs } from '../../src/engine/jobs/jobs.js';
-import { LATEST, makeRowKey, readSpace, SPACE_BYTES, spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
-import { NodeBlockReaderThread } from '../../src/platform/block-reader-thread.js';
+import { Engine } from '../../src/storage/engine/engine.js';
+import type { EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
+import { LATEST, makeRowKey, readSpace, SPACE_BYTES, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
+import { NodeBlockReaderThread } from '../../src/platform/threads/block-reader-thread.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeDisk } from '../../src/platform/node-disk.js';
-import { PiscinaExecutor } from '../../src/platform/piscina-executor.js';
+import { NodeDisk } from '../../src/platform/disk/node-disk.js';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
 
 /**
  * Compares two orders of the tree: by partition first, as it is, and by user key alone.

@@ -1,10 +1,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Log } from '../../src/log/log.js';
-import { LogThreadWriter } from '../../src/platform/log-thread-writer.js';
+import { Log } from '../../src/storage/log/log.js';
+import { LogThreadWriter } from '../../src/platform/threads/log-thread-writer.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeDisk } from '../../src/platform/node-disk.js';
+import { NodeDisk } from '../../src/platform/disk/node-disk.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
 
 /*

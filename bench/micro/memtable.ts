@@ -3,8 +3,8 @@
  *   node dist/bench/micro/memtable.js [rows] [valueBytes]
  */
 import { xxHash32 } from '../../src/base/hash.js';
-import { Memtable } from '../../src/lsm/memtable/memtable.js';
-import { LATEST } from '../../src/lsm/row-key.js';
+import { Memtable } from '../../src/storage/lsm/memtable/memtable.js';
+import { LATEST } from '../../src/storage/lsm/row-key.js';
 
 const rows = Number(process.argv[2] ?? 600_000);
 const valueBytes = Number(process.argv[3] ?? 100);

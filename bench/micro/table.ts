@@ -1,19 +1,19 @@
 import { xxHash32 } from '../../src/base/hash.js';
-import { crc32c } from '../../src/codec/crc32c.js';
-import { Keyring } from '../../src/codec/keyring.js';
-import { lz4Compress, lz4Decompress } from '../../src/codec/lz4.js';
-import type { Cursor } from '../../src/lsm/cursor.js';
-import { LevelCursor } from '../../src/lsm/cursors/level-cursor.js';
-import { MergingCursor } from '../../src/lsm/cursors/merging-cursor.js';
-import { TableCursor } from '../../src/lsm/cursors/table-cursor.js';
-import { UserKeyMerge } from '../../src/lsm/cursors/user-key-merge.js';
-import { VisibleCursor } from '../../src/lsm/cursors/visible-cursor.js';
-import { LATEST, makeRowKey, SPACE_BYTES } from '../../src/lsm/row-key.js';
-import type { Block } from '../../src/lsm/table/block.js';
-import type { BlockSource } from '../../src/lsm/table/block-source.js';
-import { DEFAULT_TABLE_OPTIONS, TableBuilder, type TableOptions } from '../../src/lsm/table/table-builder.js';
-import { parseTableMeta } from '../../src/lsm/table/table-meta.js';
-import { FOUND, readBlock, TableReader } from '../../src/lsm/table/table-reader.js';
+import { crc32c } from '../../src/encoding/codec/crc32c.js';
+import { Keyring } from '../../src/encoding/codec/keyring.js';
+import { lz4Compress, lz4Decompress } from '../../src/encoding/codec/lz4.js';
+import type { Cursor } from '../../src/storage/lsm/cursor.js';
+import { LevelCursor } from '../../src/storage/lsm/cursors/level-cursor.js';
+import { MergingCursor } from '../../src/storage/lsm/cursors/merging-cursor.js';
+import { TableCursor } from '../../src/storage/lsm/cursors/table-cursor.js';
+import { UserKeyMerge } from '../../src/storage/lsm/cursors/user-key-merge.js';
+import { VisibleCursor } from '../../src/storage/lsm/cursors/visible-cursor.js';
+import { LATEST, makeRowKey, SPACE_BYTES } from '../../src/storage/lsm/row-key.js';
+import type { Block } from '../../src/storage/lsm/table/block.js';
+import type { BlockSource } from '../../src/storage/lsm/table/block-source.js';
+import { DEFAULT_TABLE_OPTIONS, TableBuilder, type TableOptions } from '../../src/storage/lsm/table/table-builder.js';
+import { parseTableMeta } from '../../src/storage/lsm/table/table-meta.js';
+import { FOUND, readBlock, TableReader } from '../../src/storage/lsm/table/table-reader.js';
 
 /**
  * Measures tables and cursors in memory, on one core: `node dist/bench/micro/table.js`. 200,000

@@ -5,7 +5,7 @@
  * Prints `{"port": ...}` when it listens.
  */
 import net from 'node:net';
-import { cairn } from '../../src/codec/generated/client.js';
+import { cairn } from '../../src/encoding/codec/generated/client.js';
 
 const { Request, Response } = cairn.client.v1;
 const values = new Map<string, { value: Uint8Array; revision: number }>();

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
-import { KEY_BYTES, keyLine, masterKey } from '../../src/codec/encryption-keys.js';
+import { KEY_BYTES, keyLine, masterKey } from '../../src/encoding/codec/encryption-keys.js';
 import { metric, startCairn, type CairnNode } from '../runner/cairn-node.js';
 import { compact, KEY_COUNT, preload } from '../runner/data-set.js';
 import { httpLoad, sendLoad } from '../runner/http-load.js';

@@ -1,16 +1,16 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { xxHash32 } from '../../src/base/hash.js';
-import { NO_DIRECTORY_KEYS } from '../../src/codec/keyring.js';
-import type { EngineJobs } from '../../src/engine/jobs/jobs.js';
-import { Log } from '../../src/log/log.js';
-import { Memtable } from '../../src/lsm/memtable/memtable.js';
-import { spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
-import { LogThreadWriter } from '../../src/platform/log-thread-writer.js';
+import { NO_DIRECTORY_KEYS } from '../../src/encoding/codec/keyring.js';
+import type { EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
+import { Log } from '../../src/storage/log/log.js';
+import { Memtable } from '../../src/storage/lsm/memtable/memtable.js';
+import { spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
+import { LogThreadWriter } from '../../src/platform/threads/log-thread-writer.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeDisk } from '../../src/platform/node-disk.js';
+import { NodeDisk } from '../../src/platform/disk/node-disk.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { PiscinaExecutor } from '../../src/platform/piscina-executor.js';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
 import { interleave, median, ratioFigure } from '../runner/statistics.js';
 

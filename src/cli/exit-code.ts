@@ -14,7 +14,7 @@ import {
   UnavailableError,
   DeadlineError,
 } from '../client/errors.js';
-import { NotTextError } from '../platform/user-text.js';
+import { NotTextError } from '../platform/disk/user-text.js';
 import { mayComeBack } from './commands/backup/retrying-target.js';
 
 /**

@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { mayNameOptions } from '../config/option-names.js';
+import { mayNameOptions } from '../server/config/option-names.js';
 import { AuthError } from '../client/errors.js';
 import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
@@ -310,7 +310,7 @@ Examples:
 async function checkVariables(command: string, terminal: Terminal): Promise<void> {
   // Loading the list of options takes time, and most users set none of them.
   if (command === 'serve' || !mayNameOptions(terminal.environment)) return;
-  const { ignoredVariables, variableHints } = await import('../config/load.js');
+  const { ignoredVariables, variableHints } = await import('../server/config/load.js');
   const [ignored, hints] = [ignoredVariables(terminal.environment), variableHints(terminal.environment)];
   if (ignored.length > 0)
     warn(terminal, [`unknown variables are ignored: ${ignored.join(', ')}`, ...hints].join('\n  '));

@@ -4,8 +4,8 @@
 import { covers } from '../base/key-ranges.js';
 import { nameKey } from '../base/chosen-names.js';
 import { xxHash32 } from '../base/hash.js';
-import { encodeBatchFrame, type PutSpans, type WriteName } from '../codec/client-hot-codec.js';
-import { encodeRequestFrame, errorFromWire } from '../codec/client-protocol.js';
+import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.js';
+import { encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import { ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
 import { NO_BYTES, batchFields, listOf, wanted, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';

@@ -1,7 +1,7 @@
 // The calls of `cairn import`, `export` and `sql`, which pass bytes between a file and a connection
 // without making objects of them. They are no part of the published client.
 
-import type { PutSpans } from '../codec/client-hot-codec.js';
+import type { PutSpans } from '../encoding/codec/client-hot-codec.js';
 import { sendPuts } from './batch.js';
 import { CALLS_OF } from './calls.js';
 import type { BinaryClient } from './client.js';

@@ -1,5 +1,5 @@
 import { CairnError } from '../base/errors.js';
-import { HotResponseReader } from '../codec/client-hot-codec.js';
+import { HotResponseReader } from '../encoding/codec/client-hot-codec.js';
 import {
   CONNECTION_ID,
   DEFAULT_MAX_FRAME_BYTES,
@@ -12,8 +12,8 @@ import {
   encodeRequestFrame,
   errorFromWire,
   maxWatchFrameBytes,
-} from '../codec/client-protocol.js';
-import { FRAME_HEADER_BYTES, FrameSplitter } from '../codec/frame.js';
+} from '../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES, FrameSplitter } from '../encoding/codec/frame.js';
 import type { Connection, Network } from '../ports/network.js';
 import { AuthError, invalid } from './errors.js';
 import { SilenceWatch, type SilenceOptions } from './silence-watch.js';

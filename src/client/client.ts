@@ -4,8 +4,8 @@
 // idempotent: it has a session slot by which a node recognises it.
 
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
-import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../codec/client-hot-codec.js';
-import { encodeRequestFrame, type ResponseFields } from '../codec/client-protocol.js';
+import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../encoding/codec/client-hot-codec.js';
+import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';

@@ -2,7 +2,7 @@
 // read in between would show the old value. So a client with `consistency: 'stale'` remembers the
 // highest revision that its writes were answered with, and each stale read demands it.
 
-import { MINOR_WITH_MIRRORS, wire, type ResponseFields } from '../codec/client-protocol.js';
+import { MINOR_WITH_MIRRORS, wire, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ConsistencyOptions } from './options.js';
 

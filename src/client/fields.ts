@@ -1,5 +1,5 @@
 import { isUint8Array } from 'node:util/types';
-import { type RequestFields, type ResponseFields, wire } from '../codec/client-protocol.js';
+import { type RequestFields, type ResponseFields, wire } from '../encoding/codec/client-protocol.js';
 import { MAX_TTL_SECONDS } from './check-options.js';
 import { ClientError, invalid } from './errors.js';
 import { found } from './found.js';

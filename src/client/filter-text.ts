@@ -1,5 +1,5 @@
 import { isDate, isRegExp, isUint8Array } from 'node:util/types';
-import { jsonProblem, MAX_JSON_DEPTH } from '../codec/json-scan.js';
+import { jsonProblem, MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { invalid } from './errors.js';
 import { found, kindOf } from './found.js';
 import { pointerToken } from './json-value.js';

@@ -3,9 +3,9 @@
  * client.
  */
 import { NodeClock } from '../platform/node-clock.js';
-import { NodeNetwork, type NodeNetworkOptions } from '../platform/node-network.js';
+import { NodeNetwork, type NodeNetworkOptions } from '../platform/network/node-network.js';
 import { NodeRandom } from '../platform/node-random.js';
-import { problemOfCredentials } from '../platform/secure-sockets.js';
+import { problemOfCredentials } from '../platform/network/secure-sockets.js';
 import { BinaryClient } from './client.js';
 import { invalid } from './errors.js';
 import type { ClientOptions, TlsFiles, Token } from './options.js';

@@ -1,4 +1,4 @@
-import { MAX_JSON_DEPTH } from '../codec/json-scan.js';
+import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { ClientError } from './errors.js';
 import { found, kindOf } from './found.js';
 import { warnOnce } from './warnings.js';

@@ -1,4 +1,4 @@
-import type { ResponseFields } from '../codec/client-protocol.js';
+import type { ResponseFields } from '../encoding/codec/client-protocol.js';
 import { parsed, rawEntry } from './fields.js';
 import type { KeyVersion, RawKeyVersion } from './results.js';
 

@@ -1,6 +1,6 @@
 import { xxHash32 } from '../base/hash.js';
 import { partitionOf } from '../base/placement.js';
-import { encodeRequestFrame, type ResponseFields } from '../codec/client-protocol.js';
+import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { UnavailableError } from './errors.js';

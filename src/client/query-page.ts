@@ -1,7 +1,7 @@
 // Reads the JSON of a page of a query. JSON.parse would round the numbers of its values.
 
 import { CairnError } from '../base/errors.js';
-import { JsonScanner } from '../codec/json-scan.js';
+import { JsonScanner } from '../encoding/codec/json-scan.js';
 import { ClientError } from './errors.js';
 import { JSON_TYPE, NO_BYTES } from './fields.js';
 import type { RawRangeItem } from './results.js';

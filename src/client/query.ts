@@ -2,7 +2,7 @@
 // timestamp and the position, so any node can answer the next page, and a lost page is asked again.
 
 import type { ExplanationJson } from '../base/query-json.js';
-import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../codec/client-protocol.js';
+import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../encoding/codec/client-protocol.js';
 import type { Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import { checkMembers, MAX_DELAY_MS, OPTIONS, type RuleSet } from './check-options.js';

@@ -1,5 +1,5 @@
 import { keyBehind, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
-import { encodeRequestFrame } from '../codec/client-protocol.js';
+import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import type { Calls } from './calls.js';
 import { ClientError, ConflictError, invalid } from './errors.js';
 import { bytesOf, NO_BYTES, wanted } from './fields.js';

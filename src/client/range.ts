@@ -1,7 +1,7 @@
 import { compareBytes } from '../base/bytes.js';
 import type { KeyGroups } from '../base/key-groups.js';
 import { keyBehind, successorOfPrefix } from '../base/key-ranges.js';
-import { type ResponseFields, encodeRequestFrame } from '../codec/client-protocol.js';
+import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, UnavailableError, mayHelpToLeave, retryAfterMs } from './errors.js';

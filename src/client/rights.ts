@@ -1,5 +1,5 @@
 import { ALL_KEYS, disjoint } from '../base/key-ranges.js';
-import { encodeRequestFrame } from '../codec/client-protocol.js';
+import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { ClientError } from './errors.js';
 import { NO_BYTES, wanted } from './fields.js';
 import type { CallOptions } from './options.js';

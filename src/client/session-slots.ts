@@ -1,4 +1,4 @@
-import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES, type WriteName } from '../codec/client-hot-codec.js';
+import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import type { Random } from '../ports/random.js';
 
 /** One slot of a client: the name of the write that has it. */

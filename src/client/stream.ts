@@ -1,4 +1,4 @@
-import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../codec/client-protocol.js';
+import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Call, Channel } from './channel.js';
 import { type ClientError, DeadlineError, UnavailableError, clientError } from './errors.js';

@@ -1,4 +1,9 @@
-import { encodeRequestFrame, wire, type RequestFields, type ResponseFields } from '../codec/client-protocol.js';
+import {
+  encodeRequestFrame,
+  wire,
+  type RequestFields,
+  type ResponseFields,
+} from '../encoding/codec/client-protocol.js';
 import type { Calls } from './calls.js';
 import { COMPARES, OPERATIONS, OPTIONS, checkMembers } from './check-options.js';
 import { ClientError } from './errors.js';

@@ -1,10 +1,10 @@
-import type { WriteName } from '../codec/client-hot-codec.js';
+import type { WriteName } from '../encoding/codec/client-hot-codec.js';
 import {
   MINOR_WITHOUT_SESSIONS,
   type ResponseFields,
   encodeRequestFrame,
   errorFromWire,
-} from '../codec/client-protocol.js';
+} from '../encoding/codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Call, Channel } from './channel.js';
 import {

@@ -1,5 +1,5 @@
 import { keyBehind } from '../base/key-ranges.js';
-import { wire, encodeRequestFrame, type ResponseFields } from '../codec/client-protocol.js';
+import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import type { ConsistencyFields } from './consistency.js';

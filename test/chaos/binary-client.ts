@@ -1,6 +1,6 @@
 import { CairnClient, ClientError, ConflictError, type WriteOptions } from '../../src/client/index.js';
-import type { Condition, Outcome } from '../sim/checkers/operation.js';
-import type { BatchEntry, ClusterClient, ScanOutcome, StaleOutcome } from '../sim/cluster/cluster-client.js';
+import type { Condition, Outcome } from '../../sim/checkers/operation.js';
+import type { BatchEntry, ClusterClient, ScanOutcome, StaleOutcome } from '../../sim/cluster/cluster-client.js';
 
 const ANSWER_LIMIT_MS = 4000;
 

@@ -1,6 +1,6 @@
 import type { Prng } from '../../src/base/prng.js';
-import type { Operation, Outcome } from '../sim/checkers/operation.js';
-import type { ClusterClient } from '../sim/cluster/cluster-client.js';
+import type { Operation, Outcome } from '../../sim/checkers/operation.js';
+import type { ClusterClient } from '../../sim/cluster/cluster-client.js';
 import type { RestOfGeneration } from './generation.js';
 import { sleep } from './system.js';
 import { ChaosViolation } from './violation.js';

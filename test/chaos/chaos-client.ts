@@ -1,6 +1,12 @@
 import type { Prng } from '../../src/base/prng.js';
-import type { Condition, Outcome } from '../sim/checkers/operation.js';
-import type { BatchEntry, ClusterClient, ScanOutcome, ScanRange, StaleOutcome } from '../sim/cluster/cluster-client.js';
+import type { Condition, Outcome } from '../../sim/checkers/operation.js';
+import type {
+  BatchEntry,
+  ClusterClient,
+  ScanOutcome,
+  ScanRange,
+  StaleOutcome,
+} from '../../sim/cluster/cluster-client.js';
 
 /** What clients were told, counted. */
 export class Tally {

@@ -10,8 +10,8 @@ import {
   RECORD_HEADER_BYTES,
   RECORD_MAGIC,
   recordBodyBytes,
-} from '../../src/log/format.js';
-import { parseLogFileName } from '../../src/log/file-names.js';
+} from '../../src/storage/log/format.js';
+import { parseLogFileName } from '../../src/storage/log/file-names.js';
 
 /**
  * The share of a table in front of its index and footer. A flipped byte there damages one block,

@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { keyLine } from '../../src/codec/encryption-keys.js';
-import { testKey } from '../codec/test-keys.js';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
+import { testKey } from '../encoding/codec/test-keys.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
-import { WatchedNode } from '../node/watched-node.js';
+import { WatchedNode } from '../server/node/watched-node.js';
 import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.js';
 import { runCli, type Ran } from './run-cli.js';
 

@@ -8,7 +8,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { run } from '../../src/cli/program.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
-import { startServer } from '../api/binary/harness.js';
+import { startServer } from '../server/api/binary/harness.js';
 import { runCli, type Ran } from './run-cli.js';
 
 /** A command that talks to the node on this port, unless it names another one. */

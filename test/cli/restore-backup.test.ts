@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startFixture } from '../api/http/http-fixture.js';
-import { peopledAccess } from '../access/memory-access.js';
-import { startServer } from '../api/binary/harness.js';
-import { deletion, folderOf, MemoryBackup, put } from '../backup/backup-fixture.js';
-import { NEVER } from '../../src/commands/command.js';
-import { hashKey } from '../../src/commands/key.js';
-import type { MemoryService } from '../service/memory-service.js';
+import { startFixture } from '../server/api/http/http-fixture.js';
+import { peopledAccess } from '../database/access/memory-access.js';
+import { startServer } from '../server/api/binary/harness.js';
+import { deletion, folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
+import { NEVER } from '../../src/database/commands/command.js';
+import { hashKey } from '../../src/database/commands/key.js';
+import type { MemoryService } from '../database/service/memory-service.js';
 import { runCli, type Ran } from './run-cli.js';
 
 interface Node {

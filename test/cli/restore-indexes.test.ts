@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startFixture } from '../api/http/http-fixture.js';
-import { memoryIndexes } from '../api/http/memory-indexes.js';
-import { folderOf, MemoryBackup, put } from '../backup/backup-fixture.js';
+import { startFixture } from '../server/api/http/http-fixture.js';
+import { memoryIndexes } from '../server/api/http/memory-indexes.js';
+import { folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
 import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { WatchedNode } from '../node/watched-node.js';
+import { WatchedNode } from '../server/node/watched-node.js';
 import { runCli, type Ran } from './run-cli.js';
 
 const { running } = await WatchedNode.shared();

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { folderOf, MemoryBackup, put } from '../backup/backup-fixture.js';
+import { folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
-import { WatchedNode } from '../node/watched-node.js';
+import { WatchedNode } from '../server/node/watched-node.js';
 import { runCli, type Ran } from './run-cli.js';
 
 const SCHEMA = '{"required":["name"]}';

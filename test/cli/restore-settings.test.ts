@@ -3,10 +3,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { settingsOf } from '../../src/backup/format/settings.js';
-import { defineSetting } from '../../src/cluster/settings.js';
+import { settingsOf } from '../../src/streams/backup/format/settings.js';
+import { defineSetting } from '../../src/replication/cluster/settings.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
-import { WatchedNode } from '../node/watched-node.js';
+import { WatchedNode } from '../server/node/watched-node.js';
 import { runCli } from './run-cli.js';
 
 const MOTTO = defineSetting<{ readonly epoch: number; readonly text: string }>({

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { retryingTarget } from '../../src/cli/commands/backup/retrying-target.js';
 import type { Clock } from '../../src/ports/clock.js';
-import { MemoryTarget } from '../sim/ports/memory-target.js';
+import { MemoryTarget } from '../../sim/ports/memory-target.js';
 
 /** Reads a file of a target that fails until `backMs`. Each timer fires at once, and moves the time. */
 async function read(backMs: number, mayPass: boolean): Promise<{ found: string; said: number; tookMs: number }> {

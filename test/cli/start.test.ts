@@ -43,7 +43,7 @@ test('get loads the client and commander, nothing of the server', (t) => {
   // Nobody listens on port 1: all modules are loaded before that is found.
   const files = loadedBy(t, ['get', 'a', '--endpoints', '127.0.0.1:1']);
   // From config/ come the names of variables alone, without the options of a node.
-  assert.ok(!modulesIn(files).includes('dist/src/config/options.js'));
+  assert.ok(!modulesIn(files).includes('dist/src/server/config/options.js'));
   const folders = new Set(modulesIn(files).map((module) => module.split('/')[2]!));
   assert.deepEqual([...folders].toSorted(), ['base', 'cli', 'client', 'codec', 'config', 'platform', 'ports']);
   // protobufjs brings the small packages.

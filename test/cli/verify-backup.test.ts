@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { deletion, folderOf, MemoryBackup, put } from '../backup/backup-fixture.js';
+import { deletion, folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { runCli } from './run-cli.js';
 

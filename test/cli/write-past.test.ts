@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PastState } from '../../src/backup/restore/past-state.js';
-import { planRestore } from '../../src/backup/restore/restore-plan.js';
+import { PastState } from '../../src/streams/backup/restore/past-state.js';
+import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
 import { writePast } from '../../src/cli/commands/backup/write-past.js';
 import { CairnClient } from '../../src/client/index.js';
-import { startServer } from '../api/binary/harness.js';
-import { compressor, deletion, MemoryBackup, put } from '../backup/backup-fixture.js';
+import { startServer } from '../server/api/binary/harness.js';
+import { compressor, deletion, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
 
 test('a state of several spans is written whole, to a new cluster and to one with keys', async (t) => {
   const target = new MemoryBackup()

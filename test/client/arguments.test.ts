@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { startServer } from '../api/binary/harness.js';
+import { startServer } from '../server/api/binary/harness.js';
 import type { CallReport } from './hostile-calls.js';
 
 const HOSTILE_CALLS = fileURLToPath(new URL('./hostile-calls.js', import.meta.url));

@@ -17,13 +17,13 @@ import {
   type ClientOptions,
   type RawRangeItem,
 } from '../../src/client/index.js';
-import { encodeResponseFrame } from '../../src/codec/client-protocol.js';
+import { encodeResponseFrame } from '../../src/encoding/codec/client-protocol.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeNetwork } from '../../src/platform/node-network.js';
-import { Metrics } from '../../src/observability/metrics.js';
-import { TcpServer } from '../../src/api/binary/tcp-server.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
+import { Metrics } from '../../src/server/observability/metrics.js';
+import { TcpServer } from '../../src/server/api/binary/tcp-server.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../api/binary/harness.js';
+import { ManualClock, startServer } from '../server/api/binary/harness.js';
 import { proxy } from './proxy.js';
 
 function clientFor(t: TestContext, port: number, options: Partial<ClientOptions> = {}): CairnClient {

@@ -5,9 +5,9 @@ import type { Channel } from '../../src/client/channel.js';
 import { LINEARIZABLE, understoodBy } from '../../src/client/consistency.js';
 import { CairnClient, ConflictError, InvalidRequestError, MirrorError } from '../../src/client/index.js';
 import type { ClientOptions } from '../../src/client/options.js';
-import type { ReadOptions } from '../../src/reads/scan.js';
-import { startServer } from '../api/binary/harness.js';
-import type { MemoryService } from '../service/memory-service.js';
+import type { ReadOptions } from '../../src/database/reads/scan.js';
+import { startServer } from '../server/api/binary/harness.js';
+import type { MemoryService } from '../database/service/memory-service.js';
 
 /** The revision that a stale read has demanded. */
 type Demand = number | 'linearizable';

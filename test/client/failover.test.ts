@@ -11,10 +11,10 @@ import {
   UnavailableError,
   type ClientOptions,
 } from '../../src/client/index.js';
-import { encodeResponseFrame } from '../../src/codec/client-protocol.js';
-import { NodeNetwork } from '../../src/platform/node-network.js';
+import { encodeResponseFrame } from '../../src/encoding/codec/client-protocol.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../api/binary/harness.js';
+import { ManualClock, startServer } from '../server/api/binary/harness.js';
 
 const HELLO = encodeResponseFrame({ id: 1, hello: { magic: 0x4e52_4943, versionMajor: 1, nodeId: 'silent' } });
 

@@ -8,7 +8,7 @@ import { Keyv as Keyv6 } from 'keyv6';
 import { CairnClient, UnavailableError } from '../../src/client/index.js';
 import { KeyvCairn } from '../../src/client/keyv.js';
 import type { RunningNode } from '../../src/main.js';
-import { startServer } from '../api/binary/harness.js';
+import { startServer } from '../server/api/binary/harness.js';
 import { until } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { hashKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/database/commands/key.js';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { CairnClient } from '../../src/client/index.js';
-import { peopledAccess, type MemoryAccess } from '../access/memory-access.js';
-import { startServer, type Running } from '../api/binary/harness.js';
+import { peopledAccess, type MemoryAccess } from '../database/access/memory-access.js';
+import { startServer, type Running } from '../server/api/binary/harness.js';
 
 const PARTITIONS = 64;
 const KEYS = Array.from({ length: 40 }, (_, i) => `key:${i}`);

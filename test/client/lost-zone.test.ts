@@ -11,15 +11,15 @@ import {
   PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
-} from '../../src/codec/client-protocol.js';
-import { FrameSplitter } from '../../src/codec/frame.js';
+} from '../../src/encoding/codec/client-protocol.js';
+import { FrameSplitter } from '../../src/encoding/codec/frame.js';
 import type { Connection } from '../../src/ports/network.js';
 import { keyOfEachPartition } from '../integration/partition-keys.js';
-import { uniform } from '../sim/ports/delay.js';
-import { Scheduler } from '../sim/ports/scheduler.js';
-import { SimClock } from '../sim/ports/sim-clock.js';
-import { SimNetwork } from '../sim/ports/sim-network.js';
-import { SimRandom } from '../sim/ports/sim-random.js';
+import { uniform } from '../../sim/ports/delay.js';
+import { Scheduler } from '../../sim/ports/scheduler.js';
+import { SimClock } from '../../sim/ports/sim-clock.js';
+import { SimNetwork } from '../../sim/ports/sim-network.js';
+import { SimRandom } from '../../sim/ports/sim-random.js';
 
 const PORT = 9090;
 const ZONE_A = ['a1', 'a2', 'a3'];

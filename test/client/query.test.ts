@@ -4,11 +4,11 @@ import net from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { CairnClient, QueryError, type ClientOptions, type QueryOptions } from '../../src/client/index.js';
-import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../src/codec/client-protocol.js';
-import { startServer } from '../api/binary/harness.js';
-import { heldQueries } from '../api/held-queries.js';
+import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../src/encoding/codec/client-protocol.js';
+import { startServer } from '../server/api/binary/harness.js';
+import { heldQueries } from '../server/api/held-queries.js';
 import { afterwards, until } from '../integration/data-directory.js';
-import { WatchedNode } from '../node/watched-node.js';
+import { WatchedNode } from '../server/node/watched-node.js';
 import { proxy } from './proxy.js';
 
 const node = await WatchedNode.shared();

@@ -4,11 +4,11 @@ import net from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { BinaryClient } from '../../src/client/client.js';
 import { AuthError, CairnClient, UnavailableError } from '../../src/client/index.js';
-import { encodeResponseFrame, type ResponseFields } from '../../src/codec/client-protocol.js';
-import { loadConfig } from '../../src/config/load.js';
-import { NodeNetwork } from '../../src/platform/node-network.js';
+import { encodeResponseFrame, type ResponseFields } from '../../src/encoding/codec/client-protocol.js';
+import { loadConfig } from '../../src/server/config/load.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../api/binary/harness.js';
+import { ManualClock, startServer } from '../server/api/binary/harness.js';
 
 /** A node that answers the hello so, and hears each later request. Returns its endpoint. */
 async function scriptedNode(

@@ -4,9 +4,9 @@ import { AuthError, CairnClient, InvalidRequestError, type ClientOptions } from 
 import { KeyvCairn } from '../../src/client/keyv.js';
 import { cairnDriver } from '../../src/client/unstorage.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
-import { peopledAccess, type MemoryAccess } from '../access/memory-access.js';
-import { startServer } from '../api/binary/harness.js';
-import { GuardedNode } from '../node/guarded-node.js';
+import { peopledAccess, type MemoryAccess } from '../database/access/memory-access.js';
+import { startServer } from '../server/api/binary/harness.js';
+import { GuardedNode } from '../server/node/guarded-node.js';
 import { proxy } from './proxy.js';
 
 type Token = Exclude<ClientOptions['token'], string | undefined>;

@@ -9,9 +9,9 @@ import {
   InvalidRequestError,
   type Transaction,
 } from '../../src/client/index.js';
-import { NodeNetwork } from '../../src/platform/node-network.js';
-import { ManualClock, startServer } from '../api/binary/harness.js';
-import type { MemoryService } from '../service/memory-service.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
+import { ManualClock, startServer } from '../server/api/binary/harness.js';
+import type { MemoryService } from '../database/service/memory-service.js';
 
 async function clientOf(t: TestContext): Promise<{ client: CairnClient; service: MemoryService }> {
   const { server, service } = await startServer(t);

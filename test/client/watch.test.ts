@@ -8,12 +8,12 @@ import {
   type WatchEvent,
 } from '../../src/client/index.js';
 import { BinaryClient } from '../../src/client/client.js';
-import { NodeNetwork } from '../../src/platform/node-network.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../api/binary/harness.js';
+import { ManualClock, startServer } from '../server/api/binary/harness.js';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
-import { WatchedNode } from '../node/watched-node.js';
+import { WatchedNode } from '../server/node/watched-node.js';
 import { proxy } from './proxy.js';
 
 const node = await WatchedNode.shared();

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { keyName } from '../../src/base/key-id.js';
-import { keyLine } from '../../src/codec/encryption-keys.js';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import type { NodeViews } from '../../src/console/api/cluster-answers.js';
-import { testKey } from '../codec/test-keys.js';
+import { testKey } from '../encoding/codec/test-keys.js';
 import { NO_BROWSER, openConsole } from './console-page.js';
 
 test("the cluster page shows each node's key, and the bytes left of a rotation", { skip: NO_BROWSER }, async (t) => {

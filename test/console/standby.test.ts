@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { keyLine, masterKey } from '../../src/codec/encryption-keys.js';
+import { keyLine, masterKey } from '../../src/encoding/codec/encryption-keys.js';
 import { done, ready, type Ports } from '../cli/commands/mirror/secured-source.js';
 import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { DEFAULT_FEED_TUNING } from '../../src/feeds/tuning.js';
+import { DEFAULT_FEED_TUNING } from '../../src/streams/feeds/tuning.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
 import { NODES } from '../integration/cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';

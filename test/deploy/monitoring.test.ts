@@ -3,7 +3,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
-import { startReceiver } from '../api/webhook-receiver.js';
+import { startReceiver } from '../server/api/webhook-receiver.js';
 import { afterwards, SMALL, temporaryDirectory, until, valueOf } from '../integration/data-directory.js';
 import { call, keepAliveAgent } from '../integration/http-call.js';
 import { startInProcess } from '../integration/node-in-process.js';

@@ -6,9 +6,9 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test from 'node:test';
 import { parse } from 'yaml';
-import { OPTIONS } from '../../src/config/options.js';
-import { loadConfig } from '../../src/config/load.js';
-import { environmentName, isOfOthers } from '../../src/config/option-names.js';
+import { OPTIONS } from '../../src/server/config/options.js';
+import { loadConfig } from '../../src/server/config/load.js';
+import { environmentName, isOfOthers } from '../../src/server/config/option-names.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { FREE_PORTS } from '../integration/server-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
@@ -39,8 +39,8 @@ test('every CAIRN_ variable of the project is an option, or one of others that a
     'workers',
     'test/chaos',
     'test/integration',
-    'test/raft',
-    'test/sim',
+    'test/replication/raft',
+    'sim',
   ];
   for (const file of [...folders.flatMap(below), 'README.md', 'Dockerfile', 'compose.yaml']) {
     for (const [name] of read(file).matchAll(/\bCAIRN_[A-Z_]*[A-Z]\b/g)) {

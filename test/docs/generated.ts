@@ -1,7 +1,7 @@
 // The reference pages whose tables come from the code. `npm run docs` writes them, and a test compares them.
 import assert from 'node:assert/strict';
-import type { OptionDefinition } from '../../src/config/option-definition.js';
-import { OPTIONS } from '../../src/config/options.js';
+import type { OptionDefinition } from '../../src/server/config/option-definition.js';
+import { OPTIONS } from '../../src/server/config/options.js';
 import { describeNode } from '../surface/running-node.js';
 import { read } from './pages.js';
 

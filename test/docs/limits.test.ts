@@ -1,34 +1,39 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { LOGIN_MS, MAX_TOKEN_MS } from '../../src/access/auth-config.js';
-import { DEFAULT_TCP_LIMITS } from '../../src/api/binary/limits.js';
-import { MAX_NODES, MAX_WEIGHT } from '../../src/cluster/members/cluster-map.js';
-import { MAX_JSON_DEPTH } from '../../src/codec/json-scan.js';
-import { MAX_TTL_SECONDS } from '../../src/commands/command.js';
-import { MAX_READ_BYTES, MAX_PART_READ_BYTES } from '../../src/commands/effort.js';
-import { MAX_BATCH_KEYS } from '../../src/commands/write-limits.js';
-import { loadConfig } from '../../src/config/load.js';
-import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/feeds/definition.js';
-import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/json/filter/parse-filter.js';
-import { MAX_REGEX_INSTRUCTIONS } from '../../src/json/filter/regex.js';
-import { MAX_PATCH_MEMBERS } from '../../src/json/merge-patch.js';
-import { MAX_PATCH_OPERATIONS } from '../../src/json/operations.js';
-import { MAX_COMPUTED, MAX_GROUP_PATHS, MAX_SORT_PATHS, MAX_TIMEOUT_SECONDS } from '../../src/json/query/request.js';
-import { MAX_VIOLATIONS } from '../../src/json/schema/check-run.js';
-import { MAX_SCHEMA_BYTES } from '../../src/json/schema/compile.js';
-import { MAX_CONTENT_TYPE_BYTES } from '../../src/lsm/record.js';
-import { MAX_USER_KEY_BYTES } from '../../src/lsm/row-key.js';
-import { MAX_PLUGIN_CALL_BYTES, MAX_PLUGIN_CALLS } from '../../src/node/plugins/calls-under-way.js';
-import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugin-output.js';
-import { MAX_LINES_PER_SECOND } from '../../src/plugin/plugin-log.js';
-import { MAX_SETUP_MS } from '../../src/plugin/plugin-runtime.js';
-import { TIMINGS } from '../../src/plugin/triggers/timings.js';
+import { LOGIN_MS, MAX_TOKEN_MS } from '../../src/database/access/auth-config.js';
+import { DEFAULT_TCP_LIMITS } from '../../src/server/api/binary/limits.js';
+import { MAX_NODES, MAX_WEIGHT } from '../../src/replication/cluster/members/cluster-map.js';
+import { MAX_JSON_DEPTH } from '../../src/encoding/codec/json-scan.js';
+import { MAX_TTL_SECONDS } from '../../src/database/commands/command.js';
+import { MAX_READ_BYTES, MAX_PART_READ_BYTES } from '../../src/database/commands/effort.js';
+import { MAX_BATCH_KEYS } from '../../src/database/commands/write-limits.js';
+import { loadConfig } from '../../src/server/config/load.js';
+import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/streams/feeds/definition.js';
+import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/encoding/json/filter/parse-filter.js';
+import { MAX_REGEX_INSTRUCTIONS } from '../../src/encoding/json/filter/regex.js';
+import { MAX_PATCH_MEMBERS } from '../../src/encoding/json/merge-patch.js';
+import { MAX_PATCH_OPERATIONS } from '../../src/encoding/json/operations.js';
+import {
+  MAX_COMPUTED,
+  MAX_GROUP_PATHS,
+  MAX_SORT_PATHS,
+  MAX_TIMEOUT_SECONDS,
+} from '../../src/encoding/json/query/request.js';
+import { MAX_VIOLATIONS } from '../../src/encoding/json/schema/check-run.js';
+import { MAX_SCHEMA_BYTES } from '../../src/encoding/json/schema/compile.js';
+import { MAX_CONTENT_TYPE_BYTES } from '../../src/storage/lsm/record.js';
+import { MAX_USER_KEY_BYTES } from '../../src/storage/lsm/row-key.js';
+import { MAX_PLUGIN_CALL_BYTES, MAX_PLUGIN_CALLS } from '../../src/plugins/host/calls-under-way.js';
+import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugins/plugin-output.js';
+import { MAX_LINES_PER_SECOND } from '../../src/plugins/runtime/plugin-log.js';
+import { MAX_SETUP_MS } from '../../src/plugins/runtime/plugin-runtime.js';
+import { TIMINGS } from '../../src/plugins/runtime/triggers/timings.js';
 import { MAX_LOADED_MODELS } from '../../src/plugins/models/runtime/lane.js';
 import { MAX_MODEL_BYTES } from '../../src/plugins/models/store/keys.js';
 import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
-import { MAX_RUNNING_QUERIES } from '../../src/queries/queries.js';
-import { MAX_INDEX_FIELDS, MAX_INDEXES, MAX_INDEXES_OVER_KEY } from '../../src/schemas/index-definitions.js';
+import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.js';
+import { MAX_INDEX_FIELDS, MAX_INDEXES, MAX_INDEXES_OVER_KEY } from '../../src/database/schemas/index-definitions.js';
 import { tableRows } from './pages.js';
 
 const UNITS: Readonly<Record<string, number>> = { KiB: 1 << 10, MiB: 1 << 20, minutes: 60, hours: 3600, days: 86_400 };

@@ -8,9 +8,9 @@ import { brokenLinks, linksOf } from './links.js';
 import { read } from './pages.js';
 
 const root = projectRoot();
-const FOLDERS = ['.ci', 'bench', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'src', 'test', 'workers'];
+const FOLDERS = ['.ci', 'bench', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'sim', 'src', 'test', 'workers'];
 /** These have the files of earlier releases and of other people, or what a build writes. */
-const FOREIGN = /^(test\/fixtures\/[^/]+\/|test\/data\/|src\/codec\/generated\/)/;
+const FOREIGN = /^(test\/fixtures\/[^/]+\/|test\/data\/|src\/encoding\/codec\/generated\/)/;
 
 function filesIn(folder: string): string[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {

@@ -24,7 +24,7 @@ const TYPED = `
   export const put = cairn.put('a', 1, { tll: 5 });`;
 
 /** Folders of src/ that the client shares with the server. */
-const SHARED = /^node_modules\/cairn-kv\/dist\/src\/(?:base|client|codec|json|platform|ports)\//;
+const SHARED = /^node_modules\/cairn-kv\/dist\/src\/(?:base|client|encoding|platform|ports)\//;
 
 /**
  * Starts a node with `command`, loads its console, and stores a key in each way in which a program can

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSyn
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
-import { LogLines } from '../api/log-lines.js';
+import { LogLines } from '../server/api/log-lines.js';
 import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
 import { refusal, startInProcess } from './node-in-process.js';
 import { startServer } from './server-process.js';

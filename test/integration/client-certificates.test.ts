@@ -11,7 +11,7 @@ import {
 } from '../../src/cli/commands/admin/make-certificate.js';
 import { AuthError, CairnClient, type ClientOptions } from '../../src/client/index.js';
 import { runCli } from '../cli/run-cli.js';
-import { GuardedNode } from '../node/guarded-node.js';
+import { GuardedNode } from '../server/node/guarded-node.js';
 import { temporaryDirectory } from './data-directory.js';
 
 const HOUR = 1 / 24;

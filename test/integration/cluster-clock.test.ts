@@ -7,7 +7,7 @@ import { keyOfEachPartition } from './partition-keys.js';
 import { compilePreload, preloadObstacle, SHIFTED_CLOCK_SOURCE } from './preload.js';
 
 const DAY_SECONDS = 86_400;
-/** As in src/groups/revision-clock.ts. */
+/** As in src/replication/groups/revision-clock.ts. */
 const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
 const REVISIONS_PER_MS = 4096;
 /** Half a second, and what the clocks of one machine's processes and a crash may add. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
+import type { ClusterStatus } from '../../src/server/api/management/cluster-status.js';
 import { CairnClient, type HeldLock } from '../../src/client/index.js';
-import { hashKey } from '../../src/commands/key.js';
+import { hashKey } from '../../src/database/commands/key.js';
 import { Cluster, NODES } from './cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 

@@ -5,7 +5,7 @@ import type { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { crc32c } from '../../src/codec/crc32c.js';
+import { crc32c } from '../../src/encoding/codec/crc32c.js';
 import { call, type Answer } from './http-call.js';
 
 /**

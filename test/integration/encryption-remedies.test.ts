@@ -4,10 +4,10 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { keyName } from '../../src/base/key-id.js';
-import { keyLine } from '../../src/codec/encryption-keys.js';
-import { readNodeKeys } from '../../src/platform/read-keys.js';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
+import { readNodeKeys } from '../../src/platform/secrets/read-keys.js';
 import { runCli, type Ran } from '../cli/run-cli.js';
-import { testKey } from '../codec/test-keys.js';
+import { testKey } from '../encoding/codec/test-keys.js';
 import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
 import { refusal, startInProcess } from './node-in-process.js';
 

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
-import { IssuerKey, startJwksServer } from '../access/jwks-server.js';
-import { AUDIENCE, ISSUER } from '../access/strange-tokens.js';
+import { IssuerKey, startJwksServer } from '../database/access/jwks-server.js';
+import { AUDIENCE, ISSUER } from '../database/access/strange-tokens.js';
 import { Cluster } from './cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 

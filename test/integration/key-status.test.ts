@@ -3,13 +3,13 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
-import type { ClusterStatus } from '../../src/api/management/cluster-status.js';
-import type { NodeStatuses } from '../../src/api/management/node-statuses.js';
+import type { ClusterStatus } from '../../src/server/api/management/cluster-status.js';
+import type { NodeStatuses } from '../../src/server/api/management/node-statuses.js';
 import { keyName } from '../../src/base/key-id.js';
-import { keyLine } from '../../src/codec/encryption-keys.js';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import type { RunningNode } from '../../src/main.js';
 import { runCli } from '../cli/run-cli.js';
-import { testKey } from '../codec/test-keys.js';
+import { testKey } from '../encoding/codec/test-keys.js';
 import { afterwards, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
 import { refusal, startInProcess } from './node-in-process.js';
 

@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { encodeRequestFrame, PROTOCOL_MAGIC } from '../../src/codec/client-protocol.js';
+import { encodeRequestFrame, PROTOCOL_MAGIC } from '../../src/encoding/codec/client-protocol.js';
 import { inParallel, put, SMALL, until, valueOf } from './data-directory.js';
 import { call, keepAliveAgent, member } from './http-call.js';
 import { startServer, type ServerProcess } from './server-process.js';

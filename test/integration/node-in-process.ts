@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { CairnError } from '../../src/base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../src/base/logger.js';
-import { loadConfig } from '../../src/config/load.js';
+import { loadConfig } from '../../src/server/config/load.js';
 import { startNode, type RunningNode } from '../../src/main.js';
 import { CHEAP_START, FREE_PORTS } from './server-process.js';
 

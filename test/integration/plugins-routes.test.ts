@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fetchNode } from '../../src/cli/connect/fetch-node.js';
-import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugin/start-plugin-node.js';
+import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugins/runtime/start-plugin-node.js';
 import { CertificateFolder } from './certificate-folder.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PluginJson } from '../../src/base/plugin-json.js';
-import { listProcesses } from '../../src/platform/process-list.js';
-import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugin/start-plugin-node.js';
+import { listProcesses } from '../../src/platform/child-processes/process-list.js';
+import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugins/runtime/start-plugin-node.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 
 const FLAGS = ['--partitions', '4', '--request-timeout', '60s'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isRemote, LACKS_SCHEMA_SUITE, schemaGroups } from '../json/schema/suite.js';
+import { isRemote, LACKS_SCHEMA_SUITE, schemaGroups } from '../encoding/json/schema/suite.js';
 import { temporaryDirectory } from './data-directory.js';
 import { startInProcess } from './node-in-process.js';
 

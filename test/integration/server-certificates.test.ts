@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Loopback } from '../../bench/runner/loopback.js';
 import { CairnClient } from '../../src/client/index.js';
-import { NodeNetwork } from '../../src/platform/node-network.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import { runCli } from '../cli/run-cli.js';
 import { CertificateFolder } from './certificate-folder.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';

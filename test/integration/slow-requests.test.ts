@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
-import { LogLines } from '../api/log-lines.js';
+import { LogLines } from '../server/api/log-lines.js';
 import { afterwards, SMALL, temporaryDirectory } from './data-directory.js';
 import { startInProcess } from './node-in-process.js';
 

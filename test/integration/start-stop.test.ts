@@ -5,7 +5,7 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { HIGHEST_VERSION } from '../../src/base/versions.js';
-import { crc32c } from '../../src/codec/crc32c.js';
+import { crc32c } from '../../src/encoding/codec/crc32c.js';
 import { afterwards, inParallel, listing, put, SMALL, temporaryDirectory, until, valueOf } from './data-directory.js';
 import { call, keepAliveAgent, member } from './http-call.js';
 import { refusal, startInProcess } from './node-in-process.js';

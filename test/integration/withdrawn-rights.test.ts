@@ -5,10 +5,10 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { IssuerKey } from '../access/jwks-server.js';
-import { AUDIENCE, ISSUER } from '../access/strange-tokens.js';
-import { bytes, RawClient } from '../api/binary/harness.js';
-import { startPluginNode, type PluginNode } from '../plugin/start-plugin-node.js';
+import { IssuerKey } from '../database/access/jwks-server.js';
+import { AUDIENCE, ISSUER } from '../database/access/strange-tokens.js';
+import { bytes, RawClient } from '../server/api/binary/harness.js';
+import { startPluginNode, type PluginNode } from '../plugins/runtime/start-plugin-node.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
 
 const PLUGIN = `export default (plugin) => plugin.trigger('log', { prefix: 'k' }, (changes) => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { keepTicksFast } from '../../src/platform/fast-ticks.js';
-import { probeHandles } from '../../src/platform/plain-sockets.js';
+import { keepTicksFast } from '../../src/platform/process/fast-ticks.js';
+import { probeHandles } from '../../src/platform/network/plain-sockets.js';
 
 /** Runs `program` in a process whose Node.js was altered by `change`, and returns its output. */
 function withOtherNode(change: string, program: string): string {
@@ -15,12 +15,12 @@ function withOtherNode(change: string, program: string): string {
 }
 
 const ECHO = `
-  const network = new (await load('node-network')).NodeNetwork();
+  const network = new (await load('network/node-network')).NodeNetwork();
   const { port } = await network.listen('127.0.0.1', 0, (accepted) => (accepted.onData = (chunk) => accepted.write(chunk)));
   const client = await network.connect('127.0.0.1', port);
   client.write(Buffer.from('hello'));
   const echo = await new Promise((resolve) => (client.onData = resolve));
-  process.stdout.write(echo + ' ' + (await (await load('plain-sockets')).probeHandles()), () => process.exit());`;
+  process.stdout.write(echo + ' ' + (await (await load('network/plain-sockets')).probeHandles()), () => process.exit());`;
 
 test('this Node.js has the undocumented parts that make Cairn faster', async () => {
   assert.deepEqual([await probeHandles(), await keepTicksFast()], [true, true]);
@@ -41,7 +41,7 @@ for (const [behaviour, body] of Object.entries({
 test('a Node.js with other ticks and without late flags causes no error', () => {
   const change = 'async_hooks.executionAsyncResource = () => ({}); v8.setFlagsFromString = () => {}';
   const program = `
-    (await load('garbage-collector')).garbageCollector()();
-    process.stdout.write(String(await (await load('fast-ticks')).keepTicksFast()));`;
+    (await load('process/garbage-collector')).garbageCollector()();
+    process.stdout.write(String(await (await load('process/fast-ticks')).keepTicksFast()));`;
   assert.equal(withOtherNode(change, program), 'false');
 });

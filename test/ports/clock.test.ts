@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import type { Clock } from '../../src/ports/clock.js';
-import { Scheduler } from '../sim/ports/scheduler.js';
-import { SimClock } from '../sim/ports/sim-clock.js';
+import { Scheduler } from '../../sim/ports/scheduler.js';
+import { SimClock } from '../../sim/ports/sim-clock.js';
 import { clockConformance } from './clock-conformance.js';
 import { untilReal, type PortWorld } from './port-world.js';
 

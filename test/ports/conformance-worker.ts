@@ -1,4 +1,4 @@
-import { answerOf, type JobAnswer } from '../../src/platform/job-errors.js';
+import { answerOf, type JobAnswer } from '../../src/platform/threads/job-errors.js';
 import { conformanceFunctions } from './executor-jobs.js';
 
 /** The worker of the real executor under test. */

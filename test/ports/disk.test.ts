@@ -4,10 +4,10 @@ import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
-import { NodeDisk } from '../../src/platform/node-disk.js';
+import { NodeDisk } from '../../src/platform/disk/node-disk.js';
 import { DiskError } from '../../src/ports/disk.js';
-import { Scheduler } from '../sim/ports/scheduler.js';
-import { SimDisk } from '../sim/ports/sim-disk.js';
+import { Scheduler } from '../../sim/ports/scheduler.js';
+import { SimDisk } from '../../sim/ports/sim-disk.js';
 import { asAsynchronous, diskConformance, type DiskUnderTest, type DiskWorld } from './disk-conformance.js';
 import { untilReal } from './port-world.js';
 

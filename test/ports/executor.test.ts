@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
-import { PiscinaExecutor } from '../../src/platform/piscina-executor.js';
-import { Scheduler } from '../sim/ports/scheduler.js';
-import { SimExecutor, WorkerKilled, type JobFunctions } from '../sim/ports/sim-executor.js';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
+import { Scheduler } from '../../sim/ports/scheduler.js';
+import { SimExecutor, WorkerKilled, type JobFunctions } from '../../sim/ports/sim-executor.js';
 import { executorConformance } from './executor-conformance.js';
 import { conformanceFunctions, type ConformanceJobs } from './executor-jobs.js';
 import { untilReal } from './port-world.js';

@@ -16,8 +16,8 @@ import {
   writeNewFile,
   writeNewFileSync,
 } from '../../src/ports/file-io.js';
-import { PowerLoss } from '../sim/ports/power-loss.js';
-import { isMutation, SimDisk } from '../sim/ports/sim-disk.js';
+import { PowerLoss } from '../../sim/ports/power-loss.js';
+import { isMutation, SimDisk } from '../../sim/ports/sim-disk.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 50);
 const BYTES = Uint8Array.from({ length: 5000 }, (_, i) => i % 251);

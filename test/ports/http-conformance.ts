@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { addressText } from '../../src/api/client-address.js';
+import { addressText } from '../../src/server/api/client-address.js';
 import { makeUserCertificate } from '../../src/cli/commands/admin/make-certificate.js';
 import {
   MAX_HEAD_BYTES,

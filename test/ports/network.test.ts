@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import net from 'node:net';
 import { test } from 'node:test';
 import { Prng } from '../../src/base/prng.js';
-import { NodeNetwork } from '../../src/platform/node-network.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import type { Connection } from '../../src/ports/network.js';
-import { Scheduler } from '../sim/ports/scheduler.js';
-import { SimNetwork } from '../sim/ports/sim-network.js';
+import { Scheduler } from '../../sim/ports/scheduler.js';
+import { SimNetwork } from '../../sim/ports/sim-network.js';
 import { networkConformance, type NetworkWorld } from './network-conformance.js';
 import { untilReal } from './port-world.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { SimRandom } from '../sim/ports/sim-random.js';
+import { SimRandom } from '../../sim/ports/sim-random.js';
 import { randomConformance } from './random-conformance.js';
 
 randomConformance('the real generator', () => new NodeRandom());

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { makeDirectoryDurablySync, readFileSync, writeFully } from '../../src/ports/file-io.js';
 import { crashAt, crashEverywhere, type CrashScript } from './crash-harness.js';
-import type { SimMachine } from './sim-machine.js';
+import type { SimMachine } from '../../sim/sim-machine.js';
 
 interface Counter {
   promised: number;

@@ -1,7 +1,7 @@
 import { Prng } from '../../src/base/prng.js';
-import { PowerLoss } from './ports/power-loss.js';
-import { isMutation, type DiskOperation, type SimDiskOptions } from './ports/sim-disk.js';
-import { SimMachine } from './sim-machine.js';
+import { PowerLoss } from '../../sim/ports/power-loss.js';
+import { isMutation, type DiskOperation, type SimDiskOptions } from '../../sim/ports/sim-disk.js';
+import { SimMachine } from '../../sim/sim-machine.js';
 
 /**
  * A process that writes to a disk, and what must hold after its machine stopped at any point.

@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CairnError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
-import type { StoredVersion } from '../../src/codec/versions.js';
-import type { Condition } from '../../src/commands/condition.js';
-import { hashKey } from '../../src/commands/key.js';
-import { SimNode } from '../node/sim-node.js';
+import type { StoredVersion } from '../../src/encoding/codec/versions.js';
+import type { Condition } from '../../src/database/commands/condition.js';
+import { hashKey } from '../../src/database/commands/key.js';
+import { SimNode } from '../server/node/sim-node.js';
 import { NodeHistory, type Item, type Write } from './node-history.js';
-import { PowerLoss } from './ports/power-loss.js';
-import { isMutation } from './ports/sim-disk.js';
-import { SimLogWriter } from './ports/sim-log-writer.js';
-import { SimMachine } from './sim-machine.js';
-import { collectItems } from '../../src/reads/scan-items.js';
+import { PowerLoss } from '../../sim/ports/power-loss.js';
+import { isMutation } from '../../sim/ports/sim-disk.js';
+import { SimLogWriter } from '../../sim/ports/sim-log-writer.js';
+import { SimMachine } from '../../sim/sim-machine.js';
+import { collectItems } from '../../src/database/reads/scan-items.js';
 
 /** Thousands in the long runs; a few in the everyday one. */
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 25);

@@ -3,15 +3,15 @@ import { test } from 'node:test';
 import { compareBytes } from '../../src/base/bytes.js';
 import { Prng } from '../../src/base/prng.js';
 import type { Revision } from '../../src/base/times.js';
-import { Engine } from '../../src/engine/engine.js';
-import { createEngineJobs, type EngineJobs } from '../../src/engine/jobs/jobs.js';
-import { ChunkWriter } from '../../src/engine/snapshot/chunk-format.js';
-import { USER_DATA } from '../../src/lsm/row-key.js';
-import { emptyGroupState, type GroupState } from '../../src/lsm/version/version-edit.js';
-import { KEYS, randomRecord, WrittenReplica, type Version } from '../engine/snapshot/transfer-harness.js';
-import { write } from '../engine/engine-harness.js';
+import { Engine } from '../../src/storage/engine/engine.js';
+import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
+import { ChunkWriter } from '../../src/storage/engine/snapshot/chunk-format.js';
+import { USER_DATA } from '../../src/storage/lsm/row-key.js';
+import { emptyGroupState, type GroupState } from '../../src/storage/lsm/version/version-edit.js';
+import { KEYS, randomRecord, WrittenReplica, type Version } from '../storage/engine/snapshot/transfer-harness.js';
+import { write } from '../storage/engine/engine-harness.js';
 import { crashEverywhere, type CrashScript } from './crash-harness.js';
-import type { SimMachine } from './sim-machine.js';
+import type { SimMachine } from '../../sim/sim-machine.js';
 
 /** Thousands in the long runs; a few in the everyday one. */
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 4);

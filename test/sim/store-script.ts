@@ -3,15 +3,15 @@ import { equalRanges, writeUint32 } from '../../src/base/bytes.js';
 import { xxHash32 } from '../../src/base/hash.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Revision } from '../../src/base/times.js';
-import { Engine } from '../../src/engine/engine.js';
-import { createEngineJobs, type EngineJobs } from '../../src/engine/jobs/jobs.js';
-import { Log } from '../../src/log/log.js';
-import { isTombstone, TOMBSTONE_RECORD } from '../../src/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../src/lsm/row-key.js';
-import { emptyGroupState, type GroupState } from '../../src/lsm/version/version-edit.js';
+import { Engine } from '../../src/storage/engine/engine.js';
+import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
+import { Log } from '../../src/storage/log/log.js';
+import { isTombstone, TOMBSTONE_RECORD } from '../../src/storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
+import { emptyGroupState, type GroupState } from '../../src/storage/lsm/version/version-edit.js';
 import type { CrashScript } from './crash-harness.js';
-import { SimLogWriter } from './ports/sim-log-writer.js';
-import type { SimMachine } from './sim-machine.js';
+import { SimLogWriter } from '../../sim/ports/sim-log-writer.js';
+import type { SimMachine } from '../../sim/sim-machine.js';
 
 /** One entry that was handed to the log. */
 export interface Write {

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import type { Registry } from 'prom-client';
-import { Durations } from '../../src/observability/durations.js';
-import { Metrics } from '../../src/observability/metrics.js';
+import { Durations } from '../../src/server/observability/durations.js';
+import { Metrics } from '../../src/server/observability/metrics.js';
 import { startInProcess } from '../integration/node-in-process.js';
 
 export interface Metric {

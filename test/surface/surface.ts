@@ -6,12 +6,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { statusOf } from '../../src/api/problem.js';
+import { statusOf } from '../../src/server/api/problem.js';
 import type { ErrorCode } from '../../src/base/errors.js';
 import { EXIT_CODES } from '../../src/cli/exit-code.js';
 import { buildProgram } from '../../src/cli/program.js';
-import { OPTIONS } from '../../src/config/options.js';
-import { environmentName } from '../../src/config/option-names.js';
+import { OPTIONS } from '../../src/server/config/options.js';
+import { environmentName } from '../../src/server/config/option-names.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { commandLines } from './command-lines.js';
 import { entryPoints, exportLines, unionMembers, withDeclarations } from './declarations.js';

@@ -16,7 +16,7 @@ const ALLOWED = new Set([
 ]);
 
 function filesOfUsers(root: string): string[] {
-  const below = ['bench', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'src', 'workers'].flatMap((folder) =>
+  const below = ['bench', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'sim', 'src', 'workers'].flatMap((folder) =>
     fs.readdirSync(path.join(root, folder), { withFileTypes: true, recursive: true }),
   );
   return [...fs.readdirSync(root, { withFileTypes: true }), ...below]

@@ -11,15 +11,15 @@ function treeOf(files: Readonly<Record<string, string>>): SourceTree {
 }
 
 const clean = treeOf({
-  'src/main.ts': `import { Engine } from './engine/engine.js';\nimport { disk } from './platform/node-disk.js';\nimport './groups/group.js';\nnew Engine(disk);`,
+  'src/main.ts': `import { Engine } from './storage/engine/engine.js';\nimport { disk } from './platform/node-disk.js';\nimport './replication/groups/group.js';\nnew Engine(disk);`,
   'src/cli/cairn.ts': `await import('../main.js');`,
   'src/client/index.ts': `export const client = 1;`,
-  'src/engine/engine.ts': `import { merge } from '../lsm/merge.js';\nexport class Engine {}`,
-  'src/lsm/merge.ts': `import type { Bytes } from '../base/bytes.js';\nexport const merge = 1;`,
+  'src/storage/engine/engine.ts': `import { merge } from '../lsm/merge.js';\nexport class Engine {}`,
+  'src/storage/lsm/merge.ts': `import type { Bytes } from '../../base/bytes.js';\nexport const merge = 1;`,
   'src/base/bytes.ts': `export type Bytes = Uint8Array;`,
   'src/platform/node-disk.ts': `import fs from 'node:fs';\nexport const disk = fs;\nsetTimeout(() => Date.now(), 1);`,
-  'src/groups/group.ts': `import type { Engine } from '../engine/engine.js';\nexport const group = 1;`,
-  'workers/lsm-worker.ts': `import '../src/lsm/merge.js';`,
+  'src/replication/groups/group.ts': `import type { Engine } from '../../storage/engine/engine.js';\nexport const group = 1;`,
+  'workers/lsm-worker.ts': `import '../src/storage/lsm/merge.js';`,
   'src/console/main.tsx': `import type { Bytes } from '../base/bytes.js';\nimport './view.js';\nsetTimeout(() => {}, 1);`,
   'src/console/view.tsx': `export const view = 1;`,
 });
@@ -34,24 +34,24 @@ test('a clean tree breaks no rule', () => {
 });
 
 const ARROWS: readonly (readonly [string, string, string])[] = [
-  ['an import upward', 'src/lsm/x.ts', `import { Engine } from '../engine/engine.js';`],
-  ['a type imported upward', 'src/base/x.ts', `import type { merge } from '../lsm/merge.js';`],
-  ['an export upward', 'src/engine/x.ts', `export { group } from '../groups/group.js';`],
-  ['a lazy import upward', 'src/engine/x.ts', `await import('../groups/group.js');`],
-  ['an import for its effect upward', 'src/engine/x.ts', `import '../groups/group.js';`],
-  ['an import over several lines', 'src/lsm/x.ts', `import {\n  Engine,\n} from '../engine/engine.js';`],
-  ['an import between siblings', 'src/raft/x.ts', `import '../lsm/merge.js';`],
-  ['platform imported below main', 'src/engine/x.ts', `import '../platform/node-disk.js';`],
-  ['platform imported by the API', 'src/api/x.ts', `import '../platform/node-disk.js';`],
-  ['platform importing the groups', 'src/platform/x.ts', `import '../groups/group.js';`],
+  ['an import upward', 'src/storage/lsm/x.ts', `import { Engine } from '../engine/engine.js';`],
+  ['a type imported upward', 'src/base/x.ts', `import type { merge } from '../storage/lsm/merge.js';`],
+  ['an export upward', 'src/storage/engine/x.ts', `export { group } from '../../replication/groups/group.js';`],
+  ['a lazy import upward', 'src/storage/engine/x.ts', `await import('../../replication/groups/group.js');`],
+  ['an import for its effect upward', 'src/storage/engine/x.ts', `import '../../replication/groups/group.js';`],
+  ['an import over several lines', 'src/storage/lsm/x.ts', `import {\n  Engine,\n} from '../engine/engine.js';`],
+  ['an import between siblings', 'src/storage/log/x.ts', `import '../engine/engine.js';`],
+  ['platform imported below main', 'src/storage/engine/x.ts', `import '../../platform/node-disk.js';`],
+  ['platform imported by the API', 'src/server/api/x.ts', `import '../../platform/node-disk.js';`],
+  ['platform importing the groups', 'src/platform/x.ts', `import '../replication/groups/group.js';`],
   ['a worker imported', 'src/main.ts', `import '../workers/lsm-worker.js';`],
-  ['a worker that reaches above the engine', 'workers/x.ts', `import '../src/groups/group.js';`],
-  ['the client on the engine', 'src/client/x.ts', `import '../engine/engine.js';`],
-  ['the engine on the client', 'src/engine/x.ts', `import '../client/index.js';`],
+  ['a worker that reaches above the engine', 'workers/x.ts', `import '../src/replication/groups/group.js';`],
+  ['the client on the engine', 'src/client/x.ts', `import '../storage/engine/engine.js';`],
+  ['the engine on the client', 'src/storage/engine/x.ts', `import '../../client/index.js';`],
   ['main on the command line', 'src/main.ts', `import './cli/cairn.js';`],
-  ['code of a node in the console', 'src/console/x.ts', `import { merge } from '../lsm/merge.js';`],
+  ['code of a node in the console', 'src/console/x.ts', `import { merge } from '../storage/lsm/merge.js';`],
   ['code of a node beside its types', 'src/console/x.ts', `import { type Bytes } from '../base/bytes.js';`],
-  ['the console in a node', 'src/api/x.ts', `import { view } from '../console/view.js';`],
+  ['the console in a node', 'src/server/api/x.ts', `import { view } from '../../console/view.js';`],
   ['a folder in no layer', 'src/things/x.ts', `import '../base/bytes.js';`],
 ];
 for (const [name, file, source] of ARROWS) {
@@ -65,29 +65,33 @@ test('the arrow rule finds sources that use tests and benchmarks', () => {
     ...clean,
     ['test/oracle.ts', 'export {};'],
     ['bench/rows.ts', 'export {};'],
-    ['src/engine/x.ts', `import '../../test/oracle.js';\nimport '../../bench/rows.js';`],
+    ['src/storage/engine/x.ts', `import '../../../test/oracle.js';\nimport '../../../bench/rows.js';`],
   ]);
   assert.equal(arrowViolations(planted).length, 2);
 });
 
 test('the arrow rule is not misled by comments and strings', () => {
   const source = `// import '../engine/engine.js'\n/* from '../engine/engine.js' */\nexport const text = "import '../engine/engine.js'";\nexport const t = \`\${1} from '../engine/engine.js'\`;`;
-  assert.deepEqual(arrowViolations(withFile('src/lsm/x.ts', source)), []);
+  assert.deepEqual(arrowViolations(withFile('src/storage/lsm/x.ts', source)), []);
 });
 
 test('the dead-module rule finds a module that nobody imports', () => {
-  assert.deepEqual(deadModules(withFile('src/lsm/x.ts', 'export {};')), [
-    'src/lsm/x.ts is reached from no entry point of the product',
+  assert.deepEqual(deadModules(withFile('src/storage/lsm/x.ts', 'export {};')), [
+    'src/storage/lsm/x.ts is reached from no entry point of the product',
   ]);
 });
 
 test('the dead-module rule finds modules that import only each other', () => {
-  const planted = new Map([...clean, ['src/lsm/x.ts', `import './y.js';`], ['src/lsm/y.ts', `import './x.js';`]]);
+  const planted = new Map([
+    ...clean,
+    ['src/storage/lsm/x.ts', `import './y.js';`],
+    ['src/storage/lsm/y.ts', `import './x.js';`],
+  ]);
   assert.equal(deadModules(planted).length, 2);
 });
 
 test('the dead-module rule does not take a test for a user', () => {
-  const planted = new Map([...clean, ['src/lsm/x.ts', ''], ['test/lsm/x.test.ts', `import '../../src/lsm/x.js';`]]);
+  const planted = new Map([...clean, ['src/storage/lsm/x.ts', ''], ['test/lsm/x.test.ts', `import './x.js';`]]);
   assert.equal(deadModules(planted).length, 1);
 });
 
@@ -132,10 +136,10 @@ for (const source of BANNED) {
   test(`the port rule finds: ${source}`, () => {
     for (const file of [
       'src/base/x.ts',
-      'src/engine/x.ts',
-      'src/api/http/x.ts',
+      'src/storage/engine/x.ts',
+      'src/server/api/http/x.ts',
       'src/client/x.ts',
-      'src/config/x.ts',
+      'src/server/config/x.ts',
     ]) {
       const found = bannedUses(withFile(file, source));
       assert.ok(found.length > 0 && found.every((line) => line.startsWith(file)), file);
@@ -147,15 +151,15 @@ for (const source of BANNED) {
 
 test('the port rule is not misled by comments, strings and methods', () => {
   const source = `// Date.now()\nexport const s = 'Math.random()';\nclock.setTimeout(1);\nexport const re = /Date.now'/;\nexport const n = 6 / 2;`;
-  assert.deepEqual(bannedUses(withFile('src/lsm/x.ts', source)), []);
+  assert.deepEqual(bannedUses(withFile('src/storage/lsm/x.ts', source)), []);
 });
 
 test('the name rule finds camelCase and names that say nothing', () => {
   for (const file of [
-    'src/lsm/rowKey.ts',
-    'src/lsm/Row.ts',
+    'src/storage/lsm/rowKey.ts',
+    'src/storage/lsm/Row.ts',
     'src/base/utils.ts',
-    'src/lsm/table-helper.ts',
+    'src/storage/lsm/table-helper.ts',
     'src/misc/x.ts',
   ]) {
     assert.equal(badNames(withFile(file, '')).length, 1, file);

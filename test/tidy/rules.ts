@@ -12,44 +12,54 @@ import type { SourceTree } from './source-tree.js';
  * base only.
  */
 const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
-  platform: ['platform', 'backup', 'access', 'engine', 'log', 'lsm', 'codec', 'ports', 'base'],
+  platform: [
+    'platform',
+    'streams/backup',
+    'database/access',
+    'storage/engine',
+    'storage/log',
+    'storage/lsm',
+    'encoding/codec',
+    'ports',
+    'base',
+  ],
   workers: [
     'workers',
     'platform',
-    'plugin',
+    'plugins/runtime',
     'client',
-    'backup',
-    'queries',
-    'reads',
-    'engine',
-    'log',
-    'lsm',
-    'json',
-    'codec',
+    'streams/backup',
+    'database/queries',
+    'database/reads',
+    'storage/engine',
+    'storage/log',
+    'storage/lsm',
+    'encoding/json',
+    'encoding/codec',
     'ports',
     'base',
   ],
 };
 /** Layers above the client's that must not use it. */
 const CLIENT_NOT_SEEN_BY: ReadonlySet<string> = new Set([
-  'node',
-  'api',
-  'access',
-  'observability',
-  'service',
-  'schemas',
-  'watch',
-  'reads',
-  'transactions',
-  'writes',
-  'commands',
-  'cluster',
-  'groups',
-  'peers',
-  'engine',
-  'log',
-  'raft',
-  'lsm',
+  'server/node',
+  'server/api',
+  'database/access',
+  'server/observability',
+  'database/service',
+  'database/schemas',
+  'database/watch',
+  'database/reads',
+  'database/transactions',
+  'database/writes',
+  'database/commands',
+  'replication/cluster',
+  'replication/groups',
+  'replication/peers',
+  'storage/engine',
+  'storage/log',
+  'replication/raft',
+  'storage/lsm',
 ]);
 
 /** The composition roots: where the real ports are chosen. */
@@ -57,18 +67,20 @@ const PLATFORM_IMPORTERS = [
   /^src\/main\.ts$/,
   /^src\/client\/(?:index|keyv)\.ts$/,
   /^src\/cli\//,
-  /^src\/config\/config-file\.ts$/,
+  /^src\/server\/config\/config-file\.ts$/,
   /^src\/platform\//,
   /^workers\//,
 ];
 
 /**
- * The layer of a module: the folder below src/, `main` for src/main.ts, else the top folder.
+ * The layer of a module: its folder in the table of layers or else below src/, `main` for src/main.ts, else the top folder.
  */
 export function layerOf(file: string): string {
   const parts = file.split('/');
   if (parts[0] !== 'src') return parts[0] ?? '';
   const second = parts[1] ?? '';
+  const inGroup = `${second}/${parts[2]}`;
+  if (rankOf(inGroup) !== -1) return inGroup;
   return parts.length === 2 ? second.replace(/\.ts$/, '') : second;
 }
 
@@ -88,6 +100,8 @@ function arrowViolation({ from, target, kind, isTypeOnly }: Import): string | nu
   const [importer, imported] = [layerOf(from), layerOf(target)];
   if (importer === 'test') return null;
   if (imported === 'test') return 'only tests import from test/';
+  if (importer === 'sim') return null;
+  if (imported === 'sim') return 'only tests import from sim/';
   if (importer === 'bench') return null;
   if (imported === 'bench') return 'only benchmarks and tests import from bench/';
   if (imported === 'workers' && importer !== 'workers')
@@ -146,7 +160,7 @@ export function deadModules(tree: SourceTree): string[] {
   const imports = importsOf(tree);
   // The simulator is published too (`cairn sim`), as a test that users can run: it keeps no module
   // of src/ alive.
-  const own = imports.filter(({ target }) => target?.startsWith('test/') !== true);
+  const own = imports.filter(({ target }) => target?.startsWith('sim/') !== true);
   const shipped = reach(tree, own, ENTRIES);
   const measured = reach(tree, imports, [...ENTRIES, ...BENCH_ENTRIES, ...TEST_ENTRIES]);
   return [...tree.keys()].flatMap((file) => {
@@ -194,11 +208,11 @@ const ALLOWED: readonly { readonly files: RegExp; readonly modules: readonly str
   { files: /^src\/cli\//, modules: 'all' },
   { files: /^src\/main\.ts$/, modules: 'all' },
   // Like a user's plugin, they get no ports. Each has a test of its imports.
-  { files: /^src\/plugins\//, modules: 'all' },
+  { files: /^src\/plugins\/models\//, modules: 'all' },
   // Runs in browsers: the simulator never sees it, and esbuild finds none of these modules.
   { files: /^src\/console\//, modules: 'all' },
   // They read the file that --config names and look at the data directory, once, before anything runs.
-  { files: /^src\/config\/(?:config-file|earlier-reading)\.ts$/, modules: ['fs'] },
+  { files: /^src\/server\/config\/(?:config-file|earlier-reading)\.ts$/, modules: ['fs'] },
 ];
 
 /**
@@ -254,7 +268,7 @@ export function unevenTests(tree: SourceTree): string[] {
 const TOP_LEVEL = new Set(
   (
     'package.json package-lock.json tsconfig.json Dockerfile README.md CONTRIBUTING.md LICENSE compose.yaml bin ' +
-    'src workers proto bench test deploy docs scripts'
+    'src workers sim proto bench test deploy docs scripts'
   ).split(' '),
 );
 const UNTRACKED = new Set(['node_modules', 'dist', 'data']);

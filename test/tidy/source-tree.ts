@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 /** Paths from the project's root with forward slashes, each with the file's text. */
 export type SourceTree = ReadonlyMap<string, string>;
 
-const CODE_FOLDERS = ['src', 'workers', 'bench', 'test'];
+const CODE_FOLDERS = ['src', 'workers', 'sim', 'bench', 'test'];
 
 /** The folder that holds package.json, from wherever this compiled file lies. */
 export function projectRoot(): string {
@@ -26,7 +26,7 @@ export function readSourceTree(root: string): SourceTree {
     for (const entry of fs.readdirSync(path.join(root, folder), { withFileTypes: true, recursive: true })) {
       const full = path.join(entry.parentPath, entry.name);
       const name = path.relative(root, full).split(path.sep).join('/');
-      if (!entry.isFile() || !/\.tsx?$/.test(name) || name.startsWith('src/codec/generated/')) continue;
+      if (!entry.isFile() || !/\.tsx?$/.test(name) || name.startsWith('src/encoding/codec/generated/')) continue;
       tree.set(name, fs.readFileSync(full, 'utf8'));
     }
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { SETTINGS, settingsRevision } from '../../src/backup/format/names.js';
+import { SETTINGS, settingsRevision } from '../../src/streams/backup/format/names.js';
 import { revisionToMs } from '../../src/base/times.js';
 import { until } from '../integration/data-directory.js';
 import { TODAY } from './builds.js';

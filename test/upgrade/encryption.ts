@@ -1,15 +1,15 @@
 // From version 11 on, the directory and the backup of a fixture are encrypted. Their key lies beside them.
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { EncryptedTarget } from '../../src/backup/encrypted-target.js';
-import { ownerOf } from '../../src/backup/ownership.js';
+import { EncryptedTarget } from '../../src/streams/backup/encrypted-target.js';
+import { ownerOf } from '../../src/streams/backup/ownership.js';
 import { keyName } from '../../src/base/key-id.js';
-import { keyLine } from '../../src/codec/encryption-keys.js';
-import { Keyring } from '../../src/codec/keyring.js';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
+import { Keyring } from '../../src/encoding/codec/keyring.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
-import { testKey } from '../codec/test-keys.js';
+import { testKey } from '../encoding/codec/test-keys.js';
 
 const KEY = testKey(11);
 export const FIXTURE_KEY_NAME = keyName(KEY.id);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
-import { isInstalled } from '../../../src/platform/optional-package.js';
+import { isInstalled } from '../../../src/platform/process/optional-package.js';
 import type { CairnNode } from '../../runner/cairn-node.js';
 import { root, runTool } from '../../runner/child.js';
 import { post, preload } from '../../runner/data-set.js';

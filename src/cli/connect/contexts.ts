@@ -1,6 +1,6 @@
 import { mkdirSync, statSync } from 'node:fs';
 import path from 'node:path';
-import { readTextFile } from '../../platform/user-text.js';
+import { readTextFile } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 import { warn, type Terminal } from '../terminal/output.js';
 import { replaceFile } from './replace-file.js';

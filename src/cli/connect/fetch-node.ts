@@ -3,7 +3,7 @@ import { request } from 'node:https';
 import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { decodeAsciiFormat } from '../../platform/user-text.js';
+import { decodeAsciiFormat } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 
 export interface TlsOptions {

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { isToken, noToken, readTokenFile } from '../../platform/token-file.js';
+import { isToken, noToken, readTokenFile } from '../../platform/secrets/token-file.js';
 import { UsageError } from '../exit-code.js';
 import { addTlsOption, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from '../terminal/output.js';

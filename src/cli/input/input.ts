@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
-import { uncheckedUtf8Chunks, utf8Bytes } from '../../platform/user-text.js';
+import { uncheckedUtf8Chunks, utf8Bytes } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 import { say, type Terminal } from '../terminal/output.js';
 

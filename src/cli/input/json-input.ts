@@ -1,4 +1,4 @@
-import { jsonProblem } from '../../codec/json-scan.js';
+import { jsonProblem } from '../../encoding/codec/json-scan.js';
 import { UsageError } from '../exit-code.js';
 import { readText, sayIfTyped, sourceName } from './input.js';
 import type { Terminal } from '../terminal/output.js';

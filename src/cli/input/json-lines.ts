@@ -1,4 +1,4 @@
-import { JsonText } from '../../json/json-text.js';
+import { JsonText } from '../../encoding/json/json-text.js';
 
 /**
  * A JSON value in lines that can be compared: one member or element a line without a comma, and the

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { fromBase64 } from '../../codec/base64.js';
+import { fromBase64 } from '../../encoding/codec/base64.js';
 import {
   addConnectionOptions,
   addOutputOption,

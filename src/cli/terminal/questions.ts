@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { AuthError } from '../../client/errors.js';
-import { decodeText } from '../../platform/user-text.js';
+import { decodeText } from '../../platform/disk/user-text.js';
 import { codeOfSignal } from '../process/child-command.js';
 import { EXIT_CODES, SaidError, UsageError } from '../exit-code.js';
 import { readAll, sourceName } from '../input/input.js';

@@ -1,6 +1,6 @@
 // What the management port answers (docs/reference/http-api.md).
-import type { EncryptionProgress } from '../../api/management/encryption-progress.js';
-import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
+import type { EncryptionProgress } from '../../server/api/management/encryption-progress.js';
+import type { ZoneStatus } from '../../replication/cluster/zones/zone-status.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 
 /** The response of `GET /api/v1/cluster`: the cluster as one of its nodes knows it. */

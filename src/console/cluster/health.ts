@@ -1,5 +1,5 @@
-import type { EncryptionProgress } from '../../api/management/encryption-progress.js';
-import type { ZoneStatus } from '../../cluster/zones/zone-status.js';
+import type { EncryptionProgress } from '../../server/api/management/encryption-progress.js';
+import type { ZoneStatus } from '../../replication/cluster/zones/zone-status.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { Member, NodeViews } from '../api/cluster-answers.js';
 

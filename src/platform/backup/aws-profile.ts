@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import type { TargetSettings } from '../../ports/backup-target.js';
-import { decodeAsciiFormat } from '../user-text.js';
+import { decodeAsciiFormat } from '../disk/user-text.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

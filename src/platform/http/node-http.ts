@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
 import { MAX_HEAD_BYTES, type Http, type HttpListener, type HttpRoute } from '../../ports/http.js';
-import { secureServer } from '../secure-sockets.js';
+import { secureServer } from '../network/secure-sockets.js';
 import type { HttpOptions } from './http-options.js';
 import { NodeHttpConnection } from './node-http-connection.js';
 import { portTaken } from './port-taken.js';

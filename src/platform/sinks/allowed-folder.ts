@@ -1,6 +1,6 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
-import { CHANGES } from '../../backup/format/names.js';
+import { CHANGES } from '../../streams/backup/format/names.js';
 import { folderText } from '../../base/sink-address.js';
 import { FOLDER_MODE, syncFolder, unlessMissing } from '../backup/folder-target.js';
 import { notAllowed, type AllowedAddress } from './allow-list.js';

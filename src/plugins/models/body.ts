@@ -1,4 +1,4 @@
-import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../json/container-limit.js';
+import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../encoding/json/container-limit.js';
 import { found, isObject, Refusal } from './refusal.js';
 
 /** The limit that a body with the content type of JSON has at the default `memory-mb`. */

@@ -1,6 +1,6 @@
 // The plugin `models`: ONNX models that are stored as keys and run beside their data.
 
-import type { Plugin } from '../../plugin/types.js';
+import type { Plugin } from '../runtime/types.js';
 import { addInferenceRoutes } from './inference-routes.js';
 import { Models } from './models.js';
 import { checkedOptions } from './options.js';

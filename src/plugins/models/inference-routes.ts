@@ -2,7 +2,7 @@
 // take the address of the plugin as that of a server. The protocol writes versions as strings.
 
 import { createRequire } from 'node:module';
-import type { Plugin, RouteRequest } from '../../plugin/types.js';
+import type { Plugin, RouteRequest } from '../runtime/types.js';
 import { readInferenceRequest } from './inference-request.js';
 import type { Models } from './models.js';
 import { addRoute } from './refusal.js';

@@ -1,7 +1,7 @@
 // The options come from the operator's configuration file. A mistake ends the start of the plugin,
 // with a message that `cairn plugin list` shows.
 
-import { OptionsError, type PluginOptions } from '../../plugin/index.js';
+import { OptionsError, type PluginOptions } from '../runtime/index.js';
 import { found, isObject } from './refusal.js';
 import { EXPECTED_NAME, isModelName, MODELS_PREFIX } from './store/keys.js';
 

@@ -1,7 +1,7 @@
 // Checks a file and the paths of its inputs before the file is stored, so that a version that
 // becomes current also loads.
 
-import type { RouteRequest } from '../../plugin/types.js';
+import type { RouteRequest } from '../runtime/types.js';
 import type { InputSpec, PushJson, VersionJson } from './model-json.js';
 import { namesText } from './model.js';
 import { stepsOf } from './predict/features.js';

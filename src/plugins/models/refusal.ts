@@ -1,6 +1,6 @@
 import { ClientError } from '../../client/index.js';
-import { shortened } from '../../json/pointer.js';
-import type { Plugin, RouteHandler, RouteMethod } from '../../plugin/types.js';
+import { shortened } from '../../encoding/json/pointer.js';
+import type { Plugin, RouteHandler, RouteMethod } from '../runtime/types.js';
 import type { ErrorJson } from './model-json.js';
 
 const STATUSES = {

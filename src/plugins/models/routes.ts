@@ -1,5 +1,5 @@
 import { AuthError } from '../../client/index.js';
-import type { Plugin, RouteHandler, RouteRequest } from '../../plugin/types.js';
+import type { Plugin, RouteHandler, RouteRequest } from '../runtime/types.js';
 import { objectOf } from './body.js';
 import type { ModelListJson } from './model-json.js';
 import type { Models } from './models.js';

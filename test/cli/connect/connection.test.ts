@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { loadConfig } from '../../../src/config/load.js';
+import { loadConfig } from '../../../src/server/config/load.js';
 import { runCli } from '../run-cli.js';
 
 test('when nobody listens, that is told with the address and what to check', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { localPort } from '../../../bench/runner/loopback.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
-import { WatchedNode } from '../../node/watched-node.js';
+import { WatchedNode } from '../../server/node/watched-node.js';
 import { runCli } from '../run-cli.js';
 
 test('--url and --context go before the variables of single ports, and these before CAIRN_URL', async (t) => {

@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../../bench/runner/loopback.js';
-import type { PortsAnswer } from '../../../src/api/operations/ports.js';
+import type { PortsAnswer } from '../../../src/server/api/operations/ports.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
-import { WatchedNode } from '../../node/watched-node.js';
+import { WatchedNode } from '../../server/node/watched-node.js';
 import { runCli, type Ran } from '../run-cli.js';
 
 const { httpPort, managementPort, clientPort } = (await WatchedNode.shared()).running;

@@ -6,10 +6,10 @@ import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/ad
 import { readPem } from '../../../src/cli/connect/fetch-node.js';
 import { readToken } from '../../../src/cli/connect/token-option.js';
 import { AwsProfile } from '../../../src/platform/backup/aws-profile.js';
-import { Certificates } from '../../../src/platform/certificates.js';
-import { peopledAccess } from '../../access/memory-access.js';
-import { startApi } from '../../api/http/every-route.js';
-import { startServer } from '../../api/binary/harness.js';
+import { Certificates } from '../../../src/platform/network/certificates.js';
+import { peopledAccess } from '../../database/access/memory-access.js';
+import { startApi } from '../../server/api/http/every-route.js';
+import { startServer } from '../../server/api/binary/harness.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
 import { runCli, type Ran } from '../run-cli.js';
 

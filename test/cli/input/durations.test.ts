@@ -5,9 +5,9 @@ import type { Command, Option } from 'commander';
 import { parseDuration } from '../../../src/base/times.js';
 import { LONGEST_TIMER_MS } from '../../../src/cli/input/numbers.js';
 import { buildProgram } from '../../../src/cli/program.js';
-import { OPTIONS } from '../../../src/config/options.js';
-import { loadConfig } from '../../../src/config/load.js';
-import { environmentName } from '../../../src/config/option-names.js';
+import { OPTIONS } from '../../../src/server/config/options.js';
+import { loadConfig } from '../../../src/server/config/load.js';
+import { environmentName } from '../../../src/server/config/option-names.js';
 
 /** An option that looks like this takes a duration. */
 const TAKES_TIME =

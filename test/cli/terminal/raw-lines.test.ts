@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WatchedNode } from '../../node/watched-node.js';
+import { WatchedNode } from '../../server/node/watched-node.js';
 import { runCli, type Ran } from '../run-cli.js';
 
 const node = await WatchedNode.shared();

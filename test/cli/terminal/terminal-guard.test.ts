@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { harmless } from '../../../src/cli/terminal/terminal-guard.js';
 import { CairnClient } from '../../../src/client/index.js';
-import { startServer } from '../../api/binary/harness.js';
+import { startServer } from '../../server/api/binary/harness.js';
 import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
 import { CTRL_C, obstacle, onTerminal } from '../on-terminal.js';
 

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SAME_REQUEST_MS } from '../../../src/cli/process/end-signals.js';
-import { startServer as startMemoryServer } from '../../api/binary/harness.js';
+import { startServer as startMemoryServer } from '../../server/api/binary/harness.js';
 import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.js';
 import { FREE_PORTS, startServer } from '../../integration/server-process.js';
 import { CTRL_C, obstacle, onTerminal } from '../on-terminal.js';

@@ -6,8 +6,8 @@ import { Locks } from '../../../src/client/locks/locks.js';
 import type { TxnCompare, TxnOperation, TxnRequest, WatchOptions } from '../../../src/client/options.js';
 import type { TxnAnswer, TxnResult, WatchEvent } from '../../../src/client/results.js';
 import type { Clock } from '../../../src/ports/clock.js';
-import { Scheduler } from '../../sim/ports/scheduler.js';
-import { SimRandom } from '../../sim/ports/sim-random.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { SimRandom } from '../../../sim/ports/sim-random.js';
 
 interface Stored {
   readonly value: unknown;

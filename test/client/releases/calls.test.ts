@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { CairnClient, DeadlineError, type ClientOptions } from '../../../src/client/index.js';
-import { startServer as startMemoryServer } from '../../api/binary/harness.js';
+import { startServer as startMemoryServer } from '../../server/api/binary/harness.js';
 import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
 import { startServer } from '../../integration/server-process.js';
 import { CORRECT_CALLS, OLD_CALLS, type OldCall } from './calls-of-9a52274.js';

@@ -14,7 +14,7 @@ import {
   type RawFilteredWatchEvent,
   type WatchEvent,
 } from '../../../src/client/index.js';
-import type { Change, Plugin, TriggerHandler, TriggerOptions } from '../../../src/plugin/index.js';
+import type { Change, Plugin, TriggerHandler, TriggerOptions } from '../../../src/plugins/runtime/index.js';
 
 interface Order {
   readonly total: number;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { nextSort, parsePathList, pathListText, pathOf, pathsIn } from '../../../src/console/query/paths.js';
-import { parsePath } from '../../../src/json/filter/path.js';
+import { parsePath } from '../../../src/encoding/json/filter/path.js';
 
 const TEXT = fc.string({ unit: fc.constantFrom(...'a.-$/~01[] ,"\\\n'.split(''), '\ud800'), maxLength: 4 });
 

@@ -9,7 +9,7 @@ import {
   requestOf,
   type QueryForm,
 } from '../../../src/console/query/query-form.js';
-import { parseAggregate } from '../../../src/json/query/parse-request.js';
+import { parseAggregate } from '../../../src/encoding/json/query/parse-request.js';
 
 const FORM: QueryForm = {
   mode: 'aggregate',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FolderCalls } from '../../../src/platform/backup/folder-calls.js';
-import { ManualClock } from '../../api/binary/harness.js';
+import { ManualClock } from '../../server/api/binary/harness.js';
 import { PromptClock } from './prompt-clock.js';
 
 test('a folder that hangs keeps two threads at most, and works again when it is back', async () => {

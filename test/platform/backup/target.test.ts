@@ -5,7 +5,7 @@ import { FolderTarget } from '../../../src/platform/backup/folder-target.js';
 import { S3Target } from '../../../src/platform/backup/s3-target.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
-import { MemoryTarget } from '../../sim/ports/memory-target.js';
+import { MemoryTarget } from '../../../sim/ports/memory-target.js';
 import { placeConformance } from './target-conformance.js';
 import { always, BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
 

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { loadConfig } from '../../../src/config/load.js';
+import { loadConfig } from '../../../src/server/config/load.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { AllowList } from '../../../src/platform/sinks/allow-list.js';
 import { NodeSinks } from '../../../src/platform/sinks/node-sinks.js';

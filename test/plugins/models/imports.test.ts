@@ -5,13 +5,13 @@ import { projectRoot, readSourceTree } from '../../tidy/source-tree.js';
 
 const OWN = 'src/plugins/models/';
 const ALLOWED =
-  /^(?:src\/plugin\/(?:index|types)\.ts|src\/client\/index\.ts|src\/json\/.*|protobufjs|node:(?:crypto|module|worker_threads))$/;
+  /^(?:src\/plugins\/runtime\/(?:index|types)\.ts|src\/client\/index\.ts|src\/encoding\/json\/.*|protobufjs|node:(?:crypto|module|worker_threads))$/;
 
 test('the plugin imports only the interface of plugins, the client, json/, protobufjs and three modules of Node.js', () => {
   // The other files are only targets, and scanning them takes seconds.
   const files = [...readSourceTree(projectRoot())];
   const imports = importsOf(new Map(files.map(([file, source]) => [file, file.startsWith(OWN) ? source : ''])));
-  assert.ok(imports.some(({ target }) => target === 'src/plugin/types.ts'));
+  assert.ok(imports.some(({ target }) => target === 'src/plugins/runtime/types.ts'));
   const others = imports
     .map(({ from, target, specifier }) => ({ from, imported: target ?? specifier }))
     .filter(({ imported }) => !imported.startsWith(OWN) && !ALLOWED.test(imported));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OptionsError } from '../../../src/plugin/index.js';
+import { OptionsError } from '../../../src/plugins/runtime/index.js';
 import { checkedOptions } from '../../../src/plugins/models/options.js';
 
 const score = { model: 'churn', prefix: 'user:', into: 'score:' };

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { startPluginNode } from '../../plugin/start-plugin-node.js';
+import { startPluginNode } from '../runtime/start-plugin-node.js';
 import { projectRoot } from '../../tidy/source-tree.js';
 import { ModelCalls } from './models-node.js';
 

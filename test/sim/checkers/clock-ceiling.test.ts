@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionAtMs } from '../../../src/groups/revision-clock.js';
-import { ClockCeiling } from './clock-ceiling.js';
+import { revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
+import { ClockCeiling } from '../../../sim/checkers/clock-ceiling.js';
 
 const START_MS = Date.UTC(2026, 0, 1);
 const DAY_MS = 86_400_000;

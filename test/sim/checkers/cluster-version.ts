@@ -1,12 +1,12 @@
 import { LOWEST_VERSION, versionOfFormat } from '../../../src/base/versions.js';
-import { readCheckedJson } from '../../../src/codec/checked-json.js';
-import type { Group } from '../../../src/groups/group.js';
-import { RowReader } from '../../../src/groups/rows.js';
-import { CLUSTER_DATA, INDEXES, RETRIES } from '../../../src/lsm/row-key.js';
-import { nodeOf, versionOf, type ClusterMap } from '../../../src/cluster/members/cluster-map.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../../src/cluster/members/node-identity.js';
-import { DATA_DIR, type Host } from '../cluster/sim-cluster.js';
-import { InvariantViolation } from './invariant-violation.js';
+import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
+import type { Group } from '../../../src/replication/groups/group.js';
+import { RowReader } from '../../../src/replication/groups/rows.js';
+import { CLUSTER_DATA, INDEXES, RETRIES } from '../../../src/storage/lsm/row-key.js';
+import { nodeOf, versionOf, type ClusterMap } from '../../../src/replication/cluster/members/cluster-map.js';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
+import { DATA_DIR, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
 
 const RULE = 'nothing-new-before-the-version';
 

@@ -1,4 +1,4 @@
-import type { Condition, Operation } from './operation.js';
+import type { Condition, Operation } from '../../../sim/checkers/operation.js';
 
 interface State {
   readonly value: string | null;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionToMs } from '../../../src/groups/revision-clock.js';
-import { expiriesOf, type ReachedAt } from './expiries.js';
-import { checkLinearizable } from './linearizability.js';
-import type { Call, Operation, Outcome } from './operation.js';
+import { revisionToMs } from '../../../src/replication/groups/revision-clock.js';
+import { expiriesOf, type ReachedAt } from '../../../sim/checkers/expiries.js';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
+import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.js';
 
 const PUT: Call = { kind: 'put', value: 'v', condition: null, ttlMs: 1000 };
 const GET: Call = { kind: 'get' };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Operation } from './operation.js';
-import type { Scan } from './scan.js';
-import { checkWatches, type Watched, type WatchedEvent } from './watches.js';
+import type { Operation } from '../../../sim/checkers/operation.js';
+import type { Scan } from '../../../sim/checkers/scan.js';
+import { checkWatches, type Watched, type WatchedEvent } from '../../../sim/checkers/watches.js';
 
 function put(id: number, value: string): Operation {
   const call = { kind: 'put', value, condition: null } as const;

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { Prng } from '../../../src/base/prng.js';
 import { hasOrder } from './every-order.js';
-import { checkLinearizable, UndecidedError } from './linearizability.js';
-import type { Call, Condition, Operation, Outcome } from './operation.js';
+import { checkLinearizable, UndecidedError } from '../../../sim/checkers/linearizability.js';
+import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.js';
 import { registerHistory } from './register-history.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { InvariantViolation } from './invariant-violation.js';
-import type { LogEntry } from './log-mirror.js';
-import { RaftInvariants, type AppliedEntry, type RecoveredReplica } from './raft-invariants.js';
+import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
+import type { LogEntry } from '../../../sim/checkers/log-mirror.js';
+import { RaftInvariants, type AppliedEntry, type RecoveredReplica } from '../../../sim/checkers/raft-invariants.js';
 
 const G = 1;
 const EMPTY: RecoveredReplica = {

@@ -1,5 +1,5 @@
 import type { Prng } from '../../../src/base/prng.js';
-import type { Call, Condition, Operation, Outcome } from './operation.js';
+import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.js';
 
 export interface RegisterHistoryOptions {
   readonly clients: number;

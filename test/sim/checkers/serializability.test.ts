@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { checkLinearizable } from './linearizability.js';
-import type { Operation } from './operation.js';
-import { compareKeys, looksOf, type Scan, type ScanItem } from './scan.js';
-import { checkSerializable, type SerializabilityViolation } from './serializability.js';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
+import type { Operation } from '../../../sim/checkers/operation.js';
+import { compareKeys, looksOf, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';
+import { checkSerializable, type SerializabilityViolation } from '../../../sim/checkers/serializability.js';
 import { snapshotHistory, type SnapshotHistory } from './snapshot-history.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);

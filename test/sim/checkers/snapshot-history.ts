@@ -1,7 +1,12 @@
 import type { Prng } from '../../../src/base/prng.js';
-import type { Operation, Outcome } from './operation.js';
-import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.js';
-import { keysOf, type Transaction, type TransactionCall, type TransactionOutcome } from './transaction.js';
+import type { Operation, Outcome } from '../../../sim/checkers/operation.js';
+import { compareKeys, isInRange, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';
+import {
+  keysOf,
+  type Transaction,
+  type TransactionCall,
+  type TransactionOutcome,
+} from '../../../sim/checkers/transaction.js';
 
 export interface SnapshotHistoryOptions {
   readonly steps: number;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkLinearizable } from './linearizability.js';
-import type { Call, Operation, Outcome } from './operation.js';
-import { sightingsOf } from './sightings.js';
-import { checkStaleReads, provenBy, type StaleRead } from './stale-reads.js';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
+import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.js';
+import { sightingsOf } from '../../../sim/checkers/sightings.js';
+import { checkStaleReads, provenBy, type StaleRead } from '../../../sim/checkers/stale-reads.js';
 
 const MS = 1000;
 const DELETE: Call = { kind: 'delete', condition: null };

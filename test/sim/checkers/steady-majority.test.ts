@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { changedConfiguration, initialConfiguration, type Configuration } from '../../../src/raft/configuration.js';
-import { steadyMajority, type WorkingReplica } from './steady-majority.js';
+import {
+  changedConfiguration,
+  initialConfiguration,
+  type Configuration,
+} from '../../../src/replication/raft/configuration.js';
+import { steadyMajority, type WorkingReplica } from '../../../sim/checkers/steady-majority.js';
 
 const THREE = initialConfiguration(['n1', 'n2', 'n3']);
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { checkLinearizable } from './linearizability.js';
-import type { Operation } from './operation.js';
-import { looksOf, type Scan, type ScanItem } from './scan.js';
-import { checkSerializable, type SerializabilityViolation } from './serializability.js';
-import { sightingsOf } from './sightings.js';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
+import type { Operation } from '../../../sim/checkers/operation.js';
+import { looksOf, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';
+import { checkSerializable, type SerializabilityViolation } from '../../../sim/checkers/serializability.js';
+import { sightingsOf } from '../../../sim/checkers/sightings.js';
 import { snapshotHistory, type SnapshotHistory } from './snapshot-history.js';
 import {
   partsOf,
@@ -14,7 +14,7 @@ import {
   type TransactionCall,
   type TransactionOutcome,
   type TransactionWrite,
-} from './transaction.js';
+} from '../../../sim/checkers/transaction.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../../src/base/prng.js';
-import { Ambushes, drawAmbushes } from './ambushes.js';
-import { Reached } from './reached.js';
-import { StagedCluster } from './staged-cluster.js';
-import { STRIKES } from './strikes.js';
+import { Ambushes, drawAmbushes } from '../../../sim/cluster/ambushes.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { STRIKES } from '../../../sim/cluster/strikes.js';
 
 afterEach(() => watchFailpoints(null));
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DEFAULT_TUNING } from '../../../src/backup/write/tuning.js';
+import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.js';
 import { Prng } from '../../../src/base/prng.js';
-import { Settings } from '../../../src/cluster/settings.js';
-import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryTarget, type TargetFault } from '../ports/memory-target.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { Reached } from './reached.js';
-import { spansOf } from './shared-target.js';
-import { SimCluster } from './sim-cluster.js';
-import { drawSwarm } from './swarm.js';
+import { Settings } from '../../../src/replication/cluster/settings.js';
+import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
+import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { spansOf } from '../../../sim/cluster/shared-target.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
+import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const LIMIT_MS = 60_000;
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };

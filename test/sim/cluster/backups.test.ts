@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { chooses } from './features/features.js';
-import { runCluster } from './run.js';
+import { chooses } from '../../../sim/cluster/features/features.js';
+import { runCluster } from '../../../sim/cluster/run.js';
 
 /** Another order of events may hide the bug in one run. */
 const RUNS = 4;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, test, type TestContext } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/groups/host/batch-windows.js';
-import type { Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/replication/groups/host/batch-windows.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { StagedWatch } from './staged-watch.js';
-import { DeferredEntries } from './standing/deferred-entries.js';
-import { Health } from './standing/health.js';
+import { DeferredEntries } from '../../../sim/cluster/standing/deferred-entries.js';
+import { Health } from '../../../sim/cluster/standing/health.js';
 
 /** The longest write in fine weather: two messages and two log writes, one behind the other. */
 const WRITE_MS = 10;

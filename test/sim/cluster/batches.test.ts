@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import type { BatchOperation } from '../../../src/commands/batch.js';
-import { batch, deletionOf, putOperation, type Written } from '../writing.js';
-import { StagedCluster } from './staged-cluster.js';
+import type { BatchOperation } from '../../../src/database/commands/batch.js';
+import { batch, deletionOf, putOperation, type Written } from '../../../sim/writing.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const GROUPS = 4;
 

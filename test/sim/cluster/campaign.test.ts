@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Totals } from './campaign.js';
-import { FEATURES, featuresOf, NO_FEATURES } from './features/features.js';
-import { Meetings } from './features/meetings.js';
-import { Reached } from './reached.js';
-import { swarmOf } from './run.js';
+import { Totals } from '../../../sim/cluster/campaign.js';
+import { FEATURES, featuresOf, NO_FEATURES } from '../../../sim/cluster/features/features.js';
+import { Meetings } from '../../../sim/cluster/features/meetings.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { swarmOf } from '../../../sim/cluster/run.js';
 
 /** Of 100 runs with feeds and ten calls each, which have reached nothing. */
 function totalsWith(answered: number): Totals {

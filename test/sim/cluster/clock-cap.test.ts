@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/groups/revision-clock.js';
-import type { Outcome } from '../checkers/operation.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { Reached } from './reached.js';
-import { SimCluster, type Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
-import { drawSwarm } from './swarm.js';
+import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
+import type { Outcome } from '../../../sim/checkers/operation.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const DAY_MS = 86_400_000;
 const GROUPS = 4;

@@ -3,12 +3,12 @@ import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
 import { HIGHEST_VERSION as NEW, LOWEST_VERSION as OLD } from '../../../src/base/versions.js';
-import { atVersion, writeIdentity } from '../../../src/cluster/members/node-identity.js';
-import { withRetry } from '../../../src/writes/idempotency/idempotency-keys.js';
-import { putOf, write } from '../writing.js';
+import { atVersion, writeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { putOf, write } from '../../../sim/writing.js';
 import { storedIdentity } from '../checkers/cluster-version.js';
-import { DATA_DIR, type Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import { DATA_DIR, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const MAP_MS = 10_000;
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
-import { testSeeds } from '../../log/harness.js';
-import { FlippedRecord } from './flipped-record.js';
-import { StagedCluster } from './staged-cluster.js';
+import { testSeeds } from '../../storage/log/harness.js';
+import { FlippedRecord } from '../../../sim/cluster/flipped-record.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const PARTITIONS = [0, 1];
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
-import { remove } from '../writing.js';
-import type { Host } from './sim-cluster.js';
-import { ROOMY, StagedCluster } from './staged-cluster.js';
+import { remove } from '../../../sim/writing.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const RANGE = { startKey: '', endKey: null, at: null, pageLimit: 100 } as const;
 const KEYS = Array.from({ length: 20 }, (_, i) => `job:${i + 10}`);

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { REVISIONS_PER_MS } from '../../../src/groups/revision-clock.js';
-import { answered, TxnWorld } from '../../transactions/txn-world.js';
-import { batch, put, putOperation, remove } from '../writing.js';
-import type { WatchedEvent } from '../checkers/watches.js';
-import type { Host } from './sim-cluster.js';
-import { ROOMY, StagedCluster } from './staged-cluster.js';
+import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
+import { answered, TxnWorld } from '../../database/transactions/txn-world.js';
+import { batch, put, putOperation, remove } from '../../../sim/writing.js';
+import type { WatchedEvent } from '../../../sim/checkers/watches.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { StagedWatch } from './staged-watch.js';
 
 const LONG_HISTORY = { ...ROOMY, historyWindowMs: 600_000 };

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
-import { revisionToMs } from '../../../src/groups/revision-clock.js';
-import { put as write, type PutOptions } from '../writing.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { Reached } from './reached.js';
-import { SimCluster, type Host } from './sim-cluster.js';
-import { drawSwarm } from './swarm.js';
+import { revisionToMs } from '../../../src/replication/groups/revision-clock.js';
+import { put as write, type PutOptions } from '../../../sim/writing.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const SEEDS = 4;
 const LIMIT_MS = 60_000;

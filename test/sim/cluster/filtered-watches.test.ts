@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { runCluster } from './run.js';
+import { runCluster } from '../../../sim/cluster/run.js';
 
 /** Three clients watch in the run of this seed. */
 const RUN = { seed: 12, untilMs: 500, filtersWatches: true, features: { queries: false } };

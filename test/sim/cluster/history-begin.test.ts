@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { revisionAtMs } from '../../../src/base/times.js';
-import { readCheckedJson, replaceCheckedJson } from '../../../src/codec/checked-json.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../../src/cluster/members/node-identity.js';
-import { hashKey } from '../../../src/commands/key.js';
-import { DATA_DIR, type Host } from './sim-cluster.js';
-import { ROOMY, StagedCluster } from './staged-cluster.js';
+import { readCheckedJson, replaceCheckedJson } from '../../../src/encoding/codec/checked-json.js';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { DATA_DIR, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { EVERYTHING, StagedWatch } from './staged-watch.js';
 
 const LIMITS = { ...ROOMY, historyWindowMs: 600_000 };

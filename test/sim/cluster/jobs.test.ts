@@ -4,13 +4,18 @@ import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
-import type { ClusterContext } from '../../../src/cluster/context.js';
-import { singletonJob, type JobRequest, type JobRun, type SingletonJob } from '../../../src/cluster/jobs.js';
-import { jsonRpc, RpcEndpoint } from '../../../src/cluster/leader-rpc.js';
-import type { Versioned } from '../../../src/cluster/settings.js';
-import { JobOwners } from '../checkers/job-owners.js';
-import type { Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import type { ClusterContext } from '../../../src/replication/cluster/context.js';
+import {
+  singletonJob,
+  type JobRequest,
+  type JobRun,
+  type SingletonJob,
+} from '../../../src/replication/cluster/jobs.js';
+import { jsonRpc, RpcEndpoint } from '../../../src/replication/cluster/leader-rpc.js';
+import type { Versioned } from '../../../src/replication/cluster/settings.js';
+import { JobOwners } from '../../../sim/checkers/job-owners.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const SETTLE_MS = 8000;
 /** No release uses these numbers. */

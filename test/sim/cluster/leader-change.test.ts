@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { hashKey } from '../../../src/commands/key.js';
-import { put, type Written } from '../writing.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { Reached } from './reached.js';
-import { SimCluster, type Host } from './sim-cluster.js';
-import { drawSwarm } from './swarm.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { put, type Written } from '../../../sim/writing.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const DAY_MS = 86_400_000;
 const KEY = Buffer.from('key');

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
-import type { Group } from '../../../src/groups/group.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { Reached } from './reached.js';
-import { SimCluster } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
-import { drawSwarm } from './swarm.js';
+import type { Group } from '../../../src/replication/groups/group.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 /**
  * A follower leaves its group while the leader still counts on it. Resolves with the follower's

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { COPIED } from '../../../src/groups/entry-kinds.js';
-import type { Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import { COPIED } from '../../../src/replication/groups/entry-kinds.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /** 1.1 MB in segments of 64 KiB. */
 const WRITES = 400;

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import { CONFIRM_TIMEOUT_MS } from '../../../src/reads/pairs/pair-rounds.js';
+import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/pairs/pair-rounds.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import type { Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /** By then each partition has its preferred leader, and keeps it. */
 const SETTLING_MS = 2000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import { areLevel, checkSameState } from './same-state.js';
-import type { Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import { areLevel, checkSameState } from '../../../sim/cluster/same-state.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /**
  * A leader appends a write that reaches nobody. Its process stands still while another node leads.

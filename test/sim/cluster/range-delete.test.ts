@@ -3,12 +3,12 @@ import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { ALL_KEYS } from '../../../src/base/key-ranges.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { deletedBy } from '../../../src/commands/delete-unchanged.js';
-import { hashKey } from '../../../src/commands/key.js';
-import { deleteStep } from '../../../src/service/range-deletion.js';
-import type { Service } from '../../../src/service/service.js';
-import { named, put, write } from '../writing.js';
-import { StagedCluster } from './staged-cluster.js';
+import { deletedBy } from '../../../src/database/commands/delete-unchanged.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { deleteStep } from '../../../src/database/service/range-deletion.js';
+import type { Service } from '../../../src/database/service/service.js';
+import { named, put, write } from '../../../sim/writing.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const GROUPS = 4;
 const KEYS = Array.from({ length: 12 }, (_, i) => `job:${i + 10}`);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import type { Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const PARTITIONS = 8;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { TIMEOUT_MS } from '../../../src/reads/timestamps/all-reached.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { Reached } from './reached.js';
-import { SimCluster } from './sim-cluster.js';
-import { drawSwarm } from './swarm.js';
+import { TIMEOUT_MS } from '../../../src/database/reads/timestamps/all-reached.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
+import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const GROUPS = 32;
 const LIMIT_MS = 60_000;

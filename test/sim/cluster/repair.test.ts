@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { put } from '../writing.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { FlippedRecord } from './flipped-record.js';
-import { Reached } from './reached.js';
-import { SimCluster, type Host } from './sim-cluster.js';
-import { drawSwarm } from './swarm.js';
+import { put } from '../../../sim/writing.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { FlippedRecord } from '../../../sim/cluster/flipped-record.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const KEY = Buffer.from('key');
 

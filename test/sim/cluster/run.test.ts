@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { main } from '../main.js';
-import { flagsOf } from './features/features.js';
-import { runCluster, swarmOf } from './run.js';
-import { Totals } from './campaign.js';
+import { main } from '../../../sim/main.js';
+import { flagsOf } from '../../../sim/cluster/features/features.js';
+import { runCluster, swarmOf } from '../../../sim/cluster/run.js';
+import { Totals } from '../../../sim/cluster/campaign.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 6);
 async function sim(...parameters: string[]): Promise<{ code: number; text: string }> {

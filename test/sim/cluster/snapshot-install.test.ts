@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import { areLevel, checkSameState } from './same-state.js';
-import type { Host } from './sim-cluster.js';
-import { ROOMY, StagedCluster } from './staged-cluster.js';
-import { MIN_KEPT_ENTRIES } from './swarm.js';
+import { areLevel, checkSameState } from '../../../sim/cluster/same-state.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { MIN_KEPT_ENTRIES } from '../../../sim/cluster/swarm.js';
 
 /** Longer than a change of leaders. */
 const INSTALL_MS = 500;

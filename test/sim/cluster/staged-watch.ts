@@ -1,11 +1,11 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { KeyRange } from '../../../src/base/key-ranges.js';
-import { keyAfter } from '../../../src/reads/user-keys.js';
-import type { Watch } from '../../../src/watch/watch.js';
-import type { WatchOptions } from '../../../src/watch/watches.js';
-import type { WatchedEvent } from '../checkers/watches.js';
-import type { Host } from './sim-cluster.js';
-import { eventOf } from './watching.js';
+import { keyAfter } from '../../../src/database/reads/user-keys.js';
+import type { Watch } from '../../../src/database/watch/watch.js';
+import type { WatchOptions } from '../../../src/database/watch/watches.js';
+import type { WatchedEvent } from '../../../sim/checkers/watches.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { eventOf } from '../../../sim/cluster/watching.js';
 
 export const EVERYTHING: readonly KeyRange[] = [{ startKey: new Uint8Array(0), endKey: null }];
 

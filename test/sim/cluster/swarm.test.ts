@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { drawFaultPlan } from './fault-plan.js';
-import { Reached } from './reached.js';
-import { CALLS, drawSwarm, FAULTS, TRANSACTION_CALLS, withTransactions } from './swarm.js';
+import { drawFaultPlan } from '../../../sim/cluster/fault-plan.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { CALLS, drawSwarm, FAULTS, TRANSACTION_CALLS, withTransactions } from '../../../sim/cluster/swarm.js';
 
 const SWARMS = Array.from({ length: 200 }, (_, seed) => drawSwarm(new Prng(seed)));
 

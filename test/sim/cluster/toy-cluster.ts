@@ -1,10 +1,16 @@
 import { xxHash32 } from '../../../src/base/hash.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { Condition, Outcome } from '../checkers/operation.js';
-import { compareKeys, isInRange } from '../checkers/scan.js';
-import { keysOf, type TransactionCall, type TransactionOutcome } from '../checkers/transaction.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import type { BatchEntry, ClusterClient, ScanOutcome, ScanRange, StaleOutcome } from './cluster-client.js';
+import type { Condition, Outcome } from '../../../sim/checkers/operation.js';
+import { compareKeys, isInRange } from '../../../sim/checkers/scan.js';
+import { keysOf, type TransactionCall, type TransactionOutcome } from '../../../sim/checkers/transaction.js';
+import type { Scheduler } from '../../../sim/ports/scheduler.js';
+import type {
+  BatchEntry,
+  ClusterClient,
+  ScanOutcome,
+  ScanRange,
+  StaleOutcome,
+} from '../../../sim/cluster/cluster-client.js';
 
 /** Bugs that the toy shows now and then. */
 export const TOY_BUGS = [

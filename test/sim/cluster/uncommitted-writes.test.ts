@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import { put } from '../writing.js';
-import { MAX_UNCOMMITTED_BYTES } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import { put } from '../../../sim/writing.js';
+import { MAX_UNCOMMITTED_BYTES } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const GROUPS = 8;
 const VALUE = 'x'.repeat(2800);

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
-import { withRetry } from '../../../src/writes/idempotency/idempotency-keys.js';
-import { putOf, write } from '../writing.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { putOf, write } from '../../../sim/writing.js';
 import { ClusterVersionChecker } from '../checkers/cluster-version.js';
-import { OperatorCalls } from './operator-calls.js';
-import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
-import type { Reached } from './reached.js';
-import type { Host } from './sim-cluster.js';
-import { StagedCluster } from './staged-cluster.js';
+import { OperatorCalls } from '../../../sim/cluster/operator-calls.js';
+import { drawQuerySetup, QueryWorkload } from '../../../sim/cluster/queries/query-workload.js';
+import type { Reached } from '../../../sim/cluster/reached.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const MAX_NODES = 5;
 /** Restarts with either release before the operator decides for the newest one. */

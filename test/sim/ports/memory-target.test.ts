@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
-import { Scheduler } from './scheduler.js';
-import { SimClock } from './sim-clock.js';
-import { MemoryTarget, type TargetFault } from './memory-target.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { SimClock } from '../../../sim/ports/sim-clock.js';
+import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
 
 const BYTES = Buffer.from('x');
 

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import { makeDirectoryDurablySync, readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
 import { DiskError } from '../../../src/ports/disk.js';
-import { PowerLoss } from './power-loss.js';
-import { Scheduler } from './scheduler.js';
-import { isMutation, SimDisk, type DiskOperation } from './sim-disk.js';
+import { PowerLoss } from '../../../sim/ports/power-loss.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { isMutation, SimDisk, type DiskOperation } from '../../../sim/ports/sim-disk.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 200);
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import { NetworkError, type Connection } from '../../../src/ports/network.js';
-import { drawDelayMs, uniform, type Delay } from './delay.js';
-import { Scheduler } from './scheduler.js';
-import { SimNetwork, type SimNetworkOptions } from './sim-network.js';
-import { TraceHash } from './trace-hash.js';
+import { drawDelayMs, uniform, type Delay } from '../../../sim/ports/delay.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { SimNetwork, type SimNetworkOptions } from '../../../sim/ports/sim-network.js';
+import { TraceHash } from '../../../sim/ports/trace-hash.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 15);
 const PORT = 9091;

@@ -3,7 +3,7 @@ import path from 'node:path';
 import type { Command } from 'commander';
 import { CairnError } from '../../../base/errors.js';
 import { AuthError } from '../../../client/errors.js';
-import type { DataDirectoryLock } from '../../../platform/data-directory-lock.js';
+import type { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.js';
 import { callAccess } from './access-call.js';
 import { callHttpPort } from '../../connect/call-http.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
@@ -173,12 +173,12 @@ async function replaceKeys(terminal: Terminal, options: ManagementOptions & { re
 }
 
 async function reset(terminal: Terminal, dataDir: string): Promise<void> {
-  const { IDENTITY_FILE } = await import('../../../cluster/members/node-identity.js');
+  const { IDENTITY_FILE } = await import('../../../replication/cluster/members/node-identity.js');
   if (!existsSync(path.join(dataDir, IDENTITY_FILE))) {
     throw new UsageError(`--data-dir: expected the data directory of a node, found none in ${dataDir}`);
   }
-  const { DataDirectoryLock: Lock } = await import('../../../platform/data-directory-lock.js');
-  const { AdminToken } = await import('../../../platform/admin-token.js');
+  const { DataDirectoryLock: Lock } = await import('../../../platform/disk/data-directory-lock.js');
+  const { AdminToken } = await import('../../../platform/secrets/admin-token.js');
   let lock: DataDirectoryLock;
   try {
     lock = Lock.acquire(dataDir);

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
-import { decodeAsciiFormat } from '../../../platform/user-text.js';
+import { decodeAsciiFormat } from '../../../platform/disk/user-text.js';
 import { replaceFile } from '../../connect/replace-file.js';
 import type { KeyAndCertificate } from './make-certificate.js';
 import { UsageError } from '../../exit-code.js';

@@ -1,4 +1,4 @@
-import { plainByDefault } from '../../../backup/backup-keys.js';
+import { plainByDefault } from '../../../streams/backup/backup-keys.js';
 import { AuthError } from '../../../client/errors.js';
 import { callManagement, type ManagementCall } from '../../connect/call-management.js';
 import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.js';

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, statfsSync, statSync } from 'node:fs';
 import path from 'node:path';
-import { format1State } from '../../../config/checks.js';
+import { format1State } from '../../../server/config/checks.js';
 
 const MIB = 2 ** 20;
 

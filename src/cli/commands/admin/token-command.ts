@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { LISTED } from '../../../access/auth-config.js';
+import { LISTED } from '../../../database/access/auth-config.js';
 import { callAccess, pathOf } from './access-call.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { NotFoundError } from '../../exit-code.js';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { bytesIn, listBackup } from '../../../backup/format/names.js';
-import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../backup/write/retention.js';
+import { bytesIn, listBackup } from '../../../streams/backup/format/names.js';
+import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../streams/backup/write/retention.js';
 import { keyName, PLAIN } from '../../../base/key-id.js';
 import { revisionToMs } from '../../../base/times.js';
 import { addTargetOptions, openBackup, type OpenOptions } from './backup-target.js';

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import { EncryptedTarget } from '../../../backup/encrypted-target.js';
-import { MARKER } from '../../../backup/format/names.js';
-import { ownerOf, type Owner } from '../../../backup/ownership.js';
+import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
+import { MARKER } from '../../../streams/backup/format/names.js';
+import { ownerOf, type Owner } from '../../../streams/backup/ownership.js';
 import { AwsProfile } from '../../../platform/backup/aws-profile.js';
 import { GzipCompressor } from '../../../platform/backup/compressor.js';
 import { openTarget } from '../../../platform/backup/open-target.js';

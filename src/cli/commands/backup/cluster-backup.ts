@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { parseKeyName } from '../../../base/key-id.js';
 import { sseText, type SseSettings } from '../../../base/s3-encryption.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
-import { DEFAULT_KEEP } from '../../../backup/write/retention.js';
+import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';

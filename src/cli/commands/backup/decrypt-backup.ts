@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import path from 'node:path';
-import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from '../../../backup/format/names.js';
-import { markerOf } from '../../../backup/ownership.js';
+import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from '../../../streams/backup/format/names.js';
+import { markerOf } from '../../../streams/backup/ownership.js';
 import { CairnError } from '../../../base/errors.js';
 import { FolderTarget } from '../../../platform/backup/folder-target.js';
 import { NodeClock } from '../../../platform/node-clock.js';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { keyName, type KeyId } from '../../../base/key-id.js';
-import type { KeyList, MasterKey } from '../../../codec/encryption-keys.js';
-import { readKeys } from '../../../platform/read-keys.js';
+import type { KeyList, MasterKey } from '../../../encoding/codec/encryption-keys.js';
+import { readKeys } from '../../../platform/secrets/read-keys.js';
 import { UsageError } from '../../exit-code.js';
 import { warn, type Terminal } from '../../terminal/output.js';
 

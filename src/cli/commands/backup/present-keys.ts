@@ -1,7 +1,7 @@
-import type { PresentKey } from '../../../backup/restore/differences.js';
+import type { PresentKey } from '../../../streams/backup/restore/differences.js';
 import { successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
 import type { CairnClient } from '../../../client/index.js';
-import { keyAfter } from '../../../reads/user-keys.js';
+import { keyAfter } from '../../../database/reads/user-keys.js';
 
 const KEYS_AT_ONCE = 10_000;
 

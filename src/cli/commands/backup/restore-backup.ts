@@ -2,9 +2,9 @@
 // clients. It needs nothing but the client protocol: the command reads the files itself, compares
 // them with the keys that are there now, and writes each difference as a compare-and-swap, so that
 // it never overwrites what a client has written meanwhile. Running it again continues it.
-import { PastState } from '../../../backup/restore/past-state.js';
-import { settingsAt, type PastSettings } from '../../../backup/restore/past-settings.js';
-import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
+import { PastState } from '../../../streams/backup/restore/past-state.js';
+import { settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
+import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import type { CairnClient } from '../../../client/index.js';
 import { NodeClock } from '../../../platform/node-clock.js';
 import { commandName } from '../../command-name.js';

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { RestoreTarget } from '../../../backup/restore/restore-plan.js';
+import type { RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import { revisionToMs } from '../../../base/times.js';
 import { addTargetOptions, targetNamed } from './backup-target.js';
 import { addKeyOptions } from './key-options.js';

@@ -2,11 +2,11 @@
 // keys, as one build costs less than rows with each write. It deletes no index: an index changes
 // no answer, and a program may demand it by name.
 
-import type { PastIndex } from '../../../backup/restore/past-settings.js';
+import type { PastIndex } from '../../../streams/backup/restore/past-settings.js';
 import { errorOrThrow } from '../../../base/errors.js';
 import { ConflictError } from '../../../client/errors.js';
-import type { IndexDefinition } from '../../../commands/index-rows.js';
-import { parseIndexDefinition, withDefinition } from '../../../schemas/index-definitions.js';
+import type { IndexDefinition } from '../../../database/commands/index-rows.js';
+import { parseIndexDefinition, withDefinition } from '../../../database/schemas/index-definitions.js';
 import { createIndex, listIndexes, NoIndexesError, UPGRADE_REMEDY, type HttpPort } from '../../connect/index-calls.js';
 
 const WITHOUT = 'Nothing was written; --no-indexes restores without the indexes';

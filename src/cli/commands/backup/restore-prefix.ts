@@ -5,8 +5,8 @@
  * that are needed are copied before the first write: a restore either finds the whole past or
  * changes nothing. Each write has the condition that the key is as it was seen then.
  */
-import { differences, type Difference } from '../../../backup/restore/differences.js';
-import type { PastItem } from '../../../backup/restore/past-state.js';
+import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
+import type { PastItem } from '../../../streams/backup/restore/past-state.js';
 import { covers, without } from '../../../base/key-ranges.js';
 import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './careful-writes.js';

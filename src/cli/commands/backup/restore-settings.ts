@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import type { PastSettings } from '../../../backup/restore/past-settings.js';
+import type { PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import type { MirrorStatusJson } from '../../../base/mirror-json.js';
 import { MirrorError } from '../../../client/errors.js';
-import { JsonText } from '../../../json/json-text.js';
+import { JsonText } from '../../../encoding/json/json-text.js';
 import { callHttp, type HttpCall } from '../../connect/call-http.js';
 import { callManagement, type ManagementCall } from '../../connect/call-management.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';

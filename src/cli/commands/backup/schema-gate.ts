@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { PastSettings } from '../../../backup/restore/past-settings.js';
+import type { PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import type { Violation } from '../../../base/errors.js';
 import { AuthError, clientError, SchemaError, type ClientError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
-import { schemaJobs } from '../../../json/schema/jobs.js';
-import { violationError } from '../../../schemas/prefix-rule.js';
+import { schemaJobs } from '../../../encoding/json/schema/jobs.js';
+import { violationError } from '../../../database/schemas/prefix-rule.js';
 import { messageOf } from '../../exit-code.js';
 import type { Put } from './careful-writes.js';
 import { checkSchemaChange, schemasOfToday, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { PastState, type PastItem } from '../../../backup/restore/past-state.js';
-import { planRestore, type RestoreTarget } from '../../../backup/restore/restore-plan.js';
-import { Tally } from '../../../backup/restore/tally.js';
+import { PastState, type PastItem } from '../../../streams/backup/restore/past-state.js';
+import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
+import { Tally } from '../../../streams/backup/restore/tally.js';
 import type { CairnClient } from '../../../client/index.js';
-import { KEY_BYTES, keyLine, masterKey } from '../../../codec/encryption-keys.js';
+import { KEY_BYTES, keyLine, masterKey } from '../../../encoding/codec/encryption-keys.js';
 import { withClient } from '../../connect/connection.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { say, timeOf, write, type Terminal } from '../../terminal/output.js';

@@ -1,5 +1,5 @@
-import { differences, type Difference } from '../../../backup/restore/differences.js';
-import type { PastState } from '../../../backup/restore/past-state.js';
+import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
+import type { PastState } from '../../../streams/backup/restore/past-state.js';
 import type { ClientError } from '../../../client/errors.js';
 import type { BatchOperation, CairnClient } from '../../../client/index.js';
 import { NotServingError } from '../../exit-code.js';

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import type { Compute, GroupBy } from '../../../client/index.js';
-import { JsonText } from '../../../json/json-text.js';
+import { JsonText } from '../../../encoding/json/json-text.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { positiveNumber, wholeNumber } from '../../input/numbers.js';

@@ -1,6 +1,6 @@
-import { parseLine, type ExportEnd, type OperationLine } from '../../../backup/format/line-reader.js';
+import { parseLine, type ExportEnd, type OperationLine } from '../../../streams/backup/format/line-reader.js';
 import { CairnError } from '../../../base/errors.js';
-import { jsonProblem } from '../../../codec/json-scan.js';
+import { jsonProblem } from '../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../exit-code.js';
 import { readLines } from '../../input/input.js';
 import { parseLooseLine, type OnMistake } from '../transfer/loose-line.js';

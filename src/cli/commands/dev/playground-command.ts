@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { neverBlock, openLineOutput } from '../../../platform/line-output.js';
+import { neverBlock, openLineOutput } from '../../../platform/process/line-output.js';
 import { commandName } from '../../command-name.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
 import { onEndSignals } from '../../process/end-signals.js';

@@ -3,8 +3,8 @@ import type { Command } from 'commander';
 import { SaidError } from '../../exit-code.js';
 import type { Terminal } from '../../terminal/output.js';
 
-/** Built from test/sim/, and published with the command. */
-const SIMULATOR = new URL('../../../../test/sim/main.js', import.meta.url);
+/** Built from sim/, and published with the command. */
+const SIMULATOR = new URL('../../../../sim/main.js', import.meta.url);
 
 interface Simulator {
   main(

@@ -1,5 +1,5 @@
 import type { HeadersJson } from '../../../base/feed-json.js';
-import { readTextFile } from '../../../platform/user-text.js';
+import { readTextFile } from '../../../platform/disk/user-text.js';
 import { messageOf, UsageError } from '../../exit-code.js';
 
 /** Reads lines of `Name: value`. The values are secrets, so a UsageError names only the number of a line. */

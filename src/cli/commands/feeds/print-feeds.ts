@@ -1,5 +1,5 @@
 import type { FailedBatchJson, FeedJson, FeedListJson, ShownSinkJson } from '../../../base/feed-json.js';
-import { JsonScanner } from '../../../codec/json-scan.js';
+import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import type { Answer, FeedAnswer } from '../../connect/feed-calls.js';
 import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
 import {

@@ -1,6 +1,6 @@
 // DuckDB is an optional peer dependency of 94 MB. Cairn builds and runs without it, so this file
 // declares the few types that the command needs, and the compiler never sees the import.
-import { howToInstall } from '../../../platform/optional-package.js';
+import { howToInstall } from '../../../platform/process/optional-package.js';
 import { messageOf } from '../../exit-code.js';
 
 const PACKAGE = '@duckdb/node-api';

@@ -1,5 +1,5 @@
 import { rm } from 'node:fs/promises';
-import { shortened } from '../../../json/pointer.js';
+import { shortened } from '../../../encoding/json/pointer.js';
 import { messageOf } from '../../exit-code.js';
 import type { Connection } from './duckdb.js';
 import type { TableFile } from './read-tables.js';

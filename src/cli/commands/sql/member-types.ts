@@ -2,7 +2,7 @@
 // the offset of a timestamp, and a DOUBLE rounds long ids. So a doubtful member is first loaded in a
 // type that loses nothing. It gets the guessed type only if that keeps its different values apart.
 import { nameKey } from '../../../base/chosen-names.js';
-import { shortened } from '../../../json/pointer.js';
+import { shortened } from '../../../encoding/json/pointer.js';
 import type { ColumnType, Connection } from './duckdb.js';
 import type { TableFile } from './read-tables.js';
 import { type Member, sqlName, typeSql } from './sql-text.js';

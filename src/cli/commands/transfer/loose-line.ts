@@ -3,11 +3,16 @@
  * format of a backup allows (backup/FORMAT.md). This file drops what has no effect, and leaves the
  * rest to the strict reader.
  */
-import { parseAnyLine, parseLine, type ExportEnd, type OperationLine } from '../../../backup/format/line-reader.js';
+import {
+  parseAnyLine,
+  parseLine,
+  type ExportEnd,
+  type OperationLine,
+} from '../../../streams/backup/format/line-reader.js';
 import { isConditionName } from '../../../base/condition-name.js';
 import { CairnError } from '../../../base/errors.js';
 import { parseDuration, timeToMs } from '../../../base/times.js';
-import { fromBase64 } from '../../../codec/base64.js';
+import { fromBase64 } from '../../../encoding/codec/base64.js';
 import { membersOf } from './import/json-members.js';
 
 /** `kind` is one of a few words, so that a caller can warn once of each. */

@@ -2,7 +2,7 @@ import { xxHash32 } from '../../../base/hash.js';
 import { partitionOf } from '../../../base/placement.js';
 import { ClientError, DeadlineError, UnavailableError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
-import type { PutSpans } from '../../../codec/client-hot-codec.js';
+import type { PutSpans } from '../../../encoding/codec/client-hot-codec.js';
 import { messageOf } from '../../exit-code.js';
 import { PlainLine, spansOf } from './plain-line.js';
 import { firstNumberOf, HASH_RANGES, RequestQueue, type Line, type Request } from './request-queue.js';

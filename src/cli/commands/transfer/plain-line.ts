@@ -1,5 +1,5 @@
 import type { BatchOperation } from '../../../client/index.js';
-import type { PutSpans } from '../../../codec/client-hot-codec.js';
+import type { PutSpans } from '../../../encoding/codec/client-hot-codec.js';
 import type { Line } from './request-queue.js';
 
 /**

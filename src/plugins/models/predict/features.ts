@@ -1,8 +1,8 @@
 // Turns a JSON value into one row of each input of a model. Nothing becomes zero silently: a path
 // that is missing, an element of another type and a wrong length are all `invalid_input`.
 
-import { parsePath } from '../../../json/filter/path.js';
-import { arrayIndex } from '../../../json/pointer.js';
+import { parsePath } from '../../../encoding/json/filter/path.js';
+import { arrayIndex } from '../../../encoding/json/pointer.js';
 import type { InputSpec } from '../model-json.js';
 import { found, invalidInput, isObject, Refusal } from '../refusal.js';
 import { elementCount, elementOf, fitsShape, shapeText, type Element } from '../tensor.js';

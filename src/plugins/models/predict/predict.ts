@@ -1,5 +1,5 @@
 import type { CairnClient } from '../../../client/index.js';
-import type { RouteRequest } from '../../../plugin/types.js';
+import type { RouteRequest } from '../../runtime/types.js';
 import { objectOf } from '../body.js';
 import type { PredictionJson, ResultJson } from '../model-json.js';
 import type { Model, Models } from '../models.js';

@@ -3,7 +3,7 @@
 // fails a run, at the time limit. So an endless model delays the fast models once, however often it
 // is called, and the second thread exists only while there is such a model.
 
-import type { PluginLogger } from '../../../plugin/types.js';
+import type { PluginLogger } from '../../runtime/types.js';
 import { Refusal } from '../refusal.js';
 import { Lane, type Job, type ModelFile } from './lane.js';
 import type { NamedTensors, Signature } from './messages.js';

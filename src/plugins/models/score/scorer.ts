@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { ClientError, type CairnClient } from '../../../client/index.js';
-import type { Change, Plugin } from '../../../plugin/types.js';
+import type { Change, Plugin } from '../../runtime/types.js';
 import type { OutcomeJson } from '../model-json.js';
 import type { Models } from '../models.js';
 import type { ScoreOptions } from '../options.js';

@@ -5,9 +5,9 @@ import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../../../bench/runner/loopback.js';
 import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.js';
-import { clusterStatus, type ClusterStatus } from '../../../../src/api/management/cluster-status.js';
-import { MemoryService } from '../../../service/memory-service.js';
-import { startServer } from '../../../api/binary/harness.js';
+import { clusterStatus, type ClusterStatus } from '../../../../src/server/api/management/cluster-status.js';
+import { MemoryService } from '../../../database/service/memory-service.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 interface GroupPart {

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../../../bench/runner/loopback.js';
-import { clusterStatus } from '../../../../src/api/management/cluster-status.js';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
 import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.js';
 import { run } from '../../../../src/cli/program.js';
-import { MemoryService } from '../../../service/memory-service.js';
+import { MemoryService } from '../../../database/service/memory-service.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 /** The highest version of a node. Release 21ecdda reports none. */

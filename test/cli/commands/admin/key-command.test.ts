@@ -5,14 +5,14 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { clusterStatus } from '../../../../src/api/management/cluster-status.js';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
 import { keyName } from '../../../../src/base/key-id.js';
 import { clusterFindings } from '../../../../src/cli/commands/admin/doctor-cluster.js';
-import { keyLine, parseKeys } from '../../../../src/codec/encryption-keys.js';
+import { keyLine, parseKeys } from '../../../../src/encoding/codec/encryption-keys.js';
 import type { EncryptionStatus } from '../../../../src/base/encryption-status.js';
-import { testKey } from '../../../codec/test-keys.js';
+import { testKey } from '../../../encoding/codec/test-keys.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { MemoryService } from '../../../service/memory-service.js';
+import { MemoryService } from '../../../database/service/memory-service.js';
 import { runCli } from '../../run-cli.js';
 
 type Reported = EncryptionStatus | 'silent' | 'older';

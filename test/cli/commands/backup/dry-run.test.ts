@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import test from 'node:test';
-import { folderOf, MemoryBackup, put } from '../../../backup/backup-fixture.js';
+import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
 import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
 import { startInProcess } from '../../../integration/node-in-process.js';
 import { cairn, done, ready, secure, setUpAsIn, type Ports } from '../mirror/secured-source.js';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { run } from '../../../../src/cli/program.js';
-import { startServer } from '../../../api/binary/harness.js';
-import { put, remove } from '../../../sim/writing.js';
+import { startServer } from '../../../server/api/binary/harness.js';
+import { put, remove } from '../../../../sim/writing.js';
 import { runCli } from '../../run-cli.js';
 
 const FAR_MS = Date.parse('2090-01-31T12:00:00Z');

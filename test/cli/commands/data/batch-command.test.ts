@@ -5,7 +5,7 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.js';
 import { OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.js';
-import { startServer } from '../../../api/binary/harness.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 type Cairn = (commandLine: readonly string[], input?: string | Uint8Array) => Promise<Ran>;

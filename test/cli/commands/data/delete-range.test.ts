@@ -3,9 +3,9 @@ import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
 import { run } from '../../../../src/cli/program.js';
-import { startServer } from '../../../api/binary/harness.js';
-import type { MemoryService } from '../../../service/memory-service.js';
-import { put } from '../../../sim/writing.js';
+import { startServer } from '../../../server/api/binary/harness.js';
+import type { MemoryService } from '../../../database/service/memory-service.js';
+import { put } from '../../../../sim/writing.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 interface Node {

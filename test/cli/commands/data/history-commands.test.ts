@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { run } from '../../../../src/cli/program.js';
-import { hashKey, type Key } from '../../../../src/commands/key.js';
-import { startServer } from '../../../api/binary/harness.js';
-import type { MemoryService } from '../../../service/memory-service.js';
-import { put, remove, type PutOptions } from '../../../sim/writing.js';
+import { hashKey, type Key } from '../../../../src/database/commands/key.js';
+import { startServer } from '../../../server/api/binary/harness.js';
+import type { MemoryService } from '../../../database/service/memory-service.js';
+import { put, remove, type PutOptions } from '../../../../sim/writing.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 /** A node with the key "a", and its command line. */

@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
-import { startServer } from '../../../api/binary/harness.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { afterwards } from '../../../integration/data-directory.js';
-import { WatchedNode } from '../../../node/watched-node.js';
+import { WatchedNode } from '../../../server/node/watched-node.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 const { running } = await WatchedNode.shared();

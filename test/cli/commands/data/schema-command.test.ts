@@ -5,7 +5,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
 import { run } from '../../../../src/cli/program.js';
 import { schemaTypes, typeName } from '../../../../src/cli/commands/data/schema-types.js';
-import { startFixture } from '../../../api/http/http-fixture.js';
+import { startFixture } from '../../../server/api/http/http-fixture.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { runCli, type Ran } from '../../run-cli.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startServer } from '../../../api/binary/harness.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { runCli, type Ran } from '../../run-cli.js';
 

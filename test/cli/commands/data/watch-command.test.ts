@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CairnClient } from '../../../../src/client/index.js';
-import { WatchedNode } from '../../../node/watched-node.js';
+import { WatchedNode } from '../../../server/node/watched-node.js';
 import { proxy } from '../../../client/proxy.js';
 import { runCli, type Ran } from '../../run-cli.js';
 

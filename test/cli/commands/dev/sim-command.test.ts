@@ -25,7 +25,7 @@ test('the package has every module that the simulator and the command load', () 
   const root = projectRoot();
   const { files } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { files: string[] };
   const folders = files.flatMap((pattern) => /^dist\/(.*)\/\*\*\/\*\.js$/.exec(pattern)?.[1] ?? []);
-  assert.ok(folders.includes('test/sim'));
+  assert.ok(folders.includes('sim'));
   const imports = importsOf(readSourceTree(root)).filter(({ target }) => target !== null);
   const loaded = new Set<string>();
   const visit = (file: string): void => {
@@ -33,7 +33,7 @@ test('the package has every module that the simulator and the command load', () 
     loaded.add(file);
     for (const { from, target } of imports) if (from === file) visit(target!);
   };
-  visit('test/sim/main.ts');
+  visit('sim/main.ts');
   visit('src/cli/cairn.ts');
   assert.ok(loaded.size > 100, `${loaded.size} modules`);
   for (const file of loaded) {

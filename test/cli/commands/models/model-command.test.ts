@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
 import { startServer } from '../../../integration/server-process.js';
-import { startPluginNode, type PluginNode } from '../../../plugin/start-plugin-node.js';
+import { startPluginNode, type PluginNode } from '../../../plugins/runtime/start-plugin-node.js';
 import { onnxModel } from '../../../plugins/models/onnx-writer.js';
 import { scaleModel } from '../../../plugins/models/sample-models.js';
 import { runCli, type Ran } from '../../run-cli.js';

@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { loadDuckDb } from '../../../../src/cli/commands/sql/duckdb.js';
 import { sqlString } from '../../../../src/cli/commands/sql/sql-text.js';
 import { run } from '../../../../src/cli/program.js';
-import { startServer } from '../../../api/binary/harness.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { runCli, type Ran } from '../../run-cli.js';
 

@@ -9,11 +9,15 @@ import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { CairnError } from '../../../../src/base/errors.js';
-import { decodeRequest, DEFAULT_MAX_FRAME_BYTES, encodeRequestFrame } from '../../../../src/codec/client-protocol.js';
-import { FrameSplitter } from '../../../../src/codec/frame.js';
-import { startServer } from '../../../api/binary/harness.js';
+import {
+  decodeRequest,
+  DEFAULT_MAX_FRAME_BYTES,
+  encodeRequestFrame,
+} from '../../../../src/encoding/codec/client-protocol.js';
+import { FrameSplitter } from '../../../../src/encoding/codec/frame.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
-import type { MemoryService } from '../../../service/memory-service.js';
+import type { MemoryService } from '../../../database/service/memory-service.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));

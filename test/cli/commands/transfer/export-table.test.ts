@@ -3,7 +3,7 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { parse } from 'csv-parse/sync';
 import fc from 'fast-check';
-import { startServer } from '../../../api/binary/harness.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { runCli } from '../../run-cli.js';
 

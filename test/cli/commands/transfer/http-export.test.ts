@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { startFixture } from '../../../api/http/http-fixture.js';
-import { startServer } from '../../../api/binary/harness.js';
+import { startFixture } from '../../../server/api/http/http-fixture.js';
+import { startServer } from '../../../server/api/binary/harness.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
 /** Three items as the HTTP API streams them, each line with its line feed. */

@@ -7,7 +7,7 @@ import { partitionOf } from '../../../../src/base/placement.js';
 import { keyBytesOf, OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.js';
 import { clientError } from '../../../../src/client/errors.js';
 import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.js';
-import { entryProblem, valueProblem } from '../../../../src/commands/write-limits.js';
+import { entryProblem, valueProblem } from '../../../../src/database/commands/write-limits.js';
 
 interface Asked {
   readonly operations: readonly BatchOperation[];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueryJson } from '../../../../src/base/query-json.js';
-import { USER_DATA } from '../../../../src/lsm/row-key.js';
-import { checkAgainstModel, checkAgainstScan, type Answer } from './answers.js';
-import { checkRealTime, checkWritesKept } from './real-time.js';
-import { RowHistory } from './row-history.js';
+import { USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { checkAgainstModel, checkAgainstScan, type Answer } from '../../../../sim/checkers/queries/answers.js';
+import { checkRealTime, checkWritesKept } from '../../../../sim/checkers/queries/real-time.js';
+import { RowHistory } from '../../../../sim/checkers/queries/row-history.js';
 
 /** At 25, a, b and c match `OPEN`. */
 const VALUES = new RowHistory();

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../../src/lsm/row-key.js';
-import { MARK } from '../../checkers/encrypted-disks.js';
-import type { Reached } from '../reached.js';
-import { ROOMY, StagedCluster } from '../staged-cluster.js';
-import { Encrypting } from './encrypting.js';
-import type { FirstKey } from './key-files.js';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { MARK } from '../../../../sim/checkers/encrypted-disks.js';
+import type { Reached } from '../../../../sim/cluster/reached.js';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.js';
+import type { FirstKey } from '../../../../sim/cluster/encryption/key-files.js';
 
 const SEED = 1;
 const INTERVAL_MS = 20;

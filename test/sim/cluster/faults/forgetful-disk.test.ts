@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations } from '../../../../src/base/mutations.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { ClientHistory } from '../client-history.js';
-import { areLevel } from '../same-state.js';
-import { StagedCluster } from '../staged-cluster.js';
-import { loseTail, setDiskBack } from './forgetful-disk.js';
-import { Promises } from './promises.js';
+import { ClientHistory } from '../../../../sim/cluster/client-history.js';
+import { areLevel } from '../../../../sim/cluster/same-state.js';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import { loseTail, setDiskBack } from '../../../../sim/cluster/faults/forgetful-disk.js';
+import { Promises } from '../../../../sim/cluster/faults/promises.js';
 
 const FAULTS = [
   ['a log that loses its tail', loseTail, 'logs that lost their tail'],

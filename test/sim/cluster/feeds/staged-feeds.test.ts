@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { ADMINISTRATOR } from '../sim-cluster.js';
-import { FEED_TUNING } from './feed-world.js';
+import { ADMINISTRATOR } from '../../../../sim/cluster/sim-cluster.js';
+import { FEED_TUNING } from '../../../../sim/cluster/feeds/feed-world.js';
 import { StagedFeeds } from './staged-feeds.js';
 
 type Story = (stage: StagedFeeds) => Promise<void>;

@@ -1,12 +1,12 @@
 import { Prng } from '../../../../src/base/prng.js';
-import { ClientHistory } from '../client-history.js';
-import { ClientOracle } from '../features/client-oracle.js';
-import type { Host } from '../sim-cluster.js';
-import { StagedCluster } from '../staged-cluster.js';
-import type { CallKind } from '../swarm.js';
-import { Workload } from '../workload.js';
-import { FeedWorld } from './feed-world.js';
-import type { FeedShape, OperatedFeed } from './operated-feed.js';
+import { ClientHistory } from '../../../../sim/cluster/client-history.js';
+import { ClientOracle } from '../../../../sim/cluster/features/client-oracle.js';
+import type { Host } from '../../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import type { CallKind } from '../../../../sim/cluster/swarm.js';
+import { Workload } from '../../../../sim/cluster/workload.js';
+import { FeedWorld } from '../../../../sim/cluster/feeds/feed-world.js';
+import type { FeedShape, OperatedFeed } from '../../../../sim/cluster/feeds/operated-feed.js';
 
 const SEED = 1;
 const CALLS = new Map<CallKind, number>([

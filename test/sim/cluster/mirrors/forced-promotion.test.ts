@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
 import { isoTime, revisionToMs } from '../../../../src/base/times.js';
-import { RowList } from '../../../../src/mirror/row-list.js';
-import { rangeOf } from './clients.js';
-import { staged, type MirrorWorld, type Story } from './mirror-world.js';
+import { RowList } from '../../../../src/streams/mirror/row-list.js';
+import { rangeOf } from '../../../../sim/cluster/mirrors/clients.js';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { assertRefused, PAIR, promotedByItself, promoting, stateOf, thirdSite, valuesAt } from './promotion-stories.js';
 
 const KEYS = ['a/changed', 'a/deleted', 'a/new'];

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
-import { FENCE_OUTCOMES } from '../../../../src/mirror/standby/fence-calls.js';
-import { staged, type MirrorWorld } from './mirror-world.js';
+import { FENCE_OUTCOMES } from '../../../../src/streams/mirror/standby/fence-calls.js';
+import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { assertRefused, PAIR, promoting, stateOf, thirdSite } from './promotion-stories.js';
-import type { Site } from './site.js';
+import type { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 const DIVERGES = { catchesUp: false };
 const INVITES_FORCE = /--force` does without the source/;

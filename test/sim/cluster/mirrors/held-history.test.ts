@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged, type MirrorWorld, type Story } from './mirror-world.js';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { assertRefused, PAIR, stateOf } from './promotion-stories.js';
 
 const SHORT = { ...PAIR, historyWindowMs: 1000 };

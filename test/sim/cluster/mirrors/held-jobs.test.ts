@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SinkError, type Sinks } from '../../../../src/ports/sink.js';
-import { INLINE_COMPRESSOR } from '../../ports/inline-compressor.js';
-import { MemoryTarget } from '../../ports/memory-target.js';
-import { staged, type MirrorWorld, type Story, type WorldShape } from './mirror-world.js';
+import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.js';
+import { MemoryTarget } from '../../../../sim/ports/memory-target.js';
+import { staged, type MirrorWorld, type Story, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { DAY_MS, PAIR, stateOf } from './promotion-stories.js';
 
 const STALE = { consistency: 'stale' } as const;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { BuildStep } from '../../../../src/indexes/index-steps.js';
-import { MirrorBuildStep, MirrorPage } from '../../../../src/indexes/mirror-build.js';
-import { hold, reset } from '../../../indexes/index-world.js';
-import { neededRows, storedRows } from '../../../indexes/stored-rows.js';
-import { COLORS } from './clients.js';
-import { staged, type MirrorWorld, type Story } from './mirror-world.js';
-import type { Site } from './site.js';
+import { BuildStep } from '../../../../src/database/indexes/index-steps.js';
+import { MirrorBuildStep, MirrorPage } from '../../../../src/database/indexes/mirror-build.js';
+import { hold, reset } from '../../../database/indexes/index-world.js';
+import { neededRows, storedRows } from '../../../database/indexes/stored-rows.js';
+import { COLORS } from '../../../../sim/cluster/mirrors/clients.js';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import type { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 afterEach(reset);
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { hashKey } from '../../../../src/commands/key.js';
-import { META_GROUP } from '../../../../src/groups/group-ids.js';
-import type { RaftTransport } from '../../../../src/groups/host/raft-transport.js';
-import type { RunResult } from '../run.js';
-import { staged, type MirrorWorld, type Story, type WorldShape } from './mirror-world.js';
-import { runMirrors } from './run-mirrors.js';
-import { Watcher } from './watcher.js';
+import { hashKey } from '../../../../src/database/commands/key.js';
+import { META_GROUP } from '../../../../src/replication/groups/group-ids.js';
+import type { RaftTransport } from '../../../../src/replication/groups/host/raft-transport.js';
+import type { RunResult } from '../../../../sim/cluster/run.js';
+import { staged, type MirrorWorld, type Story, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import { runMirrors } from '../../../../sim/cluster/mirrors/run-mirrors.js';
+import { Watcher } from '../../../../sim/cluster/mirrors/watcher.js';
 
 const DAY_MS = 86_400_000;
 const STALE = { consistency: 'stale' } as const;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
-import { TOMBSTONE_RECORD } from '../../../../src/lsm/record.js';
-import { RowList } from '../../../../src/mirror/row-list.js';
-import { FENCE_OUTCOMES } from '../../../../src/mirror/standby/fence-calls.js';
-import { staged, type MirrorWorld, type Story } from './mirror-world.js';
+import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
+import { RowList } from '../../../../src/streams/mirror/row-list.js';
+import { FENCE_OUTCOMES } from '../../../../src/streams/mirror/standby/fence-calls.js';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { assertRefused, DAY_MS, PAIR, promotedByItself, promoting, stateOf, thirdSite } from './promotion-stories.js';
-import type { Site } from './site.js';
+import type { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 const ACCOUNTS = ['a/1', 'a/2', 'a/3', 'a/4', 'a/5', 'a/6'];
 

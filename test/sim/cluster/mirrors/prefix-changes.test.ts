@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LATEST, spaceOf, USER_DATA } from '../../../../src/lsm/row-key.js';
-import { hashKey } from '../../../../src/commands/key.js';
-import { neededRows, storedRows } from '../../../indexes/stored-rows.js';
-import { COLORS, rangeOf } from './clients.js';
-import { ALL_PREFIXES, staged, type MirrorWorld, type Story } from './mirror-world.js';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { hashKey } from '../../../../src/database/commands/key.js';
+import { neededRows, storedRows } from '../../../database/indexes/stored-rows.js';
+import { COLORS, rangeOf } from '../../../../sim/cluster/mirrors/clients.js';
+import { ALL_PREFIXES, staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { DAY_MS, stateOf } from './promotion-stories.js';
 
 const STALE = { consistency: 'stale' } as const;

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { CairnError } from '../../../../src/base/errors.js';
 import type { PromotionJson } from '../../../../src/base/promotion-json.js';
-import type { MirrorState } from '../../../../src/mirror/state.js';
-import type { MirrorWorld } from './mirror-world.js';
-import { Site } from './site.js';
+import type { MirrorState } from '../../../../src/streams/mirror/state.js';
+import type { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 export const PAIR = { kind: 'standby' } as const;
 export const DAY_MS = 86_400_000;

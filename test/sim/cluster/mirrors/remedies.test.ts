@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { masterKey } from '../../../../src/codec/encryption-keys.js';
-import { staged, type MirrorWorld, type Story } from './mirror-world.js';
+import { masterKey } from '../../../../src/encoding/codec/encryption-keys.js';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { PAIR, stateOf, thirdSite } from './promotion-stories.js';
-import { Site } from './site.js';
+import { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 const STALE = { consistency: 'stale' } as const;
 

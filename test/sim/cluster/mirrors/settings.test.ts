@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LISTED, type AccessChange } from '../../../../src/access/auth-config.js';
-import { Logins } from '../../../../src/access/logins.js';
-import type { Role } from '../../../../src/access/roles.js';
+import { LISTED, type AccessChange } from '../../../../src/database/access/auth-config.js';
+import { Logins } from '../../../../src/database/access/logins.js';
+import type { Role } from '../../../../src/database/access/roles.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { revisionToMs } from '../../../../src/base/times.js';
-import type { Node } from '../../../../src/node/node.js';
+import type { Node } from '../../../../src/server/node/node.js';
 import type { Sinks } from '../../../../src/ports/sink.js';
-import { PLAIN_PASSWORDS } from '../../../access/memory-access.js';
-import { INLINE_COMPRESSOR } from '../../ports/inline-compressor.js';
-import { MemoryTarget } from '../../ports/memory-target.js';
-import { staged, type MirrorWorld, type Story } from './mirror-world.js';
-import type { Site } from './site.js';
+import { PLAIN_PASSWORDS } from '../../../database/access/memory-access.js';
+import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.js';
+import { MemoryTarget } from '../../../../sim/ports/memory-target.js';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import type { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 const PASSWORD = 'correct horse';
 const HASH = `hash of ${PASSWORD}`;

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AccessChange } from '../../../../src/access/auth-config.js';
+import type { AccessChange } from '../../../../src/database/access/auth-config.js';
 import { REVISIONS_PER_MS } from '../../../../src/base/times.js';
-import { StagedCluster } from '../staged-cluster.js';
-import { staged } from './mirror-world.js';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { assertRefused, DAY_MS, PAIR, stateOf } from './promotion-stories.js';
 
 test('a beat with a revision that the source has not reached is refused or lowered, and does not stick', () =>

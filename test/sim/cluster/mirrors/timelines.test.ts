@@ -6,12 +6,12 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { BinaryClient } from '../../../../src/client/client.js';
 import type { HistoryGoneError } from '../../../../src/client/errors.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
-import { MAX_TIMELINES, Timelines } from '../../../../src/cluster/timelines.js';
-import { SimMachine } from '../../sim-machine.js';
+import { MAX_TIMELINES, Timelines } from '../../../../src/replication/cluster/timelines.js';
+import { SimMachine } from '../../../../sim/sim-machine.js';
 import { StagedWatch } from '../staged-watch.js';
-import { MirrorWorld, staged } from './mirror-world.js';
+import { MirrorWorld, staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { PAIR, thirdSite } from './promotion-stories.js';
-import { Site } from './site.js';
+import { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 let programs = 0;
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { watchFailpoints } from '../../../../src/base/failpoints.js';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { BuildStep, RemovalStep } from '../../../../src/indexes/index-steps.js';
-import { AdoptStep } from '../../../../src/schemas/adopt-step.js';
-import { ResolveStep } from '../../../../src/transactions/resolve-step.js';
-import { hold, reset } from '../../../indexes/index-world.js';
-import { Reached } from '../reached.js';
+import { BuildStep, RemovalStep } from '../../../../src/database/indexes/index-steps.js';
+import { AdoptStep } from '../../../../src/database/schemas/adopt-step.js';
+import { ResolveStep } from '../../../../src/database/transactions/resolve-step.js';
+import { hold, reset } from '../../../database/indexes/index-world.js';
+import { Reached } from '../../../../sim/cluster/reached.js';
 import { StagedQueries } from './staged-queries.js';
 
 const OPEN = { status: 'open' };

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { Prng } from '../../../../src/base/prng.js';
 import type { QueryJson } from '../../../../src/base/query-json.js';
-import type { Command } from '../../../../src/commands/command.js';
-import type { Answer } from '../../checkers/queries/answers.js';
-import { putOf } from '../../writing.js';
-import { ROOMY, StagedCluster } from '../staged-cluster.js';
-import { DocumentWrites } from './document-writes.js';
-import { IndexChanges } from './index-changes.js';
-import { QueryChecks } from './query-checks.js';
-import { QueryWorld } from './query-world.js';
-import { Querying } from './querying.js';
+import type { Command } from '../../../../src/database/commands/command.js';
+import type { Answer } from '../../../../sim/checkers/queries/answers.js';
+import { putOf } from '../../../../sim/writing.js';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import { DocumentWrites } from '../../../../sim/cluster/queries/document-writes.js';
+import { IndexChanges } from '../../../../sim/cluster/queries/index-changes.js';
+import { QueryChecks } from '../../../../sim/cluster/queries/query-checks.js';
+import { QueryWorld } from '../../../../sim/cluster/queries/query-world.js';
+import { Querying } from '../../../../sim/cluster/queries/querying.js';
 
 const SEED = 1;
 const SETUP = { firstOrdinaryKey: '', indexRowBytes: 0, buildStepKeys: 1, queryStepKeys: 1 };

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { ClientHistory } from '../client-history.js';
-import { Reached } from '../reached.js';
-import type { Host } from '../sim-cluster.js';
-import { StagedCluster } from '../staged-cluster.js';
-import { drawSwarm, type Swarm } from '../swarm.js';
-import { Workload } from '../workload.js';
-import { StandingChecks, StandingViolation } from './standing-checks.js';
+import { ClientHistory } from '../../../../sim/cluster/client-history.js';
+import { Reached } from '../../../../sim/cluster/reached.js';
+import type { Host } from '../../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import { drawSwarm, type Swarm } from '../../../../sim/cluster/swarm.js';
+import { Workload } from '../../../../sim/cluster/workload.js';
+import { StandingChecks, StandingViolation } from '../../../../sim/cluster/standing/standing-checks.js';
 
 const MAX_TRIES = 20;
 

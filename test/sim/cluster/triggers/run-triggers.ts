@@ -2,7 +2,7 @@
 // hit the node that runs the trigger, and the first ones come during its state.
 
 import { sleep } from '../../../../src/ports/backoff.js';
-import type { Host } from '../sim-cluster.js';
+import type { Host } from '../../../../sim/cluster/sim-cluster.js';
 import { keys, processName, type PluginProcess, type TriggerWorld } from './trigger-world.js';
 
 const KEYS = 400;

@@ -2,22 +2,22 @@
 // node. The processes run the real trigger on the real client. The world has generators of its own,
 // so it changes no seed of an ordinary run.
 
-import { TcpServer } from '../../../../src/api/binary/tcp-server.js';
+import { TcpServer } from '../../../../src/server/api/binary/tcp-server.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
 import type { TriggerJson } from '../../../../src/base/plugin-json.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { BinaryClient } from '../../../../src/client/client.js';
-import { jsonProblem } from '../../../../src/codec/json-scan.js';
-import { Metrics } from '../../../../src/observability/metrics.js';
-import type { TriggerTimings } from '../../../../src/plugin/triggers/timings.js';
-import { Trigger } from '../../../../src/plugin/triggers/trigger.js';
-import type { Change, TriggerOptions } from '../../../../src/plugin/types.js';
+import { jsonProblem } from '../../../../src/encoding/codec/json-scan.js';
+import { Metrics } from '../../../../src/server/observability/metrics.js';
+import type { TriggerTimings } from '../../../../src/plugins/runtime/triggers/timings.js';
+import { Trigger } from '../../../../src/plugins/runtime/triggers/trigger.js';
+import type { Change, TriggerOptions } from '../../../../src/plugins/runtime/types.js';
 import { sleep } from '../../../../src/ports/backoff.js';
-import type { MemoryAccess } from '../../../access/memory-access.js';
+import type { MemoryAccess } from '../../../database/access/memory-access.js';
 import { TriggerChecker } from '../../checkers/triggers.js';
-import { SimMachine } from '../../sim-machine.js';
-import type { Host, Running } from '../sim-cluster.js';
-import { ROOMY, StagedCluster } from '../staged-cluster.js';
+import { SimMachine } from '../../../../sim/sim-machine.js';
+import type { Host, Running } from '../../../../sim/cluster/sim-cluster.js';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
 
 export const CHECKPOINT_KEY = 'triggers/plugin/trigger';
 const CLIENT_PORT = 9090;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { hashKey } from '../../../../src/commands/key.js';
-import type { MirrorService } from '../../../../src/mirror/mirror-service.js';
-import { keyed, named, put } from '../../writing.js';
-import { askTransaction } from '../client-transaction.js';
-import { ROOMY, StagedCluster } from '../staged-cluster.js';
-import { keyIn } from './key-in.js';
-import type { ZoneLayout } from './zone-layout.js';
-import { ZonedCluster } from './zoned-cluster.js';
+import { hashKey } from '../../../../src/database/commands/key.js';
+import type { MirrorService } from '../../../../src/streams/mirror/mirror-service.js';
+import { keyed, named, put } from '../../../../sim/writing.js';
+import { askTransaction } from '../../../../sim/cluster/client-transaction.js';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import { keyIn } from '../../../../sim/cluster/zones/key-in.js';
+import type { ZoneLayout } from '../../../../sim/cluster/zones/zone-layout.js';
+import { ZonedCluster } from '../../../../sim/cluster/zones/zoned-cluster.js';
 
 const PARTITIONS = 4;
 const EVERYTHING = { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false, at: 0 };

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../../src/base/mutations.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { runZones } from './run-zones.js';
-import { drawScenario } from './scenario.js';
+import { runZones } from '../../../../sim/cluster/zones/run-zones.js';
+import { drawScenario } from '../../../../sim/cluster/zones/scenario.js';
 
 afterEach(() => plantMutations([]));
 

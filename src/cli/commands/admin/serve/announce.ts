@@ -1,6 +1,6 @@
 import type { Logger } from '../../../../base/logger.js';
-import { addressText } from '../../../../cluster/members/members.js';
-import type { Config } from '../../../../config/options.js';
+import { addressText } from '../../../../replication/cluster/members/members.js';
+import type { Config } from '../../../../server/config/options.js';
 import type { RunningNode } from '../../../../main.js';
 
 const READY_POLL_MS = 50;

@@ -1,6 +1,6 @@
 import type { Logger } from 'pino';
-import type { LogLevel } from '../../../../config/options.js';
-import { neverBlock, openLineOutput, type LineOutput } from '../../../../platform/line-output.js';
+import type { LogLevel } from '../../../../server/config/options.js';
+import { neverBlock, openLineOutput, type LineOutput } from '../../../../platform/process/line-output.js';
 import { harmless } from '../../../terminal/terminal-guard.js';
 
 const JSON_STRING = /"[^"\\]*(?:\\.[^"\\]*)*"/g;

@@ -1,6 +1,6 @@
 import type { Logger } from '../../../../base/logger.js';
-import type { Config } from '../../../../config/options.js';
-import { defaultSizes, neededBytes, type Machine } from '../../../../config/default-sizes.js';
+import type { Config } from '../../../../server/config/options.js';
+import { defaultSizes, neededBytes, type Machine } from '../../../../server/config/default-sizes.js';
 
 const megabytes = (bytes: number): number => Math.round(bytes / 2 ** 20);
 

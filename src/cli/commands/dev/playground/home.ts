@@ -2,8 +2,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { makeDirectoryDurablySync } from '../../../../ports/file-io.js';
-import { DataDirectoryLock } from '../../../../platform/data-directory-lock.js';
-import { NodeSyncDisk } from '../../../../platform/node-disk.js';
+import { DataDirectoryLock } from '../../../../platform/disk/data-directory-lock.js';
+import { NodeSyncDisk } from '../../../../platform/disk/node-disk.js';
 import { UsageError } from '../../../exit-code.js';
 import { checkPorts, choosePorts, PORT_NAMES, type Ports } from './addresses.js';
 import { checkNodesFor } from './zones.js';

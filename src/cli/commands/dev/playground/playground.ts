@@ -1,5 +1,5 @@
-import type { ClusterStatus } from '../../../../api/management/cluster-status.js';
-import { OPTIONS } from '../../../../config/options.js';
+import type { ClusterStatus } from '../../../../server/api/management/cluster-status.js';
+import { OPTIONS } from '../../../../server/config/options.js';
 import { commandName } from '../../../command-name.js';
 import { fetchNode } from '../../../connect/fetch-node.js';
 import { HOST } from './addresses.js';

@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander';
-import type { ClusterStatus } from '../../../../api/management/cluster-status.js';
-import { OPTIONS } from '../../../../config/options.js';
+import type { ClusterStatus } from '../../../../server/api/management/cluster-status.js';
+import { OPTIONS } from '../../../../server/config/options.js';
 import { messageOf, UsageError } from '../../../exit-code.js';
 
 /** With fewer zones or replicas, no placement survives the loss of any zone. */

@@ -1,6 +1,6 @@
-import { jsonProblem } from '../../../../codec/json-scan.js';
-import { valueProblem } from '../../../../commands/write-limits.js';
-import { MAX_USER_KEY_BYTES } from '../../../../lsm/row-key.js';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
+import { valueProblem } from '../../../../database/commands/write-limits.js';
+import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import { UsageError } from '../../../exit-code.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { jsonObject, keyMembers, say, valueMembers, warn, write, type Terminal } from '../../../terminal/output.js';

@@ -1,6 +1,6 @@
 /** etcd and Consul store bytes without a content type, and print them in base64. */
-import { fromBase64 } from '../../../../codec/base64.js';
-import { jsonProblem } from '../../../../codec/json-scan.js';
+import { fromBase64 } from '../../../../encoding/codec/base64.js';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { positionOf, type Item, type Source } from './format.js';
 import { excerpt, membersOf, stringOf } from './json-members.js';

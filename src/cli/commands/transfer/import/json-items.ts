@@ -2,10 +2,10 @@
  * The items that JSON lines and arrays share: {"key","value"} as in an export, or plain records
  * with `--key`.
  */
-import { parseLine, type ExportEnd, type OperationLine } from '../../../../backup/format/line-reader.js';
+import { parseLine, type ExportEnd, type OperationLine } from '../../../../streams/backup/format/line-reader.js';
 import { CairnError } from '../../../../base/errors.js';
 import type { BatchOperation } from '../../../../client/index.js';
-import { jsonProblem } from '../../../../codec/json-scan.js';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { parseLooseLine } from '../loose-line.js';
 import { positionOf, type Item, type ReadOptions, type Source } from './format.js';

@@ -1,7 +1,7 @@
 /**
  * JSON objects one after the other, each in one line or pretty-printed. An export is such a file.
  */
-import { UsualPutReader } from '../../../../backup/format/usual-put.js';
+import { UsualPutReader } from '../../../../streams/backup/format/usual-put.js';
 import { UsageError } from '../../../exit-code.js';
 import { PlainLine } from '../plain-line.js';
 import type { Item, ReadOptions, Source } from './format.js';

@@ -1,4 +1,4 @@
-import { JsonScanner } from '../../../../codec/json-scan.js';
+import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 
 const scanner = new JsonScanner();
 

@@ -6,7 +6,7 @@
  */
 import { parseJsonString } from '../../../../base/chosen-names.js';
 import { CairnError } from '../../../../base/errors.js';
-import { jsonProblem } from '../../../../codec/json-scan.js';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { positionOf } from './format.js';
 

@@ -3,7 +3,7 @@
  * holds for all formats.
  */
 import { stat } from 'node:fs/promises';
-import { uncheckedUtf8Chunks, utf8Chunks } from '../../../../platform/user-text.js';
+import { uncheckedUtf8Chunks, utf8Chunks } from '../../../../platform/disk/user-text.js';
 import { UsageError } from '../../../exit-code.js';
 import { sourceName, unpacked } from '../../../input/input.js';
 import { keyBytesOf } from '../operation-sender.js';

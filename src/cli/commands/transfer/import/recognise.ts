@@ -3,7 +3,7 @@
  * both remedies.
  */
 import { CairnError } from '../../../../base/errors.js';
-import { JsonScanner } from '../../../../codec/json-scan.js';
+import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { CONSUL_MEMBERS } from './consul.js';
 import { ETCD_MEMBERS } from './etcd.js';

@@ -4,8 +4,8 @@
  */
 import { parseDuration, timeToMs } from '../../../../base/times.js';
 import type { BatchOperation } from '../../../../client/index.js';
-import { fromBase64 } from '../../../../codec/base64.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../../commands/command.js';
+import { fromBase64 } from '../../../../encoding/codec/base64.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../../database/commands/command.js';
 import { UsageError } from '../../../exit-code.js';
 import { EXPORT_COLUMNS, jsonOfCell, MEMBER_PREFIX, textOfCell, type ExportColumn } from '../table/cells.js';
 import { numberOf, type Decimal, type ToJson } from '../table/column-type.js';

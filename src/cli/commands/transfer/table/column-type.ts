@@ -3,7 +3,7 @@
  * the postcode 10115 a number and 01067 a string. So a column has one type, and it is number only
  * if no cell loses anything by that.
  */
-import { jsonProblem } from '../../../../codec/json-scan.js';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 
 export type Decimal = 'point' | 'comma';

@@ -1,6 +1,6 @@
 import { isAscii, isUtf8 } from 'node:buffer';
 import type { RawRangeItem } from '../../../../client/index.js';
-import { JsonScanner } from '../../../../codec/json-scan.js';
+import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { textOf, write, type Terminal } from '../../../terminal/output.js';
 import { Spool } from '../spool.js';
 import { printLines } from '../../../terminal/streamed-output.js';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../../../src/base/errors.js';
-import { startServer } from '../../../../api/binary/harness.js';
+import { startServer } from '../../../../server/api/binary/harness.js';
 import { temporaryDirectory } from '../../../../integration/data-directory.js';
 import { runCli, type Ran } from '../../../run-cli.js';
 

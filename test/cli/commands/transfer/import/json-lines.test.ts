@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { parseAnyLine, parseLine } from '../../../../../src/backup/format/line-reader.js';
+import { parseAnyLine, parseLine } from '../../../../../src/streams/backup/format/line-reader.js';
 import { readItems, type ItemOptions } from '../../../../../src/cli/commands/transfer/import/read-items.js';
 import { PlainLine } from '../../../../../src/cli/commands/transfer/plain-line.js';
 

@@ -1,0 +1,198 @@
+// Filters and the order of `sort`, written to be obviously right: values become trees, and numbers
+// big integers. It shares no code with src/encoding/json/filter/. Filters must be valid.
+
+interface Decimal {
+  /** The number is `units` times ten to the power of `exponent`. `units` does not end in 0. */
+  readonly units: bigint;
+  readonly exponent: bigint;
+}
+
+type Value = { readonly text: string } & (
+  | { readonly type: 'null' | 'false' | 'true' }
+  | { readonly type: 'number'; readonly number: Decimal }
+  | { readonly type: 'string'; readonly string: string }
+  | { readonly type: 'array'; readonly items: readonly Value[] }
+  | { readonly type: 'object'; readonly members: ReadonlyMap<string, Value> }
+);
+
+const NULL: Value = { type: 'null', text: 'null' };
+const RANKS = { null: 0, false: 1, true: 2, number: 3, string: 4, array: 5, object: 5 };
+const SORTED_LENGTH = 256;
+
+/** Whether a value matches. Both are JSON texts; the filter may be an object too. */
+export function modelMatches(filter: string | object, value: string): boolean {
+  return matches(parse(typeof filter === 'string' ? filter : JSON.stringify(filter)), parse(value));
+}
+
+/** Compares two JSON texts as `sort` does, or with `length` Infinity as a filter does. */
+export function modelCompare(a: string, b: string, length = SORTED_LENGTH): number {
+  return compare(parse(a), parse(b), length);
+}
+
+/** The JSON text by which a value sorts. */
+export function modelSortValue(value: string, path: string): string {
+  const { values, hasArray } = modelValues(value, path);
+  return hasArray ? '[]' : (values[0] ?? 'null');
+}
+
+/** The JSON texts at a path. An array at its end counts as its elements. */
+export function modelValues(value: string, path: string): { values: string[]; isMissing: boolean; hasArray: boolean } {
+  const root = parse(value);
+  const steps = stepsOf(path);
+  const ends = follow(root, steps);
+  const isArray = (found: Value | undefined): boolean => found?.type === 'array';
+  return {
+    values: ends.flatMap((end) => (end === undefined ? [] : elementsOrSelf(end))).map(({ text }) => text),
+    isMissing: ends.includes(undefined),
+    hasArray: ends.some(isArray) || steps.some((_, i) => follow(root, steps.slice(0, i)).some(isArray)),
+  };
+}
+
+function parse(text: string): Value {
+  const tokens = [...text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{}]|[^\s[\]{},:]+/gs)];
+  let next = 0;
+  const value = (): Value => {
+    const { 0: token, index } = tokens[next++]!;
+    if (token === 'null' || token === 'false' || token === 'true') return { type: token, text: token };
+    if (token.startsWith('"')) return { type: 'string', string: JSON.parse(token) as string, text: token };
+    if (token !== '[' && token !== '{') return { type: 'number', number: decimal(token), text: token };
+    const items: Value[] = [];
+    while (tokens[next]![0] !== ']' && tokens[next]![0] !== '}') items.push(value());
+    const whole = text.slice(index, tokens[next++]!.index + 1);
+    if (token === '[') return { type: 'array', items, text: whole };
+    const members = new Map<string, Value>();
+    for (let i = 0; i < items.length; i += 2) members.set(JSON.parse(items[i]!.text) as string, items[i + 1]!);
+    return { type: 'object', members, text: whole };
+  };
+  return value();
+}
+
+function decimal(text: string): Decimal {
+  const [, whole, fraction = '', power = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e(.*))?$/i.exec(text)!;
+  let units = BigInt(whole! + fraction);
+  let exponent = BigInt(power) - BigInt(fraction.length);
+  for (; units !== 0n && units % 10n === 0n; exponent++) units /= 10n;
+  return { units, exponent };
+}
+
+function stepsOf(path: string): string[] {
+  if (path === '') return [];
+  if (!path.startsWith('/')) return path.split('.');
+  const steps = path.slice(1).split('/');
+  return steps.map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
+}
+
+/** What the steps lead to, with undefined for each place where a member is missing. */
+function follow(value: Value | undefined, steps: readonly string[]): (Value | undefined)[] {
+  if (steps.length === 0) return [value];
+  if (value?.type === 'object') return follow(value.members.get(steps[0]!), steps.slice(1));
+  if (value?.type !== 'array') return [undefined];
+  return value.items.flatMap((item) => (item.type === 'object' ? follow(item, steps) : []));
+}
+
+function elementsOrSelf(value: Value): readonly Value[] {
+  return value.type === 'array' ? value.items : [value];
+}
+
+function membersOf(value: Value): [string, Value][] {
+  return value.type === 'object' ? [...value.members] : [];
+}
+
+function matches(filter: Value, value: Value): boolean {
+  return membersOf(filter).every(([name, operand]) => {
+    if (name === '$and') return elementsOrSelf(operand).every((part) => matches(part, value));
+    if (name === '$or') return elementsOrSelf(operand).some((part) => matches(part, value));
+    const ends = follow(value, stepsOf(name));
+    const values = ends.flatMap((end) => elementsOrSelf(end ?? NULL));
+    return operand.type === 'object' ? allHold(operand, ends, values) : holds('$eq', operand, ends, values);
+  });
+}
+
+function allHold(operators: Value, ends: readonly (Value | undefined)[], values: readonly Value[]): boolean {
+  return membersOf(operators).every(([operator, operand]) => holds(operator, operand, ends, values));
+}
+
+/** `ends` is what the path leads to. In `values`, arrays are their elements and missing is null. */
+function holds(
+  operator: string,
+  operand: Value,
+  ends: readonly (Value | undefined)[],
+  values: readonly Value[],
+): boolean {
+  const orders = (): number[] =>
+    values.filter(({ type }) => type === operand.type).map((value) => compare(value, operand, Infinity));
+  const isFound = (item: Value): boolean => holds('$eq', item, ends, values);
+  const arrays = ends.flatMap((end) => (end?.type === 'array' ? [end.items] : []));
+  const list = elementsOrSelf(operand);
+  switch (operator) {
+    case '$eq':
+      return orders().includes(0);
+    case '$ne':
+      return !isFound(operand);
+    case '$gt':
+      return orders().some((order) => order > 0);
+    case '$gte':
+      return orders().some((order) => order >= 0);
+    case '$lt':
+      return orders().some((order) => order < 0);
+    case '$lte':
+      return orders().some((order) => order <= 0);
+    case '$in':
+      return list.some(isFound);
+    case '$nin':
+      return !list.some(isFound);
+    case '$all':
+      return list.length > 0 && list.every(isFound);
+    case '$size':
+      return arrays.some((items) => items.length === Number(operand.text));
+    case '$exists':
+      return ends.some((end) => end !== undefined) === (operand.type === 'true');
+    case '$regex':
+      return values.some((value) => value.type === 'string' && regExpOf(operand).test(value.string));
+    case '$not':
+      return !allHold(operand, ends, values);
+    case '$elemMatch':
+      return arrays.some((items) => items.some((item) => elementMatches(operand, item)));
+    default:
+      throw new Error(`the model has no operator ${operator}`);
+  }
+}
+
+function regExpOf(operand: Value): RegExp {
+  const source = JSON.parse(operand.text) as string;
+  return source.startsWith('(?i)') ? new RegExp(source.slice(4), 'iu') : new RegExp(source, 'u');
+}
+
+function elementMatches(operand: Value, element: Value): boolean {
+  const first = membersOf(operand)[0]?.[0] ?? '';
+  if (first.startsWith('$') && first !== '$and' && first !== '$or') return allHold(operand, [element], [element]);
+  if (element.type === 'array') return matches(operand, parse('{}'));
+  return element.type === 'object' && matches(operand, element);
+}
+
+function compare(a: Value, b: Value, length: number): number {
+  if (a.type === 'number' && b.type === 'number') return compareNumbers(a.number, b.number, length);
+  if (a.type === 'string' && b.type === 'string') return Buffer.compare(utf8(a.string, length), utf8(b.string, length));
+  return Math.sign(RANKS[a.type] - RANKS[b.type]);
+}
+
+function compareNumbers(a: Decimal, b: Decimal, length: number): number {
+  const order = <T>(x: T, y: T): number => (x < y ? -1 : x > y ? 1 : 0);
+  const sign = order(a.units, 0n);
+  if (sign === 0 || sign !== order(b.units, 0n)) return order(sign, order(b.units, 0n));
+  // Of two negative numbers, the one with the larger amount is the smaller.
+  const [first, second] = sign > 0 ? [a, b] : [b, a];
+  const [x, y] = [String(first.units).replace('-', ''), String(second.units).replace('-', '')];
+  const byMagnitude = order(first.exponent + BigInt(x.length), second.exponent + BigInt(y.length));
+  return byMagnitude || order(x.slice(0, length), y.slice(0, length));
+}
+
+/** A lone surrogate gets the three bytes of its number. */
+function utf8(text: string, length: number): Buffer {
+  const characters = Array.from(text, (character) => {
+    if (character.isWellFormed()) return Buffer.from(character);
+    const unit = character.charCodeAt(0);
+    return Buffer.of(0xed, 0x80 | ((unit >> 6) & 0x3f), 0x80 | (unit & 0x3f));
+  });
+  return Buffer.concat(characters).subarray(0, length);
+}

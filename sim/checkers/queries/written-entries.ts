@@ -1,0 +1,87 @@
+import { assert } from '../../../src/base/assert.js';
+import { RowReader } from '../../../src/replication/groups/rows.js';
+import {
+  isTombstone,
+  recordContentType,
+  recordExpiresAt,
+  recordPayloadStart,
+} from '../../../src/storage/lsm/record.js';
+import type { Entry } from '../../../src/replication/raft/entry.js';
+
+/** One version of a key, in any namespace. */
+export interface Row {
+  readonly namespace: number;
+  /** Its bytes as latin1, so that strings compare as keys do. */
+  readonly key: string;
+  readonly revision: number;
+  /** Null for a tombstone. */
+  readonly payload: string | null;
+  readonly isJson: boolean;
+  /** Infinity if it never expires. */
+  readonly expiresAt: number;
+}
+
+export interface WrittenEntry {
+  readonly term: number;
+  readonly revision: number;
+  readonly rows: readonly Row[];
+}
+
+interface Link extends WrittenEntry {
+  readonly previousTerm: number;
+}
+
+/**
+ * All entries that any log has had. A node drops old entries and versions, and a client does not
+ * learn the outcome of each write. So only this record can tell what a key held at any revision.
+ */
+export class WrittenEntries {
+  /** By group, index and term. */
+  readonly #links = new Map<string, Link>();
+
+  /** Returns the rows of an entry that is new here. */
+  add(group: number, { index, term, revision, kind, data }: Entry, previousTerm: number): readonly Row[] {
+    const name = `${group} ${index} ${term}`;
+    if (this.#links.get(name)?.revision === revision) return [];
+    const rows = kind === 'normal' ? rowsOf(data, revision) : [];
+    this.#links.set(name, { term, revision, previousTerm, rows });
+    return rows;
+  }
+
+  copy(): WrittenEntries {
+    const copy = new WrittenEntries();
+    for (const [name, link] of this.#links) copy.#links.set(name, link);
+    return copy;
+  }
+
+  /** The log that ends with this entry, oldest first. Logs that share an entry are equal up to it. */
+  upTo(group: number, lastIndex: number, lastTerm: number): WrittenEntry[] {
+    const entries: WrittenEntry[] = [];
+    for (let index = lastIndex, term = lastTerm; term > 0; index--) {
+      const link = this.#links.get(`${group} ${index} ${term}`);
+      assert(link !== undefined, `entry ${index} of term ${term} of group ${group} was in no log`);
+      entries.push(link);
+      term = link.previousTerm;
+    }
+    return entries.reverse();
+  }
+}
+
+function rowsOf(data: Uint8Array, entryRevision: number): Row[] {
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
+  const reader = new RowReader().open(data, 0, data.length, entryRevision);
+  const rows: Row[] = [];
+  while (reader.next()) {
+    const { namespace, revision, keyStart, recordStart, recordLength } = reader;
+    const payloadStart = recordPayloadStart(data, recordStart, recordLength);
+    rows.push({
+      namespace,
+      key: bytes.toString('latin1', keyStart, recordStart),
+      revision,
+      payload: isTombstone(data, recordStart) ? null : bytes.toString('utf8', payloadStart, recordStart + recordLength),
+      isJson: recordContentType(data, recordStart) === '',
+      expiresAt: recordExpiresAt(data, recordStart) || Infinity,
+    });
+  }
+  return rows;
+}

@@ -1,0 +1,225 @@
+import type { Prng } from '../../src/base/prng.js';
+import type { RaftTransport } from '../../src/replication/groups/host/raft-transport.js';
+import type { PeerLimits } from '../../src/replication/peers/limits.js';
+import type { Network } from '../../src/ports/network.js';
+import { PowerLoss } from '../ports/power-loss.js';
+import { uniform } from '../ports/delay.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import { SimNetwork } from '../ports/sim-network.js';
+import type { SimMachine } from '../sim-machine.js';
+import type { SwarmLimits } from './swarm.js';
+
+const SHORTEST_DELAY_MS = 0.1;
+/** Each cut takes time; windows cut as well. */
+const CUT_PROBABILITY = 0.1;
+/** Time-outs of elections are a fifth of those of production. */
+const MAX_PART_BYTES = 16 * 1024;
+/** What a message has beside the payload of its entries. */
+const FIELDS_BYTES = 256;
+
+export interface NetworkWeather {
+  longestDelayMs: number;
+  lossProbability: number;
+  duplicateProbability: number;
+}
+
+export const FINE_WEATHER: NetworkWeather = { longestDelayMs: 2, lossProbability: 0, duplicateProbability: 0 };
+
+export interface ClusterNetworkOptions {
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  /**
+   * Raft's messages are lost, come twice and overtake each other before they reach a connection.
+   */
+  readonly hasMessageFaults: boolean;
+  readonly limits: SwarmLimits;
+  readonly maxEntryBytes: number;
+  readonly maxAppendBytes: number;
+  /** Of all clients' calls at a time. */
+  readonly callsBytes: number;
+  /** The round trip between two nodes, beside the weather. Null leaves their link as it is: by default in one rack. */
+  readonly roundTripMs?: ((a: string, b: string) => number | null) | undefined;
+}
+
+/**
+ * How the nodes of a simulated cluster reach each other: by the connections of production over a
+ * simulated network. Frames are split and joined, queues overflow, connections break and are made
+ * again.
+ */
+export class ClusterNetwork {
+  readonly streams: SimNetwork;
+  readonly #options: ClusterNetworkOptions;
+  readonly #prng: Prng;
+  readonly #weather: NetworkWeather = { ...FINE_WEATHER };
+  /** How often the weather has changed. Also a short storm can stop a connection for seconds. */
+  weathers = 0;
+  /** Pairs of nodes. */
+  readonly #halfOpen = new Set<string>();
+  /** Whose processes the connections belong to. */
+  readonly #machines = new Map<string, SimMachine>();
+  #lostMessages = 0;
+
+  constructor(options: ClusterNetworkOptions) {
+    const { scheduler, prng, limits } = options;
+    this.#options = options;
+    this.#prng = prng.fork();
+    this.streams = new SimNetwork({
+      scheduler,
+      prng,
+      link: { latency: uniform(SHORTEST_DELAY_MS, FINE_WEATHER.longestDelayMs) },
+      windowBytes: limits.windowBytes,
+      cutProbability: CUT_PROBABILITY,
+      inProcess: (host, call) => {
+        const machine = this.#machines.get(host)!;
+        machine.events.arrive(() => untilPowerFails(machine, call));
+      },
+      trace: scheduler.trace,
+    });
+  }
+
+  /** Numbers that are the same in each run of a seed. */
+  get fingerprint(): readonly number[] {
+    return [this.streams.corruptedSegments, this.#lostMessages];
+  }
+
+  /** A process starts on the node's machine. */
+  attach(nodeId: string, machine: SimMachine): Network {
+    this.#machines.set(nodeId, machine);
+    this.#setDistances(nodeId);
+    this.streams.startHost(nodeId);
+    return this.streams.host(nodeId);
+  }
+
+  #setDistances(nodeId: string): void {
+    const { roundTripMs } = this.#options;
+    if (roundTripMs === undefined) return;
+    for (const other of this.#machines.keys()) {
+      const bothWaysMs = roundTripMs(nodeId, other);
+      if (bothWaysMs === null) continue;
+      const distanceMs = bothWaysMs / 2;
+      this.streams.link(nodeId, other).distanceMs = distanceMs;
+      this.streams.link(other, nodeId).distanceMs = distanceMs;
+    }
+  }
+
+  /** It has ended, or the whole machine has: then nobody is told. */
+  detach(nodeId: string, end: 'power-loss' | 'exit'): void {
+    this.streams.crashHost(nodeId, end === 'exit' ? 'reset' : 'hang');
+  }
+
+  /** What the first sends to the second does not arrive. */
+  cut(from: string, to: string): void {
+    this.streams.cutLink(from, to);
+  }
+
+  heal(from: string, to: string): void {
+    this.streams.healLink(from, to);
+  }
+
+  /** The first forgets its connections to the second, which finds out only after some silence. */
+  forgetConnections(host: string, other: string): void {
+    this.streams.forgetConnections(host, other);
+    this.#halfOpen.add(pairOf(host, other));
+  }
+
+  /** Whether one of the two has forgotten a connection to the other since the last call. */
+  wasHalfOpen(a: string, b: string): boolean {
+    return this.#halfOpen.delete(pairOf(a, b));
+  }
+
+  /** Whether what the first sends reaches the second whole and as soon as in fine weather. */
+  isPlain(from: string, to: string): boolean {
+    const { lossProbability, longestDelayMs } = this.#weather;
+    if (lossProbability > 0 || longestDelayMs > FINE_WEATHER.longestDelayMs) return false;
+    const { bytesPerMs, corruptionProbability } = this.streams.link(from, to).profile;
+    return !this.streams.isCut(from, to) && bytesPerMs === Infinity && corruptionProbability === 0;
+  }
+
+  change(weather: Partial<NetworkWeather>): void {
+    this.weathers++;
+    Object.assign(this.#weather, weather);
+    // Else it is that of single messages.
+    if (!this.#options.hasMessageFaults) this.#changeLinks();
+  }
+
+  #changeLinks(): void {
+    const { longestDelayMs, lossProbability } = this.#weather;
+    const profile = { latency: uniform(SHORTEST_DELAY_MS, longestDelayMs), lossProbability };
+    const hosts = [...this.#machines.keys()];
+    for (const from of hosts) {
+      for (const to of hosts) if (from !== to) this.streams.setLink(from, to, profile);
+    }
+  }
+
+  healAll(): void {
+    Object.assign(this.#weather, FINE_WEATHER);
+    this.streams.heal();
+    this.streams.restoreLinks();
+  }
+
+  /**
+   * Harsher to Raft than a connection is: each message may be lost, come twice, or come late, so
+   * that others overtake it.
+   */
+  carry(machine: SimMachine, transport: RaftTransport): RaftTransport {
+    if (!this.#options.hasMessageFaults) return transport;
+    const { scheduler } = this.#options;
+    const prng = this.#prng;
+    return {
+      send: (to, message) => {
+        const { lossProbability, duplicateProbability, longestDelayMs } = this.#weather;
+        const copies = prng.chance(duplicateProbability) ? 2 : 1;
+        // What is in the message now is what travels: the sender may use its memory again.
+        const travelling = structuredClone(message);
+        for (let i = 0; i < copies; i++) {
+          if (prng.chance(lossProbability)) {
+            this.#lostMessages++;
+            continue;
+          }
+          scheduler.schedule(prng.unit() * longestDelayMs, () =>
+            machine.events.arrive(() => {
+              if (machine.disk.isOff) return;
+              transport.send(to, travelling);
+              transport.flush();
+            }),
+          );
+        }
+      },
+      flush: () => transport.flush(),
+      openBulk: (to, header) => transport.openBulk(to, header),
+    };
+  }
+
+  /**
+   * As small as they can be with the largest append, or one call of each client, still finding room
+   * in an empty queue.
+   */
+  get peerLimits(): Partial<PeerLimits> {
+    const { callsBytes, limits, maxAppendBytes, maxEntryBytes } = this.#options;
+    const largestBytes = Math.max(maxAppendBytes + maxEntryBytes, callsBytes) + FIELDS_BYTES;
+    return {
+      maxFrameBytes: 4 * largestBytes,
+      maxQueuedBytes: Math.ceil((largestBytes * 8) / 7) + limits.sendQueueBytes,
+      // A frame ends with the first message beyond its target, which may have half the size of a frame.
+      frameTargetBytes: Math.min(limits.windowBytes, 2 * largestBytes),
+      partBytes: Math.min(limits.windowBytes, MAX_PART_BYTES),
+      maxBulkBufferedBytes: limits.windowBytes,
+      maxRequests: limits.requestsUnderWay,
+      // In a rack, bad weather is a fault that timeouts must meet unprepared.
+      ...(this.#options.roundTripMs === undefined && { nearMs: Infinity }),
+    };
+  }
+}
+
+/** A synchronous write may be where the machine ends. */
+function untilPowerFails({ disk }: SimMachine, call: () => void): void {
+  try {
+    call();
+  } catch (error) {
+    if (!(error instanceof PowerLoss && disk.isOff)) throw error;
+  }
+}
+
+function pairOf(a: string, b: string): string {
+  return [a, b].sort().join(' ');
+}

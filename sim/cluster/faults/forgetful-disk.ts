@@ -1,0 +1,74 @@
+import type { Prng } from '../../../src/base/prng.js';
+import type { Host, SimCluster } from '../sim-cluster.js';
+import { FlippedRecord } from '../flipped-record.js';
+import { restart, type Inflict } from './inflict.js';
+import { Promises } from './promises.js';
+
+/** How long to wait until the other nodes are up to date. */
+const TIMEOUT_MS = 2000;
+const POLL_INTERVAL_MS = 20;
+
+/**
+ * The one node whose disk may lose data in this run, as data that two of three disks have lost are
+ * gone. Null if that is not possible now.
+ */
+function forgetful(cluster: SimCluster, prng: Prng): Host | null {
+  if (cluster.hasLostDisk || !cluster.hasAllVoters) return null;
+  const host = (cluster.damaged ??= prng.pick([...cluster.hosts]));
+  return host.running === null || host.damagedTables !== null ? null : host;
+}
+
+async function areSoonKnown(cluster: SimCluster, promises: Promises): Promise<boolean> {
+  for (let waitedMs = 0; waitedMs < TIMEOUT_MS; waitedMs += POLL_INTERVAL_MS) {
+    if (promises.areKnown(cluster)) return true;
+    await cluster.sleep(POLL_INTERVAL_MS);
+  }
+  return false;
+}
+
+/**
+ * Damages the last record of a log while its node is down. This looks like a write that a crash
+ * tore. So the node has lost what it acknowledged last, and can't know it.
+ */
+export const loseTail: Inflict = (cluster, prng) => {
+  const host = forgetful(cluster, prng);
+  if (host === null) return null;
+  const promises = new Promises(host);
+  cluster.kill(host, 'exit');
+  const { machine } = host;
+  return async () => {
+    const isHarmless = await areSoonKnown(cluster, promises);
+    // Another fault may have started it.
+    if (
+      isHarmless &&
+      host.machine === machine &&
+      host.isDown &&
+      FlippedRecord.in(machine.disk, prng, 'tail') !== null
+    ) {
+      cluster.forgot(promises);
+      cluster.reached.count('logs that lost their tail');
+    }
+    await restart(cluster, host);
+  };
+};
+
+/** Sets a machine back to an earlier state of its disk, as from a snapshot of a virtual machine. */
+export const setDiskBack: Inflict = (cluster, prng) => {
+  const host = forgetful(cluster, prng);
+  if (host === null) return null;
+  const before = new Promises(host);
+  const image = host.machine.disk.crashImage(prng);
+  return async () => {
+    if (host.running === null || host.flipped !== null || host.damagedTables !== null) return;
+    const promises = new Promises(host);
+    cluster.kill(host, 'exit');
+    const { machine } = host;
+    const isHarmless = promises.hasMembersOf(before) && (await areSoonKnown(cluster, promises));
+    if (isHarmless && host.machine === machine && host.isDown) {
+      cluster.setDisk(host, image);
+      cluster.forgot(promises);
+      cluster.reached.count('disks set back');
+    }
+    await restart(cluster, host);
+  };
+};

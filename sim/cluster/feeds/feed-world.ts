@@ -1,0 +1,98 @@
+import type { Prng } from '../../../src/base/prng.js';
+import type { FeedStatus } from '../../../src/streams/feeds/status.js';
+import type { FeedTuning } from '../../../src/streams/feeds/tuning.js';
+import type { Node } from '../../../src/server/node/node.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import { JobOwners } from '../../checkers/job-owners.js';
+import { checkRetention } from '../../checkers/retention.js';
+import type { Scheduler } from '../../ports/scheduler.js';
+import type { Oracle } from '../features/oracle.js';
+import { stretched } from '../features/stretched.js';
+import type { SimCluster } from '../sim-cluster.js';
+import { OperatedFeed, type FeedShape } from './operated-feed.js';
+import { Receivers } from './receivers.js';
+
+const LISTEN_MS = 20;
+
+/** So short that a run has many retries and checkpoints, and that some feeds lose their history. */
+export const FEED_TUNING = {
+  checkpointMs: 150,
+  firstRetryMs: 20,
+  lastRetryMs: 400,
+  graceMs: 50,
+  fileMs: 300,
+  historyMs: 6000,
+  minFreeBytes: 0,
+  historyPollMs: 100,
+  probeMs: 300,
+} satisfies Partial<FeedTuning>;
+
+export interface FeedWorldOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly oracle: Oracle;
+  /** As in `AttachOptions`. */
+  readonly slowness: number;
+}
+
+/** The feeds of a simulated cluster, their receivers, and the checks of both. Make it before the nodes start. */
+export class FeedWorld {
+  readonly receivers: Receivers;
+  readonly #options: FeedWorldOptions;
+  /** By the address of the sink. Those that were deleted stay. */
+  readonly #feeds = new Map<string, OperatedFeed>();
+  #owners = new JobOwners();
+
+  constructor(options: FeedWorldOptions) {
+    this.#options = options;
+    const { cluster, scheduler, prng, slowness } = options;
+    this.receivers = new Receivers({ scheduler, prng: prng.fork(), reached: cluster.reached });
+    cluster.feeds = (machine) => ({ sinks: this.receivers.sinksOf(machine), tuning: stretched(FEED_TUNING, slowness) });
+    scheduler.schedule(LISTEN_MS, () => this.#listen());
+  }
+
+  /** A feed with a receiver of its own, also if an earlier one had its name. It is not created yet. */
+  add(shape: FeedShape): OperatedFeed {
+    const address = `${shape.hasFiles ? '' : 'https://receiver.invalid'}/${shape.name}-${this.#feeds.size + 1}`;
+    const feed = new OperatedFeed({ ...this.#options, shape, address, receiver: this.receivers.at(address) });
+    this.#feeds.set(address, feed);
+    return feed;
+  }
+
+  /** Throws a `HistoryViolation` if a receiver has not got what the clients have written. */
+  check(): void {
+    const feeds = [...this.#feeds.values()].filter(({ isAbandoned }) => !isAbandoned);
+    const [runs, folders] = [feeds.flatMap((feed) => feed.runs), feeds.flatMap((feed) => feed.folder ?? [])];
+    this.#options.oracle.checkFeeds(runs, folders);
+  }
+
+  /** No later check looks at the feeds so far, or at the owners of their job. */
+  abandonAll(): void {
+    for (const feed of this.#feeds.values()) feed.isAbandoned = true;
+    this.#owners = new JobOwners();
+  }
+
+  /** Notes what each node says of the feeds, and checks who runs them and what history is held. */
+  #listen(): void {
+    const { cluster, scheduler, slowness } = this.#options;
+    for (const { name, running } of cluster.hosts) {
+      const feeds = running?.node.feeds;
+      if (!feeds) continue;
+      this.#owners.see(name, feeds.job.duty);
+      for (const status of feeds.known) {
+        this.#feeds.get('url' in status.sink ? status.sink.url : status.sink.address)!.hear(status);
+        const problem = findDroppedHistory(running.node, status);
+        if (problem !== null) throw new InvariantViolation('retention', `${name} ${problem}: feed ${status.name}`);
+      }
+    }
+    scheduler.schedule(LISTEN_MS * slowness, () => this.#listen());
+  }
+}
+
+/** A hold follows the stored checkpoint. The status shows that one on all nodes but the owner. */
+function findDroppedHistory(node: Node, { state, revision, lagSeconds, node: owner }: FeedStatus): string | null {
+  const mustHold =
+    owner === null && state !== 'lost' && revision > 0 && lagSeconds * 1000 < FEED_TUNING.historyMs - 100;
+  return mustHold ? checkRetention(node, revision) : null;
+}

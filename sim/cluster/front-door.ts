@@ -1,0 +1,186 @@
+import { CairnError } from '../../src/base/errors.js';
+import type { StoredVersion } from '../../src/encoding/codec/versions.js';
+import type { Command, Done } from '../../src/database/commands/command.js';
+import type { TxnOperation } from '../../src/database/commands/txn-operation.js';
+import type { Key } from '../../src/database/commands/key.js';
+import type { Service } from '../../src/database/service/service.js';
+import type { ReadOptions, Scan, ScanOptions } from '../../src/database/reads/scan.js';
+import type { Watch, WatchEvent } from '../../src/database/watch/watch.js';
+import type { WatchOptions } from '../../src/database/watch/watches.js';
+import type { AccessCall, Need } from '../checkers/access.js';
+import type { Running } from './sim-cluster.js';
+
+/** What a client of the simulator needs of a watch. */
+export type ClientWatch = Pick<Watch, 'state' | 'from' | 'next' | 'close'>;
+
+/** What clients of the simulator call. */
+export interface ClientCalls extends Pick<Service, 'partitionCount' | 'get' | 'write' | 'openScan'> {
+  openWatch(options: WatchOptions): Promise<ClientWatch>;
+}
+
+/** How a client says who it is. */
+export interface Pass {
+  /** '' for nobody. */
+  readonly user: string;
+  /** Null for a certificate. */
+  readonly login: { readonly number: number; readonly token: string } | null;
+}
+
+export interface FrontDoorOptions {
+  readonly running: Running;
+  readonly nodeName: string;
+  readonly pass: Pass;
+  readonly point: () => number;
+  /** What all other nodes know of the rights. */
+  readonly epochElsewhere: () => number;
+  readonly record: (call: AccessCall) => void;
+}
+
+const MISSING_RIGHTS: ReadonlySet<string> = new Set(['forbidden', 'unauthenticated']);
+
+/**
+ * Where a client comes in: it needs a token or a certificate once authentication is on, as over HTTP and TCP.
+ * Tells the checker which calls were carried out, and which were refused.
+ */
+export class FrontDoor implements ClientCalls {
+  readonly #options: FrontDoorOptions;
+
+  constructor(options: FrontDoorOptions) {
+    this.#options = options;
+  }
+
+  get partitionCount(): number {
+    return this.#options.running.node.service.partitionCount;
+  }
+
+  get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    return this.#ask([needOf('read', key)], (service) => service.get(key, options));
+  }
+
+  write(command: Command, done: Done): void {
+    const { running, point } = this.#options;
+    const needs = needsOf(command);
+    const invoked = point();
+    const group = 'key' in command ? running.node.host.groups[command.key.partition]! : null;
+    const { raft } = group ?? {};
+    const epochElsewhere = this.#options.epochElsewhere();
+    const term = raft?.role === 'follower' ? raft.term : -1;
+    const answered: Done = (outcome) => {
+      // Whoever follows at the begin and at the end of a call, in one term, has not led meanwhile.
+      const isForwarded = term !== -1 && group?.raft === raft && raft?.role === 'follower' && raft.term === term;
+      if (!(outcome instanceof CairnError) || outcome.code === 'precondition_failed') {
+        this.#record(needs, invoked, false, isForwarded ? epochElsewhere : null);
+      } else if (MISSING_RIGHTS.has(outcome.code)) this.#record(needs, invoked, true);
+      done(outcome);
+    };
+    let service;
+    try {
+      service = this.#enter();
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      queueMicrotask(() => answered(error));
+      return;
+    }
+    service.write(command, answered);
+  }
+
+  async openScan(options: ScanOptions): Promise<Scan> {
+    const needs = [rangeNeed(options.startKey, options.endKey)];
+    const scan = await this.#ask(needs, (service) => service.openScan(options));
+    return {
+      revision: scan.revision,
+      get done() {
+        return scan.done;
+      },
+      // Who began without a token has to begin anew, so a refusal shows nothing here.
+      read: async (limit, maxBytes, take) => {
+        const invoked = this.#options.point();
+        await scan.read(limit, maxBytes, take);
+        this.#record(needs, invoked, false);
+      },
+      close: () => scan.close(),
+    };
+  }
+
+  async openWatch(options: WatchOptions): Promise<ClientWatch> {
+    const needs = options.ranges.map(({ startKey, endKey }) => rangeNeed(startKey, endKey));
+    const watch = await this.#ask(needs, (service) => service.openWatch(options));
+    return {
+      state: watch.state,
+      from: watch.from,
+      next: async (): Promise<WatchEvent | null> => {
+        const news = await watch.next();
+        // Whoever waits for news must not get them any more once the rights are gone.
+        if (news !== null) this.#record(needs, this.#options.point(), false);
+        return news;
+      },
+      close: () => watch.close(),
+    };
+  }
+
+  /** Throws `unauthenticated`. */
+  #enter(): Service {
+    const { running, pass } = this.#options;
+    const { service, access } = running.node;
+    const { known } = access;
+    if (!known.isRequired) return service;
+    const { user, login } = pass;
+    const identity = login === null && user !== '' ? known.ofUser(user) : known.identify(login?.token ?? '');
+    const refusal = identity.refusal();
+    if (refusal !== null) throw refusal;
+    return identity.over(service);
+  }
+
+  async #ask<T>(needs: readonly Need[], ask: (service: Service) => Promise<T>): Promise<T> {
+    const invoked = this.#options.point();
+    try {
+      const answer = await ask(this.#enter());
+      this.#record(needs, invoked, false);
+      return answer;
+    } catch (error) {
+      const isRefused = error instanceof CairnError && MISSING_RIGHTS.has(error.code);
+      if (isRefused) this.#record(needs, invoked, true);
+      throw error;
+    }
+  }
+
+  #record(needs: readonly Need[], invoked: number, isRefused: boolean, epochElsewhere: number | null = null): void {
+    const { nodeName: node, pass, point, record } = this.#options;
+    const { user, login } = pass;
+    const who = { node, user, login: login?.number ?? null };
+    record({ ...who, needs, invoked, returned: point(), isRefused, epochElsewhere });
+  }
+}
+
+function needsOf(command: Command): readonly Need[] {
+  switch (command.kind) {
+    case 'batch':
+      return command.operations.map(({ key }) => needOf('write', key));
+    case 'deleteUnchanged':
+      return command.keys.map((key) => needOf('write', key));
+    case 'txn':
+      return [
+        ...command.compares.map(({ key }) => needOf('read', key)),
+        ...[...command.success, ...command.failure].flatMap(needsOfOperation),
+      ];
+    default:
+      return needsOfOperation(command);
+  }
+}
+
+/** Patches tell of the value that was there. */
+function needsOfOperation({ kind, key }: TxnOperation | Extract<Command, { key: Key }>): readonly Need[] {
+  if (kind === 'get') return [needOf('read', key)];
+  const write = needOf('write', key);
+  return kind === 'put' || kind === 'delete' ? [write] : [needOf('read', key), write];
+}
+
+function needOf(right: Need['right'], { bytes }: Key): Need {
+  const startKey = Buffer.from(bytes).toString();
+  return { right, startKey, endKey: `${startKey}\0` };
+}
+
+function rangeNeed(startKey: Uint8Array, endKey: Uint8Array | null): Need {
+  const end = endKey === null ? null : Buffer.from(endKey).toString();
+  return { right: 'read', startKey: Buffer.from(startKey).toString(), endKey: end };
+}

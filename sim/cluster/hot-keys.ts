@@ -1,0 +1,96 @@
+import { CairnError } from '../../src/base/errors.js';
+import type { Prng } from '../../src/base/prng.js';
+import type { Txn } from '../../src/database/commands/txn.js';
+import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
+import { InvariantViolation } from '../checkers/invariant-violation.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import { deletionOf, write } from '../writing.js';
+import { OperatorCalls } from './operator-calls.js';
+import type { Reached } from './reached.js';
+import type { SimCluster } from './sim-cluster.js';
+
+const TIMEOUT_MS = 1_000;
+const LONGEST_PAUSE_MS = 1_500;
+/** The shared key turns busy after the first few of these have been sent. */
+const REQUESTS_OF_BURST = 16;
+const COPIES = 2;
+const BURST_MS = 100;
+
+export interface HotKeysOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly reached: Reached;
+}
+
+/**
+ * Clients that send bursts of transactions with one key in common, each of them twice, and check rule
+ * decided-once. The key turns busy during the burst, so the copies of a request get different primary
+ * partitions. The transactions delete absent keys, so that other checkers need not know them.
+ */
+export class HotKeys {
+  readonly #options: HotKeysOptions;
+  readonly #calls: OperatorCalls;
+  /** The revisions that each request was answered with. */
+  readonly #revisions = new Map<string, Set<number>>();
+  #bursts = 0;
+  #isStopped = false;
+  #running: Promise<void> = Promise.resolve();
+
+  constructor(options: HotKeysOptions) {
+    this.#options = options;
+    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  /** Sends one burst, with sessions or with idempotency keys. */
+  async burst(bySession: boolean): Promise<void> {
+    const { scheduler, prng } = this.#options;
+    const burst = this.#bursts++;
+    const sending = Array.from({ length: REQUESTS_OF_BURST * COPIES }, async (_, i) => {
+      await scheduler.sleep(prng.unit() * BURST_MS);
+      await this.#send(burst, i % REQUESTS_OF_BURST, bySession, i >= REQUESTS_OF_BURST);
+    });
+    await Promise.all(sending);
+  }
+
+  /** Throws if a request has taken place twice. */
+  async check(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+    for (const [name, revisions] of this.#revisions) {
+      if (revisions.size === 1) continue;
+      throw new InvariantViolation('decided-once', `transaction ${name} took place at ${[...revisions].join(' and ')}`);
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { scheduler, prng } = this.#options;
+    while (!this.#isStopped) {
+      await scheduler.sleep(prng.unit() * LONGEST_PAUSE_MS);
+      await this.burst(prng.chance(0.5));
+    }
+  }
+
+  async #send(burst: number, slot: number, bySession: boolean, isRepeated: boolean): Promise<void> {
+    const name = `hot-${burst}-${slot}`;
+    // The tag sends all of them to one leader, which counts the shared key. Some have a third key.
+    const keys = [`{cold-${burst}}${slot}`, ...(slot % 4 === 0 ? [name] : []), `hot-${burst}`];
+    const answer = await this.#calls.ask(async ({ service }) => {
+      const success = keys.map((key) => ({ ...deletionOf(service.partitionCount, key), condition: null }));
+      const txn: Txn = { kind: 'txn', compares: [], success, failure: [] };
+      // In one partition, a first attempt that changes nothing leaves no record of its session.
+      const isSpread = success.some(({ key }) => key.partition !== success[0]!.key.partition);
+      if (!bySession || !isSpread) return write(service, withRetry(txn, name));
+      const client = 'hot-keys'.padEnd(16);
+      return write(service, { ...txn, retry: { by: 'session', client, slot, sequence: burst + 1, isRepeated } });
+    });
+    if (answer === null || answer instanceof CairnError) return;
+    const known = this.#revisions.get(name);
+    if (known !== undefined) this.#options.reached.count('transactions with a hot key answered twice');
+    this.#revisions.set(name, (known ?? new Set<number>()).add(answer.revision));
+  }
+}

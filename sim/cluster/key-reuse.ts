@@ -1,0 +1,129 @@
+import { CairnError } from '../../src/base/errors.js';
+import type { Prng } from '../../src/base/prng.js';
+import type { Command } from '../../src/database/commands/command.js';
+import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
+import { deletionOf, putOf, write } from '../writing.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import { OperatorCalls } from './operator-calls.js';
+import type { Reached } from './reached.js';
+import type { SimCluster } from './sim-cluster.js';
+
+const TIMEOUT_MS = 1_000;
+const LONGEST_PAUSE_MS = 300;
+const KINDS = ['put', 'patch', 'delete', 'batch', 'txn'] as const;
+const REQUESTS_OF_KEY = 3;
+/** So many keys are sent once more at the end, and so often if no answer comes. */
+const REPEATED_KEYS = 12;
+const LAST_ATTEMPTS = 3;
+
+export interface KeyReuseOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly reached: Reached;
+}
+
+interface Request {
+  readonly kind: (typeof KINDS)[number];
+  readonly key: string;
+}
+
+/** An idempotency key, and the requests that have it. */
+interface Use {
+  readonly name: string;
+  readonly requests: readonly Request[];
+  /** Those that got an answer of their own. */
+  readonly executed: Set<Request>;
+  /** An answer was lost, so a fault may have met one of the requests. */
+  isUncertain: boolean;
+}
+
+/**
+ * A client that gives one idempotency key to several requests, and checks rule one-request-for-a-key. The
+ * requests name absent keys and store no value, so that other checkers need not know them. Their answers are
+ * recorded all the same.
+ */
+export class KeyReuse {
+  readonly #options: KeyReuseOptions;
+  readonly #calls: OperatorCalls;
+  readonly #uses: Use[] = [];
+  #isStopped = false;
+  #running: Promise<void> = Promise.resolve();
+
+  constructor(options: KeyReuseOptions) {
+    this.#options = options;
+    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  /** Asks for lost answers. Throws if two requests with one key were executed. */
+  async check(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+    const repeating = this.#uses
+      .filter(({ isUncertain }) => isUncertain)
+      .slice(0, REPEATED_KEYS)
+      .map(async (use) => {
+        for (const request of use.requests.toReversed()) {
+          for (let i = 0; i < LAST_ATTEMPTS; i++) if (await this.#send(use, request)) break;
+        }
+      });
+    await Promise.all(repeating);
+    const broken = this.#uses.find(({ executed }) => executed.size > 1);
+    if (broken === undefined) return;
+    const requests = [...broken.executed].map(({ kind, key }) => `${kind} ${key}`).join(' and ');
+    throw new Error(`one-request-for-a-key: ${requests} were executed with the Idempotency-Key ${broken.name}`);
+  }
+
+  async #run(): Promise<void> {
+    const { scheduler, prng } = this.#options;
+    while (!this.#isStopped) {
+      await scheduler.sleep(prng.unit() * LONGEST_PAUSE_MS);
+      const name = `reused-${this.#uses.length}`;
+      const requests = Array.from({ length: REQUESTS_OF_KEY }, (_, i) => ({
+        kind: prng.pick([...KINDS]),
+        key: `${name}-${i}`,
+      }));
+      const use: Use = { name, requests, executed: new Set(), isUncertain: false };
+      this.#uses.push(use);
+      if (prng.chance(0.5)) await Promise.all(requests.map((request) => this.#send(use, request)));
+      else for (const request of requests) await this.#send(use, request);
+    }
+  }
+
+  /** False if no answer has told whether the request has the key. */
+  async #send(use: Use, request: Request): Promise<boolean> {
+    const answer = await this.#calls.ask(({ service }) =>
+      write(service, withRetry(commandOf(request, service.partitionCount), use.name)),
+    );
+    const outcome = answer instanceof CairnError || request.kind !== 'batch' ? answer : (answer?.results![0] ?? null);
+    const code = outcome instanceof CairnError ? outcome.code : outcome === null ? 'lost' : 'ok';
+    if (code === 'ok' || code === 'precondition_failed') use.executed.add(request);
+    else if (code === 'idempotency_key_reused') this.#options.reached.count('reused Idempotency-Keys refused');
+    else {
+      use.isUncertain = true;
+      return false;
+    }
+    return true;
+  }
+}
+
+function commandOf({ kind, key }: Request, partitionCount: number): Command {
+  const deletion = deletionOf(partitionCount, key);
+  const put = putOf(partitionCount, key, '1', { condition: { exists: true } });
+  switch (kind) {
+    case 'put':
+      return put;
+    case 'patch':
+      return { kind, format: 'merge', key: put.key, patch: put.value, expiry: null, condition: put.condition };
+    case 'delete':
+      return deletion;
+    case 'batch':
+      return { kind, operations: [deletion] };
+    case 'txn':
+      return { kind, compares: [], success: [deletion], failure: [] };
+  }
+}

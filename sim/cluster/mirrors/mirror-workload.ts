@@ -1,0 +1,196 @@
+import type { Prng } from '../../../src/base/prng.js';
+import { revisionToMs } from '../../../src/base/times.js';
+import { MARK } from '../../checkers/encrypted-disks.js';
+import { COLORS, type Wishes } from './clients.js';
+import { ALL_PREFIXES, type MirrorWorld } from './mirror-world.js';
+import type { Site } from './site.js';
+import { UserChanges } from './user-changes.js';
+import { Watcher } from './watcher.js';
+import type { KeyWrite, WriteForm } from './writers.js';
+
+const WRITERS = 3;
+/** Each kind has clients of its own, as a linearizable read of a mirror waits while the link is cut. */
+const READERS = ['stale', 'stale', 'linearizable', 'bound'] as const;
+const HOT_KEYS = 3;
+const FIRST_BATCH = 10;
+const INDEX_PATIENCE_MS = 1500;
+
+export interface MirrorWorkloadShape {
+  /** Of each prefix. */
+  readonly keys: number;
+  readonly longestPauseMs: number;
+  readonly longestPadding: number;
+  readonly ttlShare: number;
+  readonly hasIndexes: boolean;
+  readonly hasUsers: boolean;
+  /** Values have the mark that must not be found on an encrypted disk. */
+  readonly isMarked?: boolean;
+}
+
+export function drawWorkload(prng: Prng): MirrorWorkloadShape {
+  return {
+    keys: prng.pick([4, 20, 60]),
+    longestPauseMs: prng.pick([60, 200, 600]),
+    longestPadding: prng.pick([0, 100, 900]),
+    ttlShare: prng.pick([0, 0.2, 0.6]),
+    hasIndexes: prng.chance(0.5),
+    hasUsers: prng.chance(0.4),
+  };
+}
+
+/** Writers, readers and watchers at all sites, and operators who change indexes and users. */
+export class MirrorWorkload {
+  readonly users: UserChanges | null;
+  readonly #world: MirrorWorld;
+  readonly #prng: Prng;
+  readonly #shape: MirrorWorkloadShape;
+  /** Revisions that clients have seen, for reads of the past. */
+  readonly #revisions: number[] = [];
+  #lastValue = 0;
+  #isOver = false;
+
+  constructor(world: MirrorWorld, prng: Prng, shape: MirrorWorkloadShape) {
+    this.#world = world;
+    this.#prng = prng;
+    this.#shape = shape;
+    this.users = shape.hasUsers ? new UserChanges(world, prng.fork()) : null;
+  }
+
+  /** Gives the first copy something to do. */
+  async fill(): Promise<void> {
+    const { source, writers } = this.#world;
+    const keys = ALL_PREFIXES.flatMap((prefix) => Array.from({ length: this.#shape.keys }, (_, i) => prefix + i));
+    while (keys.length > 0)
+      await writers.write(
+        source,
+        'batch',
+        keys.splice(0, FIRST_BATCH).map((key) => this.#putOf(key)),
+      );
+    await this.users?.begin();
+  }
+
+  /** Resolves after `stop`, when no call is under way. */
+  async run(): Promise<void> {
+    const world = this.#world;
+    const { users } = this;
+    const watchers = [
+      new Watcher(world, world.clients, world.prefixes, false),
+      new Watcher(world, world.clients, ['a/'], true),
+    ];
+    await Promise.all([
+      ...Array.from({ length: WRITERS }, (_, i) =>
+        this.#repeat(() => this.#write(i === 0 ? this.#anySite(0.7) : world.source)),
+      ),
+      ...READERS.map((kind) => this.#repeat(() => this.#read(kind))),
+      ...watchers.map((watcher) =>
+        this.#repeat(() => watcher.watch(this.#anySite(0.8), this.#prng.between(300, 4000))),
+      ),
+      ...(this.#shape.hasIndexes ? [this.#repeat(() => this.#changeIndex(), 3000)] : []),
+      ...(users === null ? [] : [this.#repeat(() => users.change(), 1500)]),
+    ]);
+  }
+
+  stop(): void {
+    this.#isOver = true;
+  }
+
+  /** Each index of the source must come to answer at every site that has not diverged. */
+  async queryAllIndexes(): Promise<void> {
+    const world = this.#world;
+    const { clients, source, sites } = world;
+    const listed = await world.insist('the source lists its indexes', () =>
+      clients.ask(source, ({ indexes }) => indexes.list()),
+    );
+    const asked = sites
+      .filter(({ hasDiverged }) => !hasDiverged)
+      .flatMap((site) => listed.flatMap(({ name, prefix }) => COLORS.map((color) => ({ site, name, prefix, color }))));
+    await Promise.all(
+      asked.map(({ site, name, prefix, color }) =>
+        world.insist(`${site.name} answers by the index ${name}`, () => clients.query(site, {}, prefix, color, name)),
+      ),
+    );
+  }
+
+  async #repeat(call: () => Promise<unknown>, longestPauseMs = this.#shape.longestPauseMs): Promise<void> {
+    while (!this.#isOver) {
+      await call();
+      await this.#world.scheduler.sleep(1 + this.#prng.unit() * longestPauseMs);
+    }
+  }
+
+  async #write(site: Site): Promise<void> {
+    const prng = this.#prng;
+    const form = prng.pick<WriteForm>(['single', 'single', 'batch', 'txn', 'txn']);
+    const prefixes = site === this.#world.source ? ALL_PREFIXES : this.#world.prefixes;
+    const keys = this.#someKeys(prefixes, form === 'single' ? 1 : prng.between(2, 6));
+    const writes = keys.map((key) => (prng.chance(0.25) ? { key, value: null } : this.#putOf(key)));
+    const answer = await this.#world.writers.write(site, form, writes);
+    if (answer !== null && answer.revision > 0) this.#revisions.push(answer.revision);
+  }
+
+  #putOf(key: string): KeyWrite {
+    const prng = this.#prng;
+    const padding =
+      (this.#shape.isMarked === true ? MARK : '') + 'x'.repeat(prng.between(0, this.#shape.longestPadding));
+    const put = { key, value: JSON.stringify({ n: ++this.#lastValue, color: prng.pick(COLORS), padding }) };
+    if (!prng.chance(this.#shape.ttlShare)) return put;
+    const { newest } = this.#world.writers;
+    // Such a time may have passed, and then the write itself is an expiry.
+    if (newest > 0 && prng.chance(0.2)) return { ...put, expiresAtMs: revisionToMs(newest) + prng.between(0, 600) };
+    return { ...put, ttlSeconds: prng.pick([0.05, 0.5, 3, 3600]) * (0.1 + prng.unit()) };
+  }
+
+  #read(kind: (typeof READERS)[number]): Promise<unknown> {
+    const prng = this.#prng;
+    const { clients, prefixes } = this.#world;
+    const site = kind === 'linearizable' ? this.#anySite(0.7) : this.#anyMirror();
+    const wishes = this.#wishesOf(kind);
+    const key = this.#someKeys(prefixes, 1)[0]!;
+    switch (prng.pick(['get', 'get', 'keys', 'range', 'query', 'other'])) {
+      case 'keys':
+        return clients.multiGet(site, this.#someKeys(prefixes, 6), wishes);
+      case 'range':
+        return clients.read(site, wishes);
+      case 'query':
+        return clients.query(site, wishes);
+      case 'other':
+        return kind === 'stale' ? clients.quickGet(site, key, wishes) : clients.versions(site, key);
+      default:
+        return clients.get(site, key, wishes);
+    }
+  }
+
+  #wishesOf(kind: (typeof READERS)[number]): Wishes {
+    if (kind === 'linearizable') return {};
+    if (kind === 'stale' || this.#revisions.length === 0) return { consistency: 'stale' };
+    if (this.#prng.chance(0.5)) return { consistency: 'stale', minRevision: this.#revisions.at(-1)! };
+    return { at: this.#prng.pick(this.#revisions.slice(-40)) };
+  }
+
+  async #changeIndex(): Promise<void> {
+    const { clients, source, prefixes } = this.#world;
+    const prefix = this.#prng.pick(prefixes);
+    const name = `color-${prefix[0]}`;
+    const isRemoval = this.#prng.chance(0.25);
+    await clients.ask(
+      source,
+      async ({ indexes }) => (isRemoval ? indexes.remove(name) : indexes.create(name, { prefix, fields: ['color'] })),
+      INDEX_PATIENCE_MS,
+    );
+  }
+
+  #anySite(mirrorShare: number): Site {
+    return this.#prng.chance(mirrorShare) ? this.#anyMirror() : this.#world.source;
+  }
+
+  #anyMirror(): Site {
+    return this.#prng.pick(this.#world.mirrors);
+  }
+
+  /** At most so many, and all different. */
+  #someKeys(prefixes: readonly string[], count: number): string[] {
+    const prng = this.#prng;
+    const anyKey = (): string => prng.pick(prefixes) + prng.below(prng.chance(0.5) ? HOT_KEYS : this.#shape.keys);
+    return [...new Set(Array.from({ length: count }, anyKey))];
+  }
+}

@@ -1,0 +1,69 @@
+// The faults of ordinary runs within one cluster of a world: strikes at failpoints, and disks that fail
+// or lose data.
+
+import { FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
+import type { Prng } from '../../../src/base/prng.js';
+import { Ambushes, drawAmbushes, type Ambush } from '../ambushes.js';
+import { ClientHistory } from '../client-history.js';
+import { drawFaultPlan, type PlannedFault } from '../fault-plan.js';
+import { inflict } from '../faults.js';
+import type { Fault } from '../swarm.js';
+import type { MirrorWorld } from './mirror-world.js';
+import type { Site } from './site.js';
+
+const OF_ANY_DISK = ['power-loss', 'disk-full', 'disk-error', 'slow-log'] as const;
+/** What such a disk loses must be on two others. */
+const OF_ONE_DISK_IN_THREE = ['flipped-disk-byte', 'flipped-table-byte', 'lost-log-tail', 'disk-set-back'] as const;
+export const DISK_FAULTS: readonly Fault[] = [...OF_ANY_DISK, ...OF_ONE_DISK_IN_THREE];
+
+/** Each site draws on its own, so most runs have one of the two somewhere. */
+const DISK_SHARE = 0.35;
+const AMBUSH_SHARE = 0.35;
+
+export interface SiteFaults {
+  readonly site: Site;
+  readonly disks: readonly PlannedFault<Fault>[];
+  readonly ambushes: readonly Ambush[];
+}
+
+/** They are numbered from `firstNumber`, and are fewer than 100. */
+export function drawSiteFaults(
+  prng: Prng,
+  site: Site,
+  firstNumber: number,
+  durationMs: number,
+  mayLoseData: boolean,
+): SiteFaults {
+  const possible = site.cluster.hosts.length >= 3 && mayLoseData ? DISK_FAULTS : OF_ANY_DISK;
+  const faults = new Set(prng.chance(DISK_SHARE) ? possible.filter(() => prng.chance(0.6)) : []);
+  const disks = drawFaultPlan(prng, { faults, faultEveryMs: prng.pick([1000, 3000]) }, durationMs).map((fault, i) => ({
+    ...fault,
+    number: firstNumber + i,
+  }));
+  const ambushes = prng.chance(AMBUSH_SHARE) ? drawAmbushes(prng, firstNumber + disks.length, durationMs) : [];
+  // That detour cuts the rows of these runs into thousands of tables, and a run then takes ten times as long.
+  return { site, disks, ambushes: ambushes.filter(({ fault }) => fault !== 'engine-slice-ended') };
+}
+
+/** Resolves when all are undone. The caller ends the watching of failpoints. */
+export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: readonly SiteFaults[]): Promise<void> {
+  const sites = all.map((faults) => ({ ...faults, watcher: new Ambushes(faults.site.cluster, scheduler, reached) }));
+  const watcherHere = (): Ambushes | undefined =>
+    sites.find(
+      ({ site, ambushes }) =>
+        ambushes.length > 0 && site.cluster.hosts.some(({ machine }) => machine.events === scheduler.process),
+    )?.watcher;
+  watchFailpoints({
+    passed: (name) => watcherHere()?.passed(name),
+    takes: (name) => watcherHere()?.takes(name) ?? false,
+  });
+  // None of these faults has a client of its own.
+  const history = new ClientHistory(() => scheduler.nowMs);
+  await Promise.all(
+    sites.flatMap(({ site, disks, ambushes, watcher }) => [
+      inflict(site.cluster, scheduler, disks, reached, history),
+      watcher.run(ambushes),
+    ]),
+  );
+  for (const name of Object.keys(FAILPOINTS)) reached.count('strikes at failpoints', reached.get(`struck ${name}`));
+}

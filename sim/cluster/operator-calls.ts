@@ -1,0 +1,57 @@
+import { CairnError } from '../../src/base/errors.js';
+import type { Prng } from '../../src/base/prng.js';
+import type { Node } from '../../src/server/node/node.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import { arriving } from './sim-client.js';
+import type { SimCluster } from './sim-cluster.js';
+
+const RETRY_MS = 50;
+
+export interface OperatorOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  /** The operator waits for an answer so long, and then gives up. */
+  readonly patienceMs: number;
+}
+
+/** The calls of an operator, who changes settings of the cluster through any of its nodes. */
+export class OperatorCalls {
+  readonly #options: OperatorOptions;
+  /** Calls that a node may still execute, although nobody waits for the answer. */
+  #abandoned: Promise<void>[] = [];
+
+  constructor(options: OperatorOptions) {
+    this.#options = options;
+  }
+
+  /** Null: the node has refused the call, or nobody knows whether it has executed it. */
+  async ask<T>(call: (node: Node) => Promise<T>): Promise<T | null> {
+    const { cluster, scheduler, prng, patienceMs } = this.#options;
+    const host = prng.pick([...cluster.hosts]);
+    const { running } = host;
+    if (running === null) return null;
+    let isOver = false;
+    const answer = arriving(running, () => call(running.node))
+      .catch((error: unknown) => {
+        if (error instanceof CairnError) return null;
+        throw error;
+      })
+      .finally(() => (isOver = true));
+    const abandoned = async (): Promise<void> => {
+      while (!isOver && host.running === running) await scheduler.sleep(RETRY_MS);
+    };
+    const patience = scheduler.sleep(patienceMs).then(() => {
+      if (!isOver) this.#abandoned.push(abandoned());
+      return null;
+    });
+    return Promise.race([answer, patience]);
+  }
+
+  /** Resolves when no node executes an earlier call any more. */
+  settled(): Promise<unknown> {
+    const abandoned = this.#abandoned;
+    this.#abandoned = [];
+    return Promise.all(abandoned);
+  }
+}

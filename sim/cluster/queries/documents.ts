@@ -1,0 +1,179 @@
+// The documents of a run and the questions about them. Members have few different values, so that
+// most filters match some documents, and many documents tie in a sort.
+
+import type { Prng } from '../../../src/base/prng.js';
+import type {
+  ComputeJson,
+  Filter,
+  FilterOperand,
+  FilterOperators,
+  GroupByJson,
+  IndexDefinitionJson,
+  SelectionJson,
+} from '../../../src/base/query-json.js';
+import type { Question } from '../../checkers/queries/answers.js';
+
+export const DOCUMENTS = 'doc:';
+/** The keys of all other clients are at or behind this one. */
+export const BEHIND_DOCUMENTS = 'doc;';
+/** The keys of the last one share a partition. */
+const KEY_PREFIXES = ['doc:a:', 'doc:a:', 'doc:b:', 'doc:a:{7}:'];
+/** With '' the keys of the other clients are indexed and queried too. */
+const PREFIXES = [DOCUMENTS, DOCUMENTS, DOCUMENTS, 'doc:a:', 'doc:a:', 'doc:b:', 'doc:a:{7}:', ''];
+/** A key of more than 1,024 bytes is irregular, and so is a value with more than 100 rows. */
+const LONG_KEY_TAIL = '-'.repeat(1030);
+const MANY_TAGS = JSON.stringify(['x', ...Array.from({ length: 101 }, (_, i) => i)]);
+/** Sorts and index rows look at 256 bytes, so these tie there. */
+const LONG_TEXTS = ['a', 'b'].map((end) => 'z'.repeat(260) + end);
+
+/** What filters compare each path with. */
+const OPERANDS: Readonly<Record<string, readonly FilterOperand[]>> = {
+  status: ['open', 'open', 'paid', 'paid', 'void', null, true, 1, LONG_TEXTS[0]!],
+  total: [-1, 0, 1, 1.5, 2, 3, 4, 5, '3', null],
+  tags: ['x', 'y', 'z', 1, null],
+  'address.city': ['Oslo', 'Rome', 'Århus', null],
+};
+const PATHS = Object.keys(OPERANDS);
+
+/** The texts of each member: its usual ones, and odd ones. */
+const MEMBERS: Readonly<Record<string, readonly [readonly string[], readonly string[]]>> = {
+  status: [
+    ['"open"', '"paid"', '"void"'],
+    ['null', 'true', '1', '"op\\u0065n"', '{}', '[]', '["open","paid"]', ...LONG_TEXTS.map((text) => `"${text}"`)],
+  ],
+  total: [
+    ['0', '1', '2', '3', '4', '5'],
+    ['-1', '1.5', '1.0', '30e-1', '"3"', 'null', '[1,4]', '[2]'],
+  ],
+  tags: [
+    ['["x"]', '["x","y"]', '["y","z"]', '["z","x","y"]'],
+    ['[]', '"x"', '["x","x"]', '[1,1.0,null]', '[["x"],"y"]', '[{"a":1}]', MANY_TAGS],
+  ],
+  address: [
+    ['{"city":"Oslo"}', '{"city":"Rome"}', '{"city":"Århus"}'],
+    ['{}', '"Oslo"', '{"city":["Oslo","Rome"]}', '[{"city":"Oslo"},{"city":"Rome"}]', '[{"city":"Rome"},{}]', '[1]'],
+  ],
+};
+const NO_OBJECTS = ['"open"', '3', 'null', '[]', '[{"status":"open","total":2}]'];
+const MISSING_SHARE = 0.15;
+const ODD_SHARE = 0.15;
+
+const FIELDS = [
+  ['status'],
+  ['total'],
+  ['tags[]'],
+  ['tags'],
+  ['address.city'],
+  ['address.city[]', 'status'],
+  ['status', 'total'],
+  ['tags[]', 'total'],
+  ['status', 'tags[]'],
+  ['/address/city', 'status', 'total'],
+];
+const GROUPS: readonly GroupByJson[] = [...PATHS, { path: 'status', chars: 1 }, { path: 'total', step: 2 }];
+const COMPUTED: readonly ComputeJson[] = [
+  { $sum: 'total' },
+  { $avg: 'total' },
+  { $min: 'status' },
+  { $max: 'total' },
+  { $quantile: 'total', q: 0.5 },
+];
+
+export function documentKeys(count: number, hasLongKey: boolean): string[] {
+  const keys = Array.from({ length: count }, (_, i) => `${KEY_PREFIXES[i % KEY_PREFIXES.length]}${i}`);
+  return hasLongKey ? [...keys, `doc:a:${LONG_KEY_TAIL}1`, `doc:a:${LONG_KEY_TAIL}2`] : keys;
+}
+
+export function anyDocument(prng: Prng): string {
+  if (prng.chance(0.03)) return prng.pick(NO_OBJECTS);
+  const names = Object.keys(MEMBERS).filter(() => !prng.chance(MISSING_SHARE));
+  return `{${names.map((name) => anyMember(prng, name)).join(',')}}`;
+}
+
+/** Changes or removes one member, or one that no index has. */
+export function anyMergePatch(prng: Prng): string {
+  const name = prng.pick([...Object.keys(MEMBERS), 'note']);
+  if (name === 'note') return `{"note":${prng.below(100)}}`;
+  return prng.chance(0.15) ? `{"${name}":null}` : `{${anyMember(prng, name)}}`;
+}
+
+function anyMember(prng: Prng, name: string): string {
+  const [usual, odd] = MEMBERS[name]!;
+  return `"${name}":${prng.pick(prng.chance(ODD_SHARE) ? odd : usual)}`;
+}
+
+export function anyDefinition(prng: Prng): IndexDefinitionJson {
+  return { prefix: prng.pick(PREFIXES), fields: prng.pick(FIELDS) };
+}
+
+/** A question that the index fits in most cases, or any question. */
+export function anyQuestion(prng: Prng, index: IndexDefinitionJson | null): Question {
+  const { sort, ...selection } = index === null ? anySelection(prng) : selectionFor(prng, index);
+  if (prng.chance(0.3)) {
+    const groupBy = Array.from({ length: prng.below(3) }, () => prng.pick(GROUPS));
+    const compute = Object.fromEntries(COMPUTED.filter(() => prng.chance(0.4)).map((each, i) => [`c${i}`, each]));
+    return { kind: 'aggregate', request: { ...selection, groupBy, compute } };
+  }
+  const page = { limit: prng.pick([1, 2, 5, 100]), ...(prng.chance(0.2) && { keysOnly: true }) };
+  return { kind: 'query', request: { ...selection, ...page, ...(sort.length > 0 && { sort }) } };
+}
+
+type Selection = SelectionJson & { readonly sort: readonly string[] };
+
+function anySelection(prng: Prng): Selection {
+  const filter = prng.chance(0.2) ? { $or: [anyFilter(prng), anyFilter(prng)] } : anyFilter(prng);
+  return { prefix: prng.pick(PREFIXES), filter, sort: anySort(prng) };
+}
+
+/** Fixes the first fields, and has a range or an order on the next ones. */
+function selectionFor(prng: Prng, { prefix, fields }: IndexDefinitionJson): Selection {
+  const paths = fields.map((field) => field.replace('[]', '').replace(/^\//, '').replace('/', '.'));
+  const arrayField = fields.findIndex((field) => field.endsWith('[]'));
+  const fixed = prng.between(arrayField + 1, paths.length);
+  const conditions: Filter[] = paths.slice(0, fixed).map((path) => ({ [path]: anyEquality(prng, path) }));
+  const next = paths[fixed];
+  if (next !== undefined && prng.chance(0.6)) conditions.push({ [next]: anyRange(prng, next) });
+  if (prng.chance(0.3)) conditions.push(anyFilter(prng));
+  const sign = prng.pick(['', '-']);
+  return {
+    prefix: prng.pick([prefix, prng.pick(PREFIXES.filter((each) => each.startsWith(prefix)))]),
+    filter: conditions.length === 0 ? {} : { $and: conditions },
+    sort: prng.chance(0.5) ? paths.slice(fixed).map((path) => sign + path) : anySort(prng),
+  };
+}
+
+function anySort(prng: Prng): string[] {
+  const paths = new Set(Array.from({ length: prng.below(3) }, () => prng.pick(PATHS)));
+  return [...paths].map((path) => prng.pick(['', '-']) + path);
+}
+
+function anyFilter(prng: Prng): Filter {
+  const paths = Array.from({ length: prng.between(1, 2) }, () => prng.pick(PATHS));
+  return Object.fromEntries(paths.map((path) => [path, prng.pick([anyEquality, anyRange, anyOther])(prng, path)]));
+}
+
+function anyEquality(prng: Prng, path: string): FilterOperators {
+  const operand = (): FilterOperand => prng.pick(OPERANDS[path]!);
+  if (prng.chance(0.5)) return { $eq: operand() };
+  return prng.chance(0.8) ? { $in: [operand(), operand(), operand()] } : { $all: [operand(), operand()] };
+}
+
+function anyRange(prng: Prng, path: string): FilterOperators {
+  const ordered = OPERANDS[path]!.filter((each) => typeof each === 'number' || typeof each === 'string');
+  const above = { [prng.pick(['$gt', '$gte'])]: prng.pick(ordered) };
+  const below = { [prng.pick(['$lt', '$lte'])]: prng.pick(ordered) };
+  return prng.pick([above, below, { ...above, ...below }]);
+}
+
+function anyOther(prng: Prng, path: string): FilterOperators {
+  const operand = prng.pick(OPERANDS[path]!);
+  return prng.pick<FilterOperators>([
+    { $ne: operand },
+    { $nin: [operand] },
+    { $exists: prng.chance(0.5) },
+    { $size: 2 },
+    { $regex: '^[oOx]' },
+    { $not: anyRange(prng, path) },
+    { $elemMatch: anyRange(prng, path) },
+  ]);
+}

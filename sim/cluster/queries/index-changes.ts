@@ -1,0 +1,89 @@
+import type { Prng } from '../../../src/base/prng.js';
+import type { IndexDefinitionJson, IndexJson } from '../../../src/base/query-json.js';
+import type { Node } from '../../../src/server/node/node.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import { OperatorCalls } from '../operator-calls.js';
+import { anyDefinition } from './documents.js';
+import type { QueryWorld } from './query-world.js';
+
+const PATIENCE_MS = 3_000;
+const RETRY_MS = 50;
+/** A build takes some milliseconds, so other faults seldom change its leader. */
+const HANDOVER_SHARE = 0.5;
+/** A name comes back with other fields, while rows and cursors of its last index are still there. */
+const NAMES = ['a', 'b', 'c', 'd'];
+
+/** An operator who creates and removes indexes. */
+export class IndexChanges {
+  /** By name. The last change may still be under way. */
+  readonly wanted = new Map<string, IndexDefinitionJson>();
+  readonly #world: QueryWorld;
+  readonly #prng: Prng;
+  readonly #calls: OperatorCalls;
+
+  constructor(world: QueryWorld, prng: Prng) {
+    this.#world = world;
+    this.#prng = prng;
+    this.#calls = new OperatorCalls({
+      cluster: world.cluster,
+      scheduler: world.scheduler,
+      prng,
+      patienceMs: PATIENCE_MS,
+    });
+  }
+
+  /** A removed index is often replaced at once, so that most names have an index most of the time. */
+  async changeAny(): Promise<void> {
+    const name = this.#prng.pick(NAMES);
+    if (this.wanted.has(name)) {
+      await this.remove(name);
+      if (this.#prng.chance(0.4)) return;
+    }
+    await this.create(name, anyDefinition(this.#prng));
+    if (this.#prng.chance(HANDOVER_SHARE)) this.#handOverBuild();
+  }
+
+  async create(name: string, definition: IndexDefinitionJson): Promise<void> {
+    this.wanted.set(name, definition);
+    await this.#insist(({ indexes }) => indexes.create(name, definition));
+    this.#world.reached.count('indexes created');
+  }
+
+  async remove(name: string): Promise<void> {
+    this.wanted.delete(name);
+    await this.#insist(({ indexes }) => indexes.remove(name));
+    this.#world.reached.count('indexes removed');
+  }
+
+  /** Resolves with the indexes that are being built. Throws unless the cluster lists those that are wanted. */
+  async building(): Promise<IndexJson[]> {
+    const listed = await this.#insist(({ indexes }) => indexes.list());
+    const found = JSON.stringify(listed.map(({ name, prefix, fields }) => [name, { prefix, fields }]));
+    const expected = JSON.stringify([...this.wanted].sort(([a], [b]) => (a < b ? -1 : 1)));
+    if (found !== expected) throw new InvariantViolation('indexes', `expected ${expected}, found ${found}`);
+    return listed.filter(({ state }) => state !== 'ready');
+  }
+
+  /** Has the leader of a partition hand over, if its node is building. */
+  #handOverBuild(): void {
+    const { cluster } = this.#world;
+    const partition = this.#prng.below(cluster.groups);
+    const running = cluster.leaderOf(partition)?.running ?? null;
+    if (running === null || running.machine.events.isPaused || running.node.indexes.stats.building === 0) return;
+    const { raft } = running.node.host.groups[partition]!;
+    const heir = raft.progress.find(({ caughtUp }) => caughtUp);
+    if (heir !== undefined) raft.transferLeadership(heir.id);
+  }
+
+  /** Asks until a node has answered, and no other one still executes the call. */
+  async #insist<T>(call: (node: Node) => Promise<T>): Promise<T> {
+    for (;;) {
+      const answer = await this.#calls.ask(call);
+      if (answer !== null) {
+        await this.#calls.settled();
+        return answer;
+      }
+      await this.#world.scheduler.sleep(RETRY_MS);
+    }
+  }
+}

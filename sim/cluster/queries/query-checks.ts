@@ -1,0 +1,141 @@
+import { CairnError } from '../../../src/base/errors.js';
+import type { SchemaSet } from '../../../src/database/schemas/schema-set.js';
+import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import type { Group } from '../../../src/replication/groups/group.js';
+import type { Node } from '../../../src/server/node/node.js';
+import { checkAgainstModel } from '../../checkers/queries/answers.js';
+import { IndexRowChecker, setsIn } from '../../checkers/queries/index-rows.js';
+import { checkRealTime, checkWritesKept } from '../../checkers/queries/real-time.js';
+import { RowHistory } from '../../checkers/queries/row-history.js';
+import { WrittenEntries, type WrittenEntry } from '../../checkers/queries/written-entries.js';
+import type { DocumentWrites } from './document-writes.js';
+import type { IndexChanges } from './index-changes.js';
+import type { QueryWorld } from './query-world.js';
+import type { Querying } from './querying.js';
+
+/** In a healed cluster, builds and removals end within this time. */
+const FINISH_MS = 20_000;
+const POLL_MS = 200;
+
+export interface QueryChecksOptions {
+  readonly world: QueryWorld;
+  readonly writes: DocumentWrites;
+  readonly indexes: IndexChanges;
+  readonly querying: Querying;
+}
+
+/** Checks answers and index rows at the end of a run. It must exist before the first node starts. */
+export class QueryChecks {
+  readonly #options: QueryChecksOptions;
+  readonly #entries = new WrittenEntries();
+
+  constructor(options: QueryChecksOptions) {
+    this.#options = options;
+    options.world.cluster.watchEntries((group, entry, previousTerm) => this.#entries.add(group, entry, previousTerm));
+  }
+
+  /** All nodes must be up, and nobody may write. It ends by removing all indexes. */
+  async checkAll(): Promise<void> {
+    const { world, indexes } = this.#options;
+    await this.waitForBuilds();
+    // This also resolves the last intents, so the logs have all rows of committed transactions.
+    await this.#until('liveness', () => this.#unanswered('', false));
+    for (const [name, { prefix, fields }] of indexes.wanted) {
+      await this.#until('liveness', () => this.#unanswered(prefix, name, fields));
+    }
+    this.#checkAnswers();
+    const sets = (): SchemaSet[] => setsIn(this.#logOf(({ host }) => host.meta));
+    const checkers = Array.from({ length: world.cluster.groups }, (_, i) => new IndexRowChecker(i, sets));
+    await this.#checkRows(checkers);
+    for (const name of Array.from(indexes.wanted.keys())) await indexes.remove(name);
+    await this.#checkRows(checkers);
+    for (const each of checkers) world.reached.count('index builds that changed their leader', each.handedOverBuilds);
+  }
+
+  waitForBuilds(): Promise<void> {
+    return this.#until('liveness', async () => {
+      const [index] = await this.#options.indexes.building();
+      return index === undefined ? null : `index ${index.name} is ready in ${index.readyPartitions} partitions`;
+    });
+  }
+
+  #checkAnswers(): void {
+    const { world, writes, querying } = this.#options;
+    const values = new RowHistory();
+    for (let partition = 0; partition < world.cluster.groups; partition++) {
+      const rows = this.#logOf(({ host }) => host.groups[partition]!).flatMap((entry) => entry.rows);
+      for (const row of rows) if (row.namespace === USER_DATA) values.add(row);
+    }
+    checkWritesKept(writes.answered, values);
+    for (const answer of querying.answers) checkAgainstModel(answer, values);
+    checkRealTime(querying.answers, writes.answered, values);
+    world.reached.count('answers compared with the model', querying.answers.length);
+  }
+
+  /** Checks the new entries of each log, and what the replicas have stored once they are at rest. */
+  async #checkRows(checkers: readonly IndexRowChecker[]): Promise<void> {
+    const { cluster, reached } = this.#options.world;
+    for (const [partition, checker] of checkers.entries()) {
+      const groupOf = ({ host }: Node): Group => host.groups[partition]!;
+      for (const host of Array.from(cluster.hosts)) {
+        await this.#until('rows-with-their-value', async () => {
+          checker.follow(this.#logOf(groupOf));
+          const node = host.running?.node;
+          if (node === undefined || !groupOf(node).isPresent) return null;
+          const now = node.host.now();
+          const stored = await storedRows(node, groupOf(node), now);
+          if (stored === null) return null;
+          reached.count('stored index rows checked', stored.length);
+          const problem = checker.storedProblem(stored, now);
+          return problem && `${host.name} ${problem}`;
+        });
+      }
+    }
+  }
+
+  /** The entries that the replica has applied which has come furthest. */
+  #logOf(groupOf: (node: Node) => Group): WrittenEntry[] {
+    const { hosts } = this.#options.world.cluster;
+    const groups = hosts.flatMap(({ running }) => (running === null ? [] : [groupOf(running.node)]));
+    const { groupId, appliedIndex, appliedTerm } = groups.reduce((a, b) => (b.appliedIndex > a.appliedIndex ? b : a));
+    return this.#entries.upTo(groupId, appliedIndex, appliedTerm);
+  }
+
+  /** A filter that fixes all its fields fits an index. */
+  async #unanswered(prefix: string, index: string | false, fields: readonly string[] = []): Promise<string | null> {
+    const { querying } = this.#options;
+    const filter = Object.fromEntries(fields.map((field) => [field.replace('[]', ''), { $in: [null, 'x', 'open'] }]));
+    const answer = await querying.askAndScan({ kind: 'aggregate', request: { prefix, filter, index } });
+    return answer === null ? `no answer by ${index || 'a scan'} (${querying.refusal?.message})` : null;
+  }
+
+  async #until(rule: string, problemOf: () => Promise<string | null>): Promise<void> {
+    const { scheduler } = this.#options.world;
+    const endMs = scheduler.nowMs + FINISH_MS;
+    for (let problem = await problemOf(); problem !== null; problem = await problemOf()) {
+      if (scheduler.nowMs > endMs) throw new Error(`${rule}: ${problem}, ${FINISH_MS} ms after the last change`);
+      await scheduler.sleep(POLL_MS);
+    }
+  }
+}
+
+/** Null if a damaged table is not repaired yet. */
+async function storedRows({ engine }: Node, { replicaId }: Group, now: number): Promise<string[] | null> {
+  const spaces = [spaceOf(replicaId, INDEXES)];
+  const cursor = engine.scan({ spaces, startKey: new Uint8Array(0), endKey: null, at: LATEST, expiryAt: now });
+  const rows: string[] = [];
+  try {
+    while (!cursor.seekToFirst()) await cursor.load();
+    while (cursor.valid) {
+      const { key, keyStart, keyLength } = cursor;
+      rows.push(Buffer.from(key.subarray(keyStart, keyStart + keyLength)).toString('latin1'));
+      while (!cursor.next()) await cursor.load();
+    }
+    return rows;
+  } catch (error) {
+    if (error instanceof CairnError && error.code === 'corruption') return null;
+    throw error;
+  } finally {
+    cursor.close();
+  }
+}

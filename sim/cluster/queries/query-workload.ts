@@ -1,0 +1,90 @@
+import type { Prng } from '../../../src/base/prng.js';
+import type { QuerySetup } from '../sim-cluster.js';
+import { DocumentWrites } from './document-writes.js';
+import { anyQuestion, BEHIND_DOCUMENTS, documentKeys } from './documents.js';
+import { IndexChanges } from './index-changes.js';
+import { QueryChecks } from './query-checks.js';
+import { QueryWorld, type QueryWorldOptions } from './query-world.js';
+import { Querying, withMembers } from './querying.js';
+
+/** The longest pauses of all writers together, and of all who ask. They keep a run short. */
+const WRITE_PAUSE_MS = 25;
+const QUESTION_PAUSE_MS = 50;
+const ASKERS = 3;
+/** Between two pages, so that an index is removed meanwhile. */
+const PAGE_PAUSE_MS = 150;
+/** A question about the past names the revision of one of the last so many writes. */
+const REMEMBERED_WRITES = 100;
+
+export function drawQuerySetup(prng: Prng): QuerySetup {
+  return {
+    firstOrdinaryKey: BEHIND_DOCUMENTS,
+    // With the first one, many writes are too large, and steps of a build must be cut.
+    indexRowBytes: prng.pick([3000, 14_000]),
+    buildStepKeys: prng.pick([1, 3, 100]),
+    queryStepKeys: prng.pick([2, 5, 1000]),
+  };
+}
+
+/** Clients write documents and ask about them, while an operator creates and removes indexes. */
+export class QueryWorkload {
+  readonly checks: QueryChecks;
+  readonly #world: QueryWorld;
+  readonly #prng: Prng;
+  readonly #writes: DocumentWrites;
+  readonly #indexes: IndexChanges;
+  readonly #querying: Querying;
+  #isStopped = false;
+  #running: Promise<unknown> = Promise.resolve();
+
+  constructor(options: QueryWorldOptions) {
+    const { prng } = options;
+    const world = new QueryWorld(options);
+    this.#world = world;
+    this.#prng = prng;
+    this.#writes = new DocumentWrites(world, prng.fork(), documentKeys(prng.pick([6, 20, 40]), prng.chance(0.3)));
+    this.#indexes = new IndexChanges(world, prng.fork());
+    this.#querying = new Querying(world);
+    this.checks = new QueryChecks({ world, writes: this.#writes, indexes: this.#indexes, querying: this.#querying });
+  }
+
+  /** A run that lasts longer than an ordinary one stretches the pauses of the clients by `slowness`, and the operator's less. */
+  start(slowness = 1): void {
+    const prng = this.#prng;
+    const writers = prng.pick([2, 5]);
+    const clients = (count: number, pauseMs: number, act: () => Promise<unknown>): Promise<void>[] =>
+      Array.from({ length: count }, () => this.#repeat(count * pauseMs * slowness, act));
+    this.#running = Promise.all([
+      this.#repeat(prng.pick([200, 600, 1500]) * Math.sqrt(slowness), () => this.#indexes.changeAny()),
+      ...clients(writers, WRITE_PAUSE_MS, () => this.#writes.sendAny()),
+      ...clients(ASKERS, QUESTION_PAUSE_MS, () => this.#askAny()),
+    ]).catch((error: unknown) => this.#world.scheduler.fail(error));
+  }
+
+  /** Resolves when all calls have ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  async #repeat(longestPauseMs: number, act: () => Promise<unknown>): Promise<void> {
+    while (!this.#isStopped) {
+      await act();
+      await this.#world.scheduler.sleep(this.#prng.unit() * longestPauseMs);
+    }
+  }
+
+  async #askAny(): Promise<void> {
+    const prng = this.#prng;
+    const indexes = [...this.#indexes.wanted];
+    const [name, definition] = indexes.length > 0 && prng.chance(0.8) ? prng.pick(indexes) : [undefined, null];
+    // With so few keys the planner would mostly scan.
+    const index = name === undefined ? prng.pick([undefined, false]) : prng.pick([name, true, undefined]);
+    const past = this.#writes.answered.slice(-REMEMBERED_WRITES);
+    const at = past.length > 0 && prng.chance(0.25) ? prng.pick(past).revision - prng.below(2) : undefined;
+    const pause = async (): Promise<void> => {
+      if (!this.#isStopped && prng.chance(0.1)) await this.#world.scheduler.sleep(prng.unit() * PAGE_PAUSE_MS);
+    };
+    await this.#querying.askAndScan(withMembers(anyQuestion(prng, definition), { index, at }), pause);
+  }
+}

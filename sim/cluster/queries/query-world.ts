@@ -1,0 +1,58 @@
+import { CairnError } from '../../../src/base/errors.js';
+import type { Prng } from '../../../src/base/prng.js';
+import type { Service } from '../../../src/database/service/service.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import type { Scheduler } from '../../ports/scheduler.js';
+import type { Reached } from '../reached.js';
+import { arriving } from '../sim-client.js';
+import { ADMINISTRATOR, type Running, type SimCluster } from '../sim-cluster.js';
+
+const PATIENCE_MS = 2_500;
+/** No fault explains these answers to a valid request. */
+const NEVER_RIGHT: ReadonlySet<string> = new Set(['internal', 'invalid_query', 'invalid_json', 'protocol_error']);
+
+export interface QueryWorldOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+}
+
+/** What the clients of documents share: the cluster, and a way to call its nodes as the administrator. */
+export class QueryWorld {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly reached: Reached;
+  /** Picks the node of each call. A staged test replaces it. */
+  anyNode: () => Running | null;
+  #points = 0;
+
+  constructor({ cluster, scheduler, prng }: QueryWorldOptions) {
+    this.cluster = cluster;
+    this.scheduler = scheduler;
+    this.reached = cluster.reached;
+    this.anyNode = () => prng.pick(cluster.hosts).running;
+  }
+
+  /** Orders the begins and ends of calls: each point is above all earlier ones. */
+  point(): number {
+    return ++this.#points;
+  }
+
+  /** Resolves with null if the node is down or does not answer in time. */
+  async ask<T>(what: string, call: (service: Service) => Promise<T | CairnError>): Promise<T | CairnError | null> {
+    const running = this.anyNode();
+    if (running === null) return this.scheduler.sleep(5).then(() => null);
+    const asked = arriving(running, async () => call(serviceOf(running))).catch((error: unknown) => {
+      if (error instanceof CairnError) return error;
+      this.scheduler.fail(error);
+      return null;
+    });
+    const answer = await Promise.race([asked, this.scheduler.sleep(PATIENCE_MS).then(() => null)]);
+    if (!(answer instanceof CairnError) || !NEVER_RIGHT.has(answer.code)) return answer;
+    throw new InvariantViolation('valid requests', `${what} got ${answer.code}: ${answer.message}`);
+  }
+}
+
+function serviceOf({ node: { service, access } }: Running): Service {
+  return access.known.isRequired ? access.known.ofUser(ADMINISTRATOR).over(service) : service;
+}

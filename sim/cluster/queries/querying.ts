@@ -1,0 +1,116 @@
+import { CairnError } from '../../../src/base/errors.js';
+import type { GroupsJson, QueryPageJson } from '../../../src/base/query-json.js';
+import { parseAggregate, parseQuery } from '../../../src/encoding/json/query/parse-request.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import { checkAgainstScan, type Answer, type AnsweredItem, type Question } from '../../checkers/queries/answers.js';
+import type { QueryWorld } from './query-world.js';
+
+const TRIES_OF_PAGE = 3;
+const RETRY_MS = 30;
+/** A cursor that never ends would otherwise keep a run busy for ever. */
+const MAX_PAGES = 500;
+const INDEX_ERRORS: ReadonlySet<string> = new Set(['index_not_found', 'index_refused']);
+
+type Page = Partial<QueryPageJson<AnsweredItem> & GroupsJson> & Pick<GroupsJson, 'revision' | 'plan'>;
+
+/** Clients that ask questions. Each page may go to another node. */
+export class Querying {
+  readonly answers: Answer[] = [];
+  /** The last error, or null after a call that got no answer. */
+  refusal: CairnError | null = null;
+  readonly #world: QueryWorld;
+
+  constructor(world: QueryWorld) {
+    this.#world = world;
+  }
+
+  /** Asks, and compares an answer that has used an index with a scan at its revision. */
+  async askAndScan(question: Question, betweenPages?: () => Promise<unknown>): Promise<Answer | null> {
+    const answer = await this.ask(question, betweenPages);
+    if (answer === null || answer.plans.every((index) => index === null)) return answer;
+    const members = { at: answer.revision, index: false, ...(question.kind === 'query' && { limit: 100 }) };
+    const scan = await this.ask(withMembers(question, members));
+    if (scan?.isWhole !== true) return answer;
+    checkAgainstScan(answer, scan);
+    this.#world.reached.count('answers of an index compared with a scan');
+    return answer;
+  }
+
+  /** Resolves with null if not even the first page came. */
+  async ask(question: Question, betweenPages?: () => Promise<unknown>): Promise<Answer | null> {
+    const invoked = this.#world.point();
+    const first = await this.#page(question);
+    if (first === null) return null;
+    const returned = this.#world.point();
+    const pages = [first];
+    for (let { cursor } = first; cursor !== undefined; { cursor } = pages.at(-1)!) {
+      if (pages.length === MAX_PAGES) throw wrongPage(question, `has more than ${MAX_PAGES} pages`);
+      await betweenPages?.();
+      const page = await this.#page(withMembers(question, { cursor }));
+      if (page === null) break;
+      if (page.revision !== first.revision) throw wrongPage(question, 'has pages of different revisions');
+      pages.push(page);
+    }
+    const answer: Answer = {
+      question,
+      revision: first.revision,
+      plans: pages.map(({ plan }) => plan.index),
+      items: pages.flatMap(({ items = [] }) => items),
+      groups: first.groups ?? [],
+      isWhole: pages.at(-1)!.cursor === undefined,
+      invoked,
+      returned,
+    };
+    this.answers.push(answer);
+    this.#count(answer);
+    return answer;
+  }
+
+  async #page(question: Question): Promise<Page | null> {
+    const { scheduler, reached } = this.#world;
+    const text = JSON.stringify(question.request);
+    const request = (question.kind === 'query' ? parseQuery : parseAggregate)(Buffer.from(text));
+    for (let tries = 0; tries < TRIES_OF_PAGE; tries++) {
+      const bytes = await this.#world.ask(text, (service) => service.query(request, {}));
+      if (bytes instanceof Uint8Array) return checked(question, JSON.parse(Buffer.from(bytes).toString()) as Page);
+      this.refusal = bytes;
+      reached.count(`queries refused: ${bytes?.code ?? 'no answer'}`);
+      if (bytes instanceof CairnError && INDEX_ERRORS.has(bytes.code)) {
+        if (!question.request.index) throw wrongPage(question, `demands no index, and got ${bytes.code}`);
+        break;
+      }
+      if (bytes?.code === 'history_gone') break;
+      await scheduler.sleep(RETRY_MS);
+    }
+    return null;
+  }
+
+  #count({ question, plans }: Answer): void {
+    const { reached } = this.#world;
+    const by = plans[0] === null ? 'a scan' : 'an index';
+    reached.count(`${question.kind === 'query' ? 'queries' : 'aggregates'} answered by ${by}`);
+    if (question.request.at !== undefined && plans[0] !== null) reached.count('answers of an index about the past');
+    if (new Set(plans).size > 1) reached.count('cursors that went on with another plan');
+  }
+}
+
+export function withMembers(question: Question, members: object): Question {
+  return { ...question, request: { ...question.request, ...members } };
+}
+
+function checked(question: Question, page: Page): Page {
+  const { at = page.revision, index } = question.request;
+  const { items = [], cursor, revision, plan } = page;
+  const isDemanded = typeof index === 'string' ? plan.index === index : index === (plan.index !== null);
+  if (index !== undefined && !isDemanded) throw wrongPage(question, `was answered by ${plan.index ?? 'a scan'}`);
+  if (revision !== at) throw wrongPage(question, `was answered @${revision}`);
+  if (question.kind === 'query' && items.length > (question.request.limit ?? Infinity)) {
+    throw wrongPage(question, `has a page of ${items.length} items`);
+  }
+  if (cursor !== undefined && items.length === 0) throw wrongPage(question, 'has an empty page that is not the last');
+  return page;
+}
+
+function wrongPage({ kind, request }: Question, problem: string): InvariantViolation {
+  return new InvariantViolation('index-changes-no-answer', `the ${kind} ${JSON.stringify(request)} ${problem}`);
+}

@@ -1,0 +1,442 @@
+import { xxHash32 } from '../../src/base/hash.js';
+import type { GroupHost } from '../../src/replication/groups/group-host.js';
+import type { Log } from '../../src/storage/log/log.js';
+import type { Entry, MemberId } from '../../src/replication/raft/entry.js';
+import type { Raft } from '../../src/replication/raft/raft.js';
+import type { Ready } from '../../src/replication/raft/ready.js';
+import { RowReader } from '../../src/replication/groups/rows.js';
+import { USER_DATA } from '../../src/storage/lsm/row-key.js';
+import type { Group } from '../../src/replication/groups/group.js';
+import type { LogEntry } from '../checkers/log-mirror.js';
+import type { ClockCeiling } from '../checkers/clock-ceiling.js';
+import { DiskLog } from '../checkers/disk-log.js';
+import { InvariantViolation } from '../checkers/invariant-violation.js';
+import { RaftInvariants } from '../checkers/raft-invariants.js';
+import type { Reached } from './reached.js';
+
+/**
+ * Calls that change a core. `propose` is not one of them: the entry's bytes are written after it,
+ * before the next call.
+ */
+const CALLS = [
+  'step',
+  'tick',
+  'persisted',
+  'ready',
+  'transferLeadership',
+  'holdCommit',
+  'entriesLoaded',
+  'compact',
+] as const;
+
+export type News = 'elected' | 'log replaced';
+/** Called in the middle of the event. */
+type OnNews = (news: News, nodeId: string) => void;
+
+/** Is told of each entry that a log gets, also several times. */
+export type OnEntry = (groupId: number, entry: Entry, previousTerm: number) => void;
+
+/** Is told of each entry that a replica applies while it runs. Such an entry is committed. */
+export type OnApplied = (groupId: number, index: number, term: number) => void;
+
+export interface Election {
+  readonly node: string;
+  readonly groupId: number;
+  readonly term: number;
+  /** The leader of the term before had asked this member, or another one, to stand. */
+  readonly isHandedOver: boolean;
+}
+
+/** What was seen of one core last. */
+interface Seen {
+  readonly group: number;
+  readonly name: string;
+  readonly raft: Raft;
+  term: number;
+  leaderTerm: number;
+  /** Leaders give no revision at or below what was read before they were elected. */
+  lowestRevision: number;
+  /** 0 if the log is whole. */
+  repairIndex: number;
+  readonly startTerm: number;
+  readonly disk: DiskLog;
+  commit: number;
+  /** Terms of the log behind `base`. */
+  base: number;
+  readonly terms: number[];
+}
+
+/**
+ * Watches the Raft cores of running nodes, and tells `RaftInvariants` after each call what has
+ * changed. Production code knows nothing of this: the watch wraps methods of its objects.
+ */
+export class RaftWatch {
+  /** Null after a rewind. */
+  #invariants: RaftInvariants | null = new RaftInvariants();
+  /** By group and term: the latest instant that a confirmed read was told. */
+  readonly #readClocks = new Map<number, Map<number, number>>();
+  /** The newest core of each member, running or not. */
+  readonly #cores = new Map<number, Map<string, Raft>>();
+  readonly #reached: Reached;
+  readonly #fail: (error: unknown) => void;
+  readonly #rows = new RowReader();
+  /** The replica that a group of a node has now. */
+  readonly #current = new WeakMap<Group, Seen>();
+  readonly #onNews: OnNews;
+  /** By group: the last term whose leader asked another member to stand. */
+  readonly #handedOver = new Map<number, number>();
+  /** Called in the middle of the election. */
+  onElection: (election: Election) => void = () => {};
+  onEntry: OnEntry = () => {};
+  onApplied: OnApplied = () => {};
+  readonly #ceiling: ClockCeiling | null;
+
+  constructor(reached: Reached, ceiling: ClockCeiling | null, fail: (error: unknown) => void, onNews: OnNews) {
+    this.#reached = reached;
+    this.#ceiling = ceiling;
+    this.#fail = fail;
+    this.#onNews = onNews;
+  }
+
+  /** A node has read its disk; nothing has reached it yet. `isFirst`: no start before has ended well. */
+  started(host: GroupHost, log: Log, isFirst: boolean): void {
+    const groups = host.allGroups.filter(({ isPresent }) => isPresent);
+    if (isFirst) for (const { groupId, raft } of groups) this.#invariants?.neverBegan(groupId, String(raft.id));
+    for (const group of groups) this.#check(() => this.#startedGroup(group));
+    for (const group of host.allGroups) this.#coverCores(group);
+    this.#coverLog(groups, log);
+  }
+
+  /** As in `RaftInvariants`. */
+  forgot(group: number, member: number): void {
+    this.#invariants?.forgot(group, String(member));
+  }
+
+  /** All members have gone back in time, so what they did before no longer binds them. */
+  rewound(): void {
+    this.#invariants = null;
+    this.#readClocks.clear();
+  }
+
+  /** Replicas come and go while the node runs. */
+  #coverCores(group: Group): void {
+    let { raft } = group;
+    Object.defineProperty(group, 'raft', {
+      get: () => raft,
+      set: (next: Raft) => {
+        raft = next;
+        this.#current.delete(group);
+        if (group.isPresent) this.#check(() => this.#startedGroup(group));
+      },
+    });
+    const applied = group.applied.bind(group);
+    group.applied = (entry) => {
+      const { index, term, revision } = entry;
+      const seen = this.#current.get(group);
+      if (seen !== undefined) this.#check(() => this.#applied(seen, index, term, revision));
+      this.onApplied(group.groupId, index, term);
+      applied(entry);
+    };
+  }
+
+  /**
+   * A start takes all entries before a commit index in the log as committed. Checks that they are.
+   */
+  #coverLog(groups: readonly Group[], log: Log): void {
+    const watched = new Set(groups.map(({ groupId }) => groupId));
+    const written = new Map<number, Map<number, number>>();
+    for (const { replicaId, raft } of groups) {
+      const terms = new Map<number, number>();
+      for (let index = raft.baseIndex + 1; index <= raft.lastIndex; index++) terms.set(index, raft.termAt(index));
+      written.set(replicaId, terms);
+    }
+    const reserveEntry = log.reserveEntry.bind(log);
+    log.reserveEntry = (group, replicaId, term, index, ...rest) => {
+      const at = reserveEntry(group, replicaId, term, index, ...rest);
+      if (at < 0) return at;
+      let terms = written.get(replicaId);
+      if (terms === undefined) written.set(replicaId, (terms = new Map()));
+      terms.set(index, term);
+      return at;
+    };
+    const checked = new Map<number, number>();
+    const appendHardState = log.appendHardState.bind(log);
+    log.appendHardState = (group, replicaId, term, vote, commit) => {
+      if (!watched.has(group)) return appendHardState(group, replicaId, term, vote, commit);
+      const from = checked.get(replicaId) ?? 0;
+      this.#check(() => this.#invariants?.commitWritten(group, from, commit, written.get(replicaId) ?? new Map()));
+      checked.set(replicaId, Math.max(from, commit));
+      return appendHardState(group, replicaId, term, vote, commit);
+    };
+  }
+
+  /** A violation ends the run. It must not look like an error of the watched code. */
+  #check(look: () => void): void {
+    try {
+      look();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #startedGroup(group: Group): void {
+    const { raft } = group;
+    const name = String(raft.id);
+    const { term, vote, commit } = raft.hardState;
+    // Entries that are only on disk can't be compared.
+    const base = raft.memoryFirst - 1;
+    const entries: LogEntry[] = [];
+    for (let index = base + 1; index <= raft.lastIndex; index++) {
+      entries.push(entryAt(raft, index));
+      this.onEntry(group.groupId, raft.entry(index), raft.termAt(index - 1));
+    }
+    this.#invariants?.recovered(group.groupId, name, {
+      term,
+      votedFor: vote === 0 ? null : String(vote),
+      repairing: raft.repairing,
+      isAlone: raft.isSoleVoter,
+      hasAppliedAlone: raft.configurationAt(raft.appliedIndex)?.configuration.soleVoter === raft.id,
+      appliedIndex: raft.appliedIndex,
+      snapshot: { index: base, term: raft.termAt(base) },
+      entries,
+    });
+    if (raft.isSoleVoter) this.#reached.count('starts of an only voter');
+    if (entries.length > 0) this.#reached.count('logs recovered');
+    if (raft.repairing) this.#reached.count('groups damaged');
+    if (raft.lastIndex > commit) this.#reached.count('uncommitted tails recovered');
+    this.#coresOf(group.groupId).set(name, raft);
+    const terms = entries.map((entry) => entry.term);
+    const seen: Seen = {
+      group: group.groupId,
+      name,
+      raft,
+      term,
+      leaderTerm: 0,
+      lowestRevision: 0,
+      repairIndex: raft.repairIndex,
+      startTerm: term,
+      disk: new DiskLog(base, terms),
+      commit: raft.appliedIndex,
+      base,
+      terms,
+    };
+    this.#look(seen);
+    this.#cover(group, seen);
+  }
+
+  #cover(group: Group, seen: Seen): void {
+    const raft = seen.raft as unknown as Record<string, (...parameters: never[]) => unknown>;
+    for (const name of CALLS) {
+      const call = raft[name]!.bind(raft);
+      raft[name] = (...parameters) => {
+        const result = call(...parameters);
+        this.#check(() => {
+          if (name === 'compact') this.#compacted(seen);
+          if (name === 'persisted') seen.disk.completed(Number(parameters[0]));
+          this.#look(seen);
+          this.#lookAtRepair(seen);
+          if (name !== 'ready') return;
+          this.#heardOf(seen, result as Ready);
+          const { persist } = result as Ready;
+          if (persist !== null) seen.disk.handedOut(persist, (index) => seen.raft.termAt(index));
+        });
+        return result;
+      };
+    }
+    this.#current.set(group, seen);
+  }
+
+  #look(seen: Seen): void {
+    const { raft, group, name } = seen;
+    const invariants = this.#invariants;
+    const { term } = raft;
+    if (seen.leaderTerm !== 0 && (raft.role !== 'leader' || seen.leaderTerm !== term)) {
+      invariants?.steppedDown(group, name);
+      seen.leaderTerm = 0;
+      this.#reached.count('leaders stepped down');
+    }
+    if (term !== seen.term) invariants?.term(group, name, term);
+    seen.term = term;
+    if (raft.role !== 'leader') seen.lowestRevision = Infinity;
+    else if (seen.leaderTerm === 0) seen.lowestRevision = this.#readBefore(group, term);
+    this.#lookAtLog(seen);
+    if (raft.role === 'leader' && seen.leaderTerm === 0) {
+      seen.leaderTerm = term;
+      invariants?.becameLeader(group, name, term);
+      this.#reached.count('elections');
+      this.#tell('elected', raft);
+      const node = raft.configuration.member(raft.id)?.nodeId ?? name;
+      this.onElection({ node, groupId: group, term, isHandedOver: this.#handedOver.get(group) === term - 1 });
+    }
+    if (raft.role === 'leader' && raft.durableIndex > 0) invariants?.acknowledged(group, name, raft.durableIndex);
+    if (raft.commitIndex !== seen.commit) {
+      invariants?.committed(group, name, raft.commitIndex);
+      if (raft.role === 'leader') this.#isOnQuorum(seen, raft.commitIndex);
+      seen.commit = raft.commitIndex;
+    }
+  }
+
+  #lookAtRepair(seen: Seen): void {
+    const { raft, repairIndex, startTerm } = seen;
+    if (repairIndex === 0 || raft.repairing) return;
+    seen.repairIndex = 0;
+    this.#reached.count('groups repaired');
+    const { durableIndex } = raft;
+    const isAnswer = durableIndex < repairIndex && raft.termAt(durableIndex) <= startTerm;
+    if (isAnswer) this.#reached.count('repairs ended by an answer');
+  }
+
+  #compacted(seen: Seen): void {
+    const { raft, group, name, base, terms } = seen;
+    if (raft.baseIndex <= base) return;
+    this.#invariants?.compacted(group, name, raft.baseIndex);
+    terms.splice(0, raft.baseIndex - base);
+    seen.base = raft.baseIndex;
+    this.#reached.count('logs compacted');
+  }
+
+  #lookAtLog(seen: Seen): void {
+    const { raft, group, name, terms } = seen;
+    const { lastIndex, baseIndex } = raft;
+    if (baseIndex > seen.base) {
+      const term = raft.termAt(baseIndex);
+      this.#invariants?.snapshotInstalled(group, name, baseIndex, term);
+      this.#reached.count('logs replaced by a snapshot');
+      this.#tell('log replaced', raft);
+      if (terms[baseIndex - seen.base - 1] === term) {
+        terms.splice(0, baseIndex - seen.base);
+        if (lastIndex < baseIndex + terms.length) {
+          const what = `a snapshot of ${baseIndex} cuts its log, which went on to ${baseIndex + terms.length}`;
+          throw new InvariantViolation('Rule snapshot-before-log', `group ${group}, ${name}: ${what}`);
+        }
+      } else terms.length = 0;
+      seen.base = baseIndex;
+    }
+    const { base } = seen;
+    if (lastIndex === base + terms.length && (terms.length === 0 || terms.at(-1) === raft.termAt(lastIndex))) return;
+    let same = Math.min(lastIndex, base + terms.length);
+    // Logs that share an entry are equal up to it, which the invariants check.
+    while (same > base && terms[same - base - 1] !== raft.termAt(same)) same--;
+    if (same < base + terms.length) {
+      this.#invariants?.truncated(group, name, same + 1);
+      this.#reached.count('logs truncated');
+      this.#tell('log replaced', raft);
+      terms.length = same - base;
+    }
+    for (let index = same + 1; index <= lastIndex; index++) {
+      this.#invariants?.appended(group, name, entryAt(raft, index));
+      this.onEntry(group, raft.entry(index), raft.termAt(index - 1));
+      const { revision } = raft.entry(index);
+      if (raft.role === 'leader') this.#ceiling?.check(revision, `group ${group}, ${name} appends: revision`);
+      if (raft.role === 'leader' && revision <= seen.lowestRevision) {
+        const what = `revision ${revision} at ${index}, a read of an earlier term relied on ${seen.lowestRevision}`;
+        throw new InvariantViolation('Rule revisions-only-rise', `group ${group}, ${name} appends: ${what}`);
+      }
+      terms.push(raft.termAt(index));
+    }
+  }
+
+  #tell(news: News, raft: Raft): void {
+    const nodeId = raft.configuration.member(raft.id)?.nodeId;
+    if (nodeId !== undefined) this.#onNews(news, nodeId);
+  }
+
+  /**
+   * A leader that is elected late, in a term that is already over, commits nothing. So reads of
+   * later terms don't bind it.
+   */
+  #readBefore(group: number, term: number): number {
+    let latest = 0;
+    for (const [readTerm, clock] of this.#readClocks.get(group) ?? []) {
+      if (readTerm < term && clock > latest) latest = clock;
+    }
+    return latest;
+  }
+
+  #heardOf(seen: Seen, { messages, reads }: Ready): void {
+    const { group, name, raft } = seen;
+    let clocks = this.#readClocks.get(group);
+    if (clocks === undefined) this.#readClocks.set(group, (clocks = new Map()));
+    for (const { clock } of reads) {
+      this.#ceiling?.check(clock, `group ${group}, ${name} reads: instant`);
+      clocks.set(raft.term, Math.max(clock, clocks.get(raft.term) ?? 0));
+    }
+    for (const message of messages) {
+      if (message.type === 'timeout_now') this.#handedOver.set(group, message.term);
+      if (message.type === 'vote' && !message.pre) this.#invariants?.voted(group, name, message.term, name);
+      else if (message.type === 'vote_reply' && message.granted && !message.pre)
+        this.#invariants?.voted(group, name, message.term, String(message.to));
+      else if ((message.type === 'append_reply' || message.type === 'heartbeat_reply') && message.index > 0)
+        this.#invariants?.acknowledged(group, name, message.index);
+    }
+    for (const message of messages) {
+      // An answer of an earlier term may tell of entries that were replaced before it left.
+      if (message.term === raft.term && (message.type === 'append_reply' || message.type === 'heartbeat_reply')) {
+        mustBeOnDisk(seen, 'Rule sync-before-answer', 'acknowledges', message.index);
+      }
+    }
+  }
+
+  #applied(seen: Seen, index: number, term: number, revision: number): void {
+    const { group, name, raft } = seen;
+    mustBeOnDisk(seen, 'Rule data-and-index-together', 'applies', index);
+    const { data, kind } = raft.entry(index);
+    const keys: string[] = [];
+    if (kind === 'normal') {
+      const rows = this.#rows.open(data, 0, data.length, 0);
+      while (rows.next()) {
+        const { keyStart, keyLength, namespace } = rows;
+        const key = Buffer.from(data.buffer, data.byteOffset + keyStart, keyLength).toString('latin1');
+        // Each partition has system rows of its own, which may share their names.
+        const row = namespace === USER_DATA ? key : `${group} ${namespace} ${key}`;
+        // An entry of a mirror may have several versions of a key, each with a revision of its own.
+        if (rows.revision === 0 || !keys.includes(row)) keys.push(row);
+      }
+    }
+    this.#invariants?.applied(group, name, { index, term, revision, hash: hashOf(data), keys });
+  }
+
+  /** What a leader commits is on the disks of a majority, as far as they have told their cores. */
+  #isOnQuorum({ group, name, raft }: Seen, index: number): void {
+    const { voters, outgoingVoters, joint } = raft.configuration;
+    const term = raft.termAt(index);
+    const isDurable = (id: MemberId): boolean => {
+      const core = this.#coresOf(group).get(String(id));
+      // Entries that it acknowledged and lost count too: it elects no leader without them.
+      if (core?.repairing === true) return true;
+      if (core === undefined || core.durableIndex < index) return false;
+      return index <= core.baseIndex || core.termAt(index) === term;
+    };
+    for (const half of joint ? [voters, outgoingVoters] : [voters]) {
+      const durable = half.filter(isDurable).length;
+      if (durable * 2 > half.length) continue;
+      const where = `group ${group}, ${name} commits ${index}`;
+      throw new InvariantViolation(
+        'Rule sync-before-answer',
+        `${where}: it is durable on ${durable} of ${half.length}`,
+      );
+    }
+  }
+
+  #coresOf(group: number): Map<string, Raft> {
+    let cores = this.#cores.get(group);
+    if (cores === undefined) this.#cores.set(group, (cores = new Map()));
+    return cores;
+  }
+}
+
+function mustBeOnDisk({ disk, raft, group, name }: Seen, rule: string, does: string, index: number): void {
+  // Of a compacted entry the core knows no term.
+  const isThere = index <= raft.baseIndex ? index <= disk.lastIndex : disk.has(index, raft.termAt(index));
+  if (isThere) return;
+  const what = `${does} ${index} of term ${raft.termAt(index)} before its disk has it`;
+  throw new InvariantViolation(rule, `group ${group}, ${name} ${what}`);
+}
+
+function entryAt(raft: Raft, index: number): LogEntry {
+  return { index, term: raft.termAt(index), hash: hashOf(raft.entry(index).data) };
+}
+
+function hashOf(data: Uint8Array): number {
+  return xxHash32(data, 0, data.length);
+}

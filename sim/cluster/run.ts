@@ -1,0 +1,426 @@
+import { watchFailpoints } from '../../src/base/failpoints.js';
+import { Prng } from '../../src/base/prng.js';
+import { MARK } from '../checkers/encrypted-disks.js';
+import { Scheduler } from '../ports/scheduler.js';
+import { AccessChanges, type AccessChangesOptions } from './access-changes.js';
+import { Ambushes, drawAmbushes, type Ambush } from './ambushes.js';
+import { checkHistory } from './check-history.js';
+import { checkVersions } from './check-versions.js';
+import { ClientHistory } from './client-history.js';
+import type { KeyFault } from './encryption/encrypting.js';
+import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
+import { DAMAGES, inflict } from './faults.js';
+import { endOutage, outlastsHealing } from './faults/outage.js';
+import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
+import { AttachedFeatures } from './features/attached-features.js';
+import { ClientOracle } from './features/client-oracle.js';
+import { chooses, diceOf, NO_FEATURES, type Features } from './features/features.js';
+import { HotKeys } from './hot-keys.js';
+import { KeyReuse } from './key-reuse.js';
+import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
+import { Reached } from './reached.js';
+import { areLevel, checkSameState } from './same-state.js';
+import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
+import { asSmallCluster } from './small-cluster.js';
+import { checkLogsShrink } from './standing/flushed-logs.js';
+import { SchemaChanges } from './schema-changes.js';
+import { StandingChecks } from './standing/standing-checks.js';
+import { drawSwarm, mostlyTransactions, withTransactions, type Fault, type Swarm } from './swarm.js';
+import { Watching } from './watching.js';
+import { Workload } from './workload.js';
+
+/**
+ * Rule recovery-within-5-s: a majority that can talk recovers in this time, whatever happened
+ * before.
+ */
+const HEAL_MS = 5_000;
+/** By then replicas have moved to their place, and leaving nodes have left. */
+const REPLACE_MS = 40_000;
+/** How long things go wrong, in virtual time. */
+export const FAULTS_MS = 8_000;
+/** The faults of attached features have the numbers from here on in the plan. */
+export const FIRST_FEATURE_FAULT = 1001;
+/** A run's calls; many more would take long to check. */
+const CALLS = 1_500;
+/** Clients of documents make the other calls of such a run. */
+const CALLS_BESIDE_QUERIES = 400;
+/** So many seeds apart, each partition is on one node only, if there are three. */
+const SINGLE_REPLICAS_EVERY = 5;
+/** So many seeds apart, most calls are transactions over several partitions. */
+const WIDE_TRANSACTIONS_EVERY = 4;
+const IDEMPOTENCY_KEYS_EVERY = 5;
+/** So many seeds apart, leaders defer messages although clients read on all nodes. */
+const ALWAYS_DEFERRING_EVERY = 3;
+/** So many seeds apart, most scans are exports and counts that workers read, unless a backup is kept. */
+const EXPORTS_EVERY = 3;
+/** So many seeds apart, the ring of the log is as small as it can be. */
+const SMALLEST_RING_EVERY = 7;
+/** Calls to a new leader, some of them before it may answer. */
+const PROBES = 4;
+const PROBE_WITHIN_MS = 12;
+const PROBE_CLIENT = 1000;
+/** A clock may run at half of its speed (`clock-drift`). */
+const SLOWEST_CLOCK = 2;
+/** Seeds the ambushes apart from the rest of the run, which is the same with and without them. */
+const AMBUSH_SEEDS = 2 ** 40;
+/** The same for the choice of transactions. */
+const TRANSACTION_SEEDS = 2 ** 41;
+/** The same for changes of schemas, and the share of runs that have some. */
+const SCHEMA_SEEDS = 2 ** 43;
+const SCHEMA_SHARE = 0.3;
+/** The same for changes of users and rights. */
+const ACCESS_SEEDS = 2 ** 44;
+const ACCESS_SHARE = 0.3;
+/** Of --auth-max-age. The first one is so short that it ends in a run. */
+const AUTH_MAX_AGES_MS = [1500, 1500, 60_000];
+/** How much later a node may notice it: it looks each second. */
+const AUTH_AGE_POLL_MS = 1000;
+/** The same for the client that uses its idempotency keys twice. */
+const KEY_REUSE_SEEDS = 2 ** 46;
+const HOT_KEY_SEEDS = 2 ** 47;
+/** The same for further slow readers. */
+const SLOW_READER_SEEDS = 2 ** 52;
+/** The same for clients that watch. */
+const WATCH_SEEDS = 2 ** 42;
+const WATCH_CLIENT = 2000;
+/**
+ * If a fault is not undone so long after all should have ended, it may need the node that is out.
+ */
+const UNDONE_MS = 2_000;
+/** No event of a run takes longer than this in virtual time; a run that waits longer is stuck. */
+const STUCK_MS = 60_000;
+
+export interface RunOptions {
+  readonly seed: number;
+  /** Only these faults of the seed's plan, by number. */
+  readonly only?: ReadonlySet<number>;
+  /** Heals everything at this time. */
+  readonly untilMs?: number;
+  /** Two of three clients that watch have a filter, as they have in all runs with queries. */
+  readonly filtersWatches?: boolean;
+  /** Turns features on or off. Each kind of run says what it does about the others. */
+  readonly features?: Partial<Features>;
+  /** Whether it gets the faults of `drawSlowReaders`. By default not; in a campaign it does. */
+  readonly hasSlowReaders?: boolean;
+  /** Whether the source of a run with mirrors is rewound. By default not; in a campaign, `mayRewind` decides. */
+  readonly hasRewind?: boolean;
+}
+
+export interface RunResult {
+  readonly seed: number;
+  /** A hash of all events. It is the same each time. */
+  readonly digest: string;
+  readonly swarm: Swarm;
+  readonly features: Features;
+  /** Describes the zones of a run that has some. */
+  readonly zones?: string;
+  /** Describes the two clusters of a run with a mirror. */
+  readonly mirrors?: string;
+  readonly plan: readonly PlannedFault[];
+  readonly reached: Reached;
+  /** Calls that clients made. */
+  readonly operations: number;
+  readonly answered: number;
+  readonly virtualMs: number;
+  /** What was broken. */
+  readonly failure: Error | null;
+}
+
+/**
+ * One seed: a cluster, clients and faults, then healing, then every promise is checked. By default the seed
+ * decides about queries and a backup, and the run has no other feature.
+ */
+export async function runCluster({
+  seed,
+  only,
+  untilMs = FAULTS_MS,
+  filtersWatches = false,
+  features: given,
+  hasSlowReaders = false,
+}: RunOptions): Promise<RunResult> {
+  const prng = new Prng(seed);
+  const drawn = swarmOf(seed, prng);
+  const faults = drawFaultPlan(prng.fork(), drawn, FAULTS_MS);
+  const ambushes = drawAmbushes(new Prng(AMBUSH_SEEDS + seed), faults.length + 1, FAULTS_MS);
+  const readerDice = new Prng(SLOW_READER_SEEDS + seed);
+  const swarm = hasSlowReaders && ambushes.length === 0 ? perhapsWithShortLogs(readerDice, drawn) : drawn;
+  const slowReaders = hasSlowReaders ? drawSlowReaders(readerDice, swarm, faults.length + ambushes.length + 1) : [];
+  const scheduler = new Scheduler(prng);
+  const reached = new Reached();
+  const history = new ClientHistory(() => scheduler.nowMs);
+  const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
+  const queryDice = diceOf('queries', seed);
+  const chosen = { queries: chooses('queries', seed, queryDice), backups: chooses('backups', seed) };
+  const features = { ...NO_FEATURES, ...chosen, ...given };
+  const setup = features.queries ? { queries: drawQuerySetup(queryDice) } : null;
+  const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...setup });
+  const queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
+  // A key belongs to its user, so it does not last when authentication is turned on.
+  cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
+  cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && !features.backups;
+  const oracle = new ClientOracle(cluster, scheduler, history);
+  const attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: 1 });
+  const plan = {
+    faults: shortened([...faults, ...slowReaders], only, untilMs),
+    ambushes: shortened(ambushes, only, untilMs),
+    keyFaults: shortened(attached.drawFaults(FIRST_FEATURE_FAULT, FAULTS_MS), only, untilMs),
+  };
+  const { workload: shape } = swarm;
+  const workload = new Workload({
+    prng: prng.fork(),
+    shape,
+    history,
+    reached,
+    sleep: (ms) => scheduler.sleep(ms),
+    nowMs: () => scheduler.nowMs,
+    callEveryMs: (FAULTS_MS * shape.clients) / callsBeside(queries),
+    mark: features.encryption ? MARK : '',
+  });
+  const dice = new Prng(WATCH_SEEDS + seed);
+  const watchings = Array.from({ length: dice.pick([0, 1, 3]) }, (_, i) => {
+    const client = WATCH_CLIENT + i;
+    const user = ADMINISTRATOR;
+    const own = { prng: dice.fork(), client, user, isFiltered: (filtersWatches || queries !== null) && i !== 1 };
+    return new Watching({ cluster, scheduler, history, reached, keys: workload.keys, ...own });
+  });
+  const schemaDice = new Prng(SCHEMA_SEEDS + seed);
+  const schemas = schemaDice.chance(SCHEMA_SHARE)
+    ? new SchemaChanges({ cluster, scheduler, prng: schemaDice, history, reached })
+    : null;
+  const access = accessOf(seed, { cluster, scheduler, history, reached });
+  // A clock that jumps by a day ends the claims.
+  const keyReuse =
+    cluster.usesIdempotencyKeys && !swarm.faults.has('clock-jump')
+      ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
+      : null;
+  const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
+  let failure: Error | null = null;
+  try {
+    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries };
+    await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
+  } catch (error) {
+    failure = error instanceof Error ? error : new Error(String(error));
+  } finally {
+    watchFailpoints(null);
+  }
+  cluster.countRunning();
+  cluster.stopAll();
+  const { trace } = scheduler;
+  for (const operation of history.operations) trace.event(JSON.stringify(operation));
+  for (const read of history.staleReads) trace.event(JSON.stringify(read));
+  for (const transaction of history.transactions) trace.event(JSON.stringify(transaction));
+  trace.event(scheduler.eventCount, ...cluster.network.fingerprint);
+  return {
+    seed,
+    digest: trace.digest,
+    swarm,
+    features,
+    plan: [...plan.faults, ...plan.keyFaults, ...plan.ambushes],
+    reached,
+    operations: history.asked,
+    answered: history.answered,
+    virtualMs: scheduler.nowMs,
+    failure,
+  };
+}
+
+function callsBeside(queries: QueryWorkload | null): number {
+  return queries === null ? CALLS : CALLS_BESIDE_QUERIES;
+}
+
+/** Whether users and their rights change in the seed's run. */
+export function changesAccess(seed: number, prng = new Prng(ACCESS_SEEDS + seed)): boolean {
+  return prng.chance(ACCESS_SHARE);
+}
+
+function accessOf(seed: number, options: Omit<AccessChangesOptions, 'prng'>): AccessChanges | null {
+  const prng = new Prng(ACCESS_SEEDS + seed);
+  if (!changesAccess(seed, prng)) return null;
+  const { cluster } = options;
+  cluster.hasUsers = true;
+  cluster.authMaxAgeMs = prng.pick(AUTH_MAX_AGES_MS);
+  const changes = new AccessChanges({ ...options, prng });
+  cluster.enter = (running, user) => changes.enter(running, user);
+  return changes;
+}
+
+/** What the seed's run is like; `prng` is the seed's. */
+export function swarmOf(seed: number, prng = new Prng(seed)): Swarm {
+  const drawn = asSmallCluster(seed, drawSwarm(prng));
+  const isSingle = seed % SINGLE_REPLICAS_EVERY === 0 && drawn.nodes === 3;
+  const faults = new Set(drawn.faults);
+  // It needs nodes that come, and the one disk that a run may lose.
+  if (!faults.has('node-change')) faults.delete('long-pause');
+  if (faults.has('long-pause')) for (const fault of DAMAGES) faults.delete(fault);
+  // The only replica may be on its way to the damaged disk.
+  if (isSingle && faults.has('node-change')) for (const fault of DAMAGES) faults.delete(fault);
+  const dice = new Prng(TRANSACTION_SEEDS + seed);
+  const isWide = seed % WIDE_TRANSACTIONS_EVERY === 2;
+  const { limits } = drawn;
+  // Between nodes, a transaction has several questions at a time. With room for fewer, its keys stay
+  // locked for seconds.
+  const requestsUnderWay = Math.max(limits.requestsUnderWay, isWide ? 64 : 16);
+  return {
+    ...drawn,
+    limits: { ...limits, requestsUnderWay, ...(seed % ALWAYS_DEFERRING_EVERY === 0 ? { readersStayMs: 0 } : {}) },
+    ...(isSingle ? { replicationFactor: 1 } : {}),
+    ...(isWide ? { groups: dice.pick([2, 4]) } : {}),
+    faults,
+    workload: isWide ? mostlyTransactions(drawn.workload, dice) : withTransactions(drawn.workload, dice),
+  };
+}
+
+/** Who does something beside the clients that read and write. Null: nobody does this. */
+interface Others {
+  readonly watchings: readonly Watching[];
+  readonly schemas: SchemaChanges | null;
+  readonly access: AccessChanges | null;
+  readonly attached: AttachedFeatures;
+  readonly keyReuse: KeyReuse | null;
+  readonly hotKeys: HotKeys | null;
+  readonly queries: QueryWorkload | null;
+}
+
+interface Plan {
+  readonly faults: readonly PlannedFault<Fault>[];
+  readonly ambushes: readonly Ambush[];
+  readonly keyFaults: readonly KeyFault[];
+}
+
+async function live(
+  scheduler: Scheduler,
+  cluster: SimCluster,
+  workload: Workload,
+  { workload: { clients }, faults }: Swarm,
+  plan: Plan,
+  untilMs: number,
+  reached: Reached,
+  history: ClientHistory,
+  { watchings, schemas, access, attached, keyReuse, hotKeys, queries }: Others,
+): Promise<void> {
+  const probes: Promise<void>[] = [];
+  cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
+    for (let i = 0; i < PROBES; i++) {
+      const client = cluster.client(node);
+      scheduler.schedule(
+        withinMs * ((i + 1) / PROBES),
+        () => void probes.push(workload.once(PROBE_CLIENT + i, client)),
+      );
+    }
+  };
+  const ambushes = new Ambushes(cluster, scheduler, reached);
+  watchFailpoints(ambushes);
+  const running = Promise.all([
+    cluster.startAll(),
+    ...Array.from({ length: clients }, (_, number) =>
+      workload.run(number, cluster.client(null, access?.anyUser()), Math.ceil(callsBeside(queries) / clients)),
+    ),
+  ]);
+  schemas?.start();
+  access?.start();
+  attached.start();
+  keyReuse?.start();
+  hotKeys?.start();
+  queries?.start();
+  const watching = Promise.all(watchings.map((each) => each.run()));
+  const onProbe = (probe: Promise<void>): void => void probes.push(probe);
+  const all = [...plan.faults, ...plan.keyFaults, ...plan.ambushes];
+  const standing = new StandingChecks({ cluster, scheduler, workload, plan: all, reached, onProbe });
+  let isUndone = false;
+  const endOutageIfStuck = async (): Promise<void> => {
+    if (!isUndone) await endOutage(cluster);
+  };
+  // A node that wants to join may have to wait for the one that is out.
+  void scheduler.sleep(untilMs + UNDONE_MS).then(endOutageIfStuck);
+  const faulty = [
+    inflict(cluster, scheduler, plan.faults, reached, history),
+    ambushes.run(plan.ambushes),
+    attached.inflict(plan.keyFaults),
+  ];
+  await scheduler.run(Promise.all(faulty), STUCK_MS);
+  isUndone = true;
+  await scheduler.runFor(Math.max(0, untilMs - scheduler.nowMs));
+  cluster.healAll();
+  attached.heal();
+  const isOneOut = await scheduler.run(outlastsHealing(cluster), STUCK_MS);
+  // A leaving node may end during a call, which its client gives up after 4 s.
+  const healMs = (faults.has('node-change') ? 2 : 1) * HEAL_MS;
+  let healedMs = scheduler.nowMs + healMs;
+  const isWhole = await scheduler.runUntil(() => cluster.isWhole, HEAL_MS);
+  if (!isWhole) throw new Error(`liveness: not every group has a leader ${HEAL_MS} ms after everything was healed`);
+  if (schemas !== null) {
+    // Every key must take every value again. That waits for all nodes that had the request.
+    await scheduler.run(schemas.end(), STUCK_MS);
+    healedMs = scheduler.nowMs + healMs;
+  }
+  if (access !== null) {
+    if (access.needsAllNodes) await scheduler.run(endOutage(cluster), STUCK_MS);
+    await scheduler.run(access.end(), STUCK_MS);
+    healedMs = scheduler.nowMs + healMs;
+  }
+  const unsettledMs = scheduler.nowMs;
+  await scheduler.run(attached.settle(), STUCK_MS);
+  if (scheduler.nowMs > unsettledMs) healedMs = scheduler.nowMs + healMs;
+  const isWritten = await scheduler.run(workload.writeAll(cluster.client(), healedMs), STUCK_MS);
+  if (!isWritten) throw new Error(`liveness: not every key was written ${HEAL_MS} ms after everything was healed`);
+  if (isOneOut) reached.count('majorities that did without a node');
+  await scheduler.run(endOutage(cluster), STUCK_MS);
+  workload.stop();
+  standing.stop();
+  if (queries !== null) await scheduler.run(queries.stop(), STUCK_MS);
+  await scheduler.run(running, STUCK_MS);
+  if (hotKeys !== null) await scheduler.run(hotKeys.check(), STUCK_MS);
+  if (keyReuse !== null) await scheduler.run(keyReuse.check(), STUCK_MS);
+  // Nobody writes while all is read.
+  await scheduler.run(Promise.all(probes), STUCK_MS);
+  const final = await scheduler.run(workload.readAll(cluster.client(), 20), STUCK_MS);
+  if (final === undefined) throw new Error('liveness: not every key could be read after everything was healed');
+  const reachedAt = (wallMs: number): number => cluster.clocks.reachedAtMs(wallMs) * 1000;
+  const newest = Math.max(0, ...[...final.values()].map((value) => value?.revision ?? 0));
+  for (const each of watchings) each.hurry();
+  const areTold = await scheduler.runUntil(() => watchings.every(({ told }) => told >= newest), REPLACE_MS);
+  for (const each of watchings) each.stop();
+  if (!areTold) throw new Error(`liveness: not every watch has told the last write ${REPLACE_MS} ms after it`);
+  await scheduler.run(watching, STUCK_MS);
+  for (const { stories } of watchings) history.watches.push(...stories);
+  const clockSlack = faults.has('clock-drift') ? SLOWEST_CLOCK : 1;
+  const authMaxAgeMs = (cluster.authMaxAgeMs + AUTH_AGE_POLL_MS) * clockSlack;
+  checkHistory(history, final, clockSlack, reachedAt, authMaxAgeMs);
+  if (access !== null) {
+    if (!(await scheduler.runUntil(() => access.isKnown, REPLACE_MS))) {
+      throw new Error(`liveness: not every node knows the rights ${REPLACE_MS} ms after everything was healed`);
+    }
+    const difference = access.difference();
+    if (difference !== null) throw new Error(`access: ${difference}`);
+  }
+  await attached.finish(newest);
+  const levelMs = faults.has('node-change') ? REPLACE_MS : HEAL_MS;
+  const isLevel = await scheduler.runUntil(() => areLevel(cluster), levelMs);
+  if (!isLevel)
+    throw new Error(`liveness: not every replica has applied everything ${levelMs} ms after the last write`);
+  if (!(await scheduler.runUntil(() => areLevel(cluster) && cluster.hasAllVoters, REPLACE_MS))) {
+    throw new Error(`liveness: not every partition has all its voters ${REPLACE_MS} ms after everything was healed`);
+  }
+  const knowRights = (): boolean => cluster.hosts.every(({ running }) => running?.node.access.known.problem === null);
+  if (!(await scheduler.runUntil(knowRights, HEAL_MS))) {
+    throw new Error(`liveness: a node does not know the rights of users ${HEAL_MS} ms after its start`);
+  }
+  // A node that ends in the middle of a check would never answer it. This wait must be the last: replicas may
+  // move in any other.
+  const isQuiet = (): boolean => !cluster.hosts.some(({ isLeaving }) => isLeaving) && areLevel(cluster) && knowRights();
+  await scheduler.runUntil(isQuiet, REPLACE_MS);
+  await scheduler.run(checkSameState(cluster, workload.keys), STUCK_MS);
+  await scheduler.run(checkVersions(cluster, history.operations, reached), STUCK_MS);
+  if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
+  await checkLogsShrink(cluster, scheduler);
+}
+
+export function shortened<Kind extends string>(
+  plan: readonly PlannedFault<Kind>[],
+  only: ReadonlySet<number> | undefined,
+  untilMs: number,
+): PlannedFault<Kind>[] {
+  return plan
+    .filter(({ number, atMs }) => atMs < untilMs && (only === undefined || only.has(number)))
+    .map((fault) => ({ ...fault, durationMs: Math.min(fault.durationMs, untilMs - fault.atMs) }));
+}

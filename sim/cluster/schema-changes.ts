@@ -1,0 +1,92 @@
+import type { Prng } from '../../src/base/prng.js';
+import type { SchemaChange as StoredChange } from '../../src/database/schemas/schemas.js';
+import { SCHEMA_PREFIX, type SchemaChange, type SchemaRule } from '../checkers/schemas.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import type { ClientHistory } from './client-history.js';
+import { OperatorCalls } from './operator-calls.js';
+import type { Reached } from './reached.js';
+import type { SimCluster } from './sim-cluster.js';
+
+const TIMEOUT_MS = 5_000;
+const LONGEST_PAUSE_MS = 600;
+const RETRY_MS = 50;
+
+/** The numbers of the values, which are like `v12...`. */
+const SCHEMAS: Readonly<Record<Exclude<SchemaRule, 'any'>, string>> = {
+  even: '{"type":"string","pattern":"^v\\\\d*[02468](?:\\\\.|$)"}',
+  odd: '{"type":"string","pattern":"^v\\\\d*[13579](?:\\\\.|$)"}',
+};
+
+export interface SchemaChangesOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly history: ClientHistory;
+  readonly reached: Reached;
+}
+
+/** Somebody who changes the schema of a prefix while others write there. */
+export class SchemaChanges {
+  readonly #options: SchemaChangesOptions;
+  readonly #calls: OperatorCalls;
+  #rule: SchemaRule = 'any';
+  #isStopped = false;
+  #running: Promise<void> = Promise.resolve();
+
+  constructor(options: SchemaChangesOptions) {
+    this.#options = options;
+    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  /** Lets all values pass again. */
+  async end(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+    if (this.#rule !== 'any') await this.#change('any');
+  }
+
+  async #run(): Promise<void> {
+    const { scheduler, prng } = this.#options;
+    while (!this.#isStopped) {
+      await scheduler.sleep(prng.unit() * LONGEST_PAUSE_MS);
+      const others = (['even', 'odd', 'any'] as const).filter((rule) => rule !== this.#rule);
+      if (!this.#isStopped) await this.#change(prng.pick([...others]));
+    }
+  }
+
+  /** Asks again until all partitions have the change. */
+  async #change(rule: SchemaRule): Promise<void> {
+    const { history, scheduler, reached } = this.#options;
+    const change: { -readonly [Name in keyof SchemaChange]: SchemaChange[Name] } = {
+      rule,
+      invoked: history.point(),
+      returned: Infinity,
+      revision: Infinity,
+    };
+    history.schemaChanges.push(change);
+    for (;;) {
+      const stored = await this.#ask(rule);
+      if (stored?.pending.length === 0) {
+        change.returned = history.point();
+        change.revision = stored.revision;
+        this.#rule = rule;
+        reached.count(`schemas changed to ${rule}`);
+        await this.#calls.settled();
+        return;
+      }
+      await scheduler.sleep(RETRY_MS);
+    }
+  }
+
+  #ask(rule: SchemaRule): Promise<StoredChange | null> {
+    return this.#calls.ask<StoredChange>(({ schemas }) =>
+      rule === 'any'
+        ? schemas.remove(SCHEMA_PREFIX)
+        : schemas.set({ prefix: SCHEMA_PREFIX, mode: 'enforce', schema: SCHEMAS[rule] }),
+    );
+  }
+}

@@ -1,0 +1,167 @@
+import { restorable, type Restorable } from '../../src/streams/backup/format/names.js';
+import { fullBackupsOf, changesOf, LEASE, withoutParts } from '../../src/streams/backup/format/names.js';
+import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
+import type { Prng } from '../../src/base/prng.js';
+import { REVISIONS_PER_MS } from '../../src/base/times.js';
+import type { NodeOptions } from '../../src/server/node/node.js';
+import type { BackupFile } from '../../src/ports/backup-target.js';
+import { InvariantViolation } from '../checkers/invariant-violation.js';
+import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
+import { MemoryTarget, type TargetFault } from '../ports/memory-target.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import type { SimMachine } from '../sim-machine.js';
+import type { Reached } from './reached.js';
+
+/** The least that an operator can choose is longer than a run. */
+export const KEEP = '1h';
+const KEEP_REVISIONS = 3_600_000 * REVISIONS_PER_MS;
+const TROUBLES = ['none', 'none', 'none', 'none', 'slow', 'fails', 'fails-when-done', 'is-full'] as const;
+const LONGEST_TROUBLE_MS = 1500;
+const SLOW_MS = 1000;
+const DEFAULT_MS = 20;
+/** About so many writes apart, the files are remembered. */
+const MOMENT_EVERY = 5;
+const MAX_MOMENTS = 4;
+
+/** So small that a run has many files, and a full backup several parts. */
+export const BACKUP_TUNING: BackupTuning = {
+  fileMs: 300,
+  quietMs: 1500,
+  fileBytes: 20_000,
+  partBytes: 1,
+  pageItems: 3,
+  gentleMs: 300,
+  historyMs: 1000,
+  minFreeBytes: 0,
+  historyPollMs: 50,
+  pauseMs: 50,
+  stalledMs: 3000,
+  againMs: 100,
+  doubtMs: 200,
+  tidyMs: 1000,
+  onceMs: 500,
+  mergeMs: 1000,
+  mergedBytes: 5000,
+  beatMs: 100,
+  stillMs: 400,
+};
+
+/** The files that all nodes see. Tells of each change. */
+class SharedFiles extends Map<string, Uint8Array> {
+  onWrite: () => void = () => {};
+  onRemove: (before: readonly Restorable[]) => void = () => {};
+
+  override set(name: string, bytes: Uint8Array): this {
+    super.set(name, bytes);
+    if (name !== LEASE) this.onWrite();
+    return this;
+  }
+
+  override delete(name: string): boolean {
+    const before = spansOf(this);
+    const wasThere = super.delete(name);
+    if (wasThere) this.onRemove(before);
+    return wasThere;
+  }
+}
+
+/** What can be restored with these files. */
+export function spansOf(files: ReadonlyMap<string, Uint8Array>): Restorable[] {
+  return restorable(fullBackupsOf(listed(files)), changesOf(listed(files)));
+}
+
+/** Whether two nodes have written at the same time: then some changes are there twice. */
+export function hasTwoWriters(files: ReadonlyMap<string, Uint8Array>): boolean {
+  return withoutParts(changesOf(listed(files))).some(({ from }, i, all) => i > 0 && from < all[i - 1]!.to);
+}
+
+/** Whether incremental files have become one. */
+export function hasMerged(files: ReadonlyMap<string, Uint8Array>): boolean {
+  const changes = changesOf(listed(files));
+  return !hasTwoWriters(files) && withoutParts(changes).length < changes.length;
+}
+
+function listed(files: ReadonlyMap<string, Uint8Array>): BackupFile[] {
+  return [...files.keys()].sort().map((name) => ({ name, bytes: files.get(name)!.length }));
+}
+
+export interface SharedTargetOptions {
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly reached: Reached;
+}
+
+/** Where the nodes of a run keep their backup. It is slow, fails, and is full now and then. */
+export class SharedTarget {
+  /** What there was at some moments. If everything burns then, only this is left. */
+  readonly moments: ReadonlyMap<string, Uint8Array>[] = [];
+  /** The processes of this machine alone can't reach the target. */
+  cutOff: SimMachine | null = null;
+  readonly #options: SharedTargetOptions;
+  readonly #files = new SharedFiles();
+  #spans: readonly Restorable[] | null = null;
+  #trouble: (typeof TROUBLES)[number] = 'none';
+  #troubleEndsMs = 0;
+  #isHealed = false;
+
+  constructor(options: SharedTargetOptions) {
+    this.#options = options;
+    const { prng, scheduler } = options;
+    this.#files.onWrite = () => {
+      this.#spans = null;
+      if (!prng.chance(1 / MOMENT_EVERY)) return;
+      if (this.moments.length === MAX_MOMENTS) this.moments.splice(prng.below(MAX_MOMENTS), 1);
+      this.moments.push(new Map(this.#files));
+    };
+    this.#files.onRemove = (before) => {
+      this.#spans = null;
+      const problem = lostBy(before, this.spans);
+      if (problem !== null) scheduler.fail(new InvariantViolation('backup', problem));
+    };
+  }
+
+  get files(): ReadonlyMap<string, Uint8Array> {
+    return this.#files;
+  }
+
+  get spans(): readonly Restorable[] {
+    return (this.#spans ??= spansOf(this.#files));
+  }
+
+  /** How the processes on a machine reach it. */
+  of(machine: SimMachine): NonNullable<NodeOptions['backups']> {
+    const files = this.#files;
+    const openTarget = (): MemoryTarget =>
+      new MemoryTarget({ files, clock: machine.clock, fault: () => this.#fault(machine) });
+    return { openTarget, compressor: INLINE_COMPRESSOR };
+  }
+
+  heal(): void {
+    this.#isHealed = true;
+  }
+
+  #fault(machine: SimMachine): TargetFault {
+    const { prng, scheduler, reached } = this.#options;
+    const slowMs = prng.unit() * DEFAULT_MS;
+    if (this.#isHealed) return { slowMs };
+    if (machine === this.cutOff) return 'fails';
+    if (scheduler.nowMs >= this.#troubleEndsMs) {
+      this.#trouble = prng.pick([...TROUBLES]);
+      this.#troubleEndsMs = scheduler.nowMs + prng.unit() * LONGEST_TROUBLE_MS;
+    }
+    const trouble = this.#trouble;
+    if (trouble === 'none') return { slowMs };
+    reached.count(`backup place ${trouble}`);
+    return trouble === 'slow' ? { slowMs: prng.unit() * SLOW_MS } : trouble;
+  }
+}
+
+/** Whether a revision can no longer be restored that should be kept. Null, or what is lost. */
+function lostBy(before: readonly Restorable[], after: readonly Restorable[]): string | null {
+  const oldest = (before.at(-1)?.to ?? 0) - KEEP_REVISIONS;
+  const lost = before.find(({ from, to }) => {
+    const isKept = after.some((span) => span.from <= Math.max(from, oldest) && span.to >= to);
+    return to >= oldest && !isKept;
+  });
+  return lost === undefined ? null : `a file was removed that is needed to restore @${lost.from} to @${lost.to}`;
+}

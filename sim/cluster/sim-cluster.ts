@@ -1,0 +1,755 @@
+import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
+import { gzipSync } from 'node:zlib';
+import { assert } from '../../src/base/assert.js';
+import { CairnError, CorruptionError } from '../../src/base/errors.js';
+import { SILENT_LOGGER } from '../../src/base/logger.js';
+import type { Prng } from '../../src/base/prng.js';
+import { HIGHEST_VERSION } from '../../src/base/versions.js';
+import { initialReplicas } from '../../src/replication/cluster/members/bootstrap.js';
+import type { KeyList } from '../../src/encoding/codec/encryption-keys.js';
+import type { FeedTuning } from '../../src/streams/feeds/tuning.js';
+import type { Sinks } from '../../src/ports/sink.js';
+import type { LocalNode } from '../../src/server/node/local-node.js';
+import { openNode, type Node, type NodeOptions } from '../../src/server/node/node.js';
+import type { Member } from '../../src/replication/cluster/members/members.js';
+import type { Membership } from '../../src/replication/cluster/members/membership.js';
+import { makeDirectoryDurablySync } from '../../src/ports/file-io.js';
+import { createNodeJobs, type NodeJobs } from '../../src/server/node/node-jobs.js';
+import { ClockCeiling } from '../checkers/clock-ceiling.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import type { SimDisk } from '../ports/sim-disk.js';
+import { SimLogWriter } from '../ports/sim-log-writer.js';
+import { SimMachine } from '../sim-machine.js';
+import type { ClusterClient } from './cluster-client.js';
+import { ClusterNetwork } from './cluster-network.js';
+import type { DamagedTables } from './faults/damaged-tables.js';
+import type { Promises } from './faults/promises.js';
+import type { FlippedRecord } from './flipped-record.js';
+import type { ClientCalls } from './front-door.js';
+import { RaftWatch, type Election, type OnApplied, type OnEntry } from './raft-watch.js';
+import type { Reached } from './reached.js';
+import { BACKUP_TUNING } from './shared-target.js';
+import { SimClient } from './sim-client.js';
+import { MIN_KEPT_ENTRIES, type Swarm } from './swarm.js';
+import { roundTripMs, zoneOf, type ZoneLayout } from './zones/zone-layout.js';
+
+const REQUEST_TIMEOUT_MS = 2_000;
+const MAX_VALUE_BYTES = 14 * 1024;
+const MAX_ENTRY_BYTES = 16 * 1024;
+/** What an operation of a batch has beside its value, and a batch beside its operations. */
+const OPERATION_BYTES = 64;
+const BATCH_BYTES = 128;
+/** The cluster map is an entry too. */
+const MAP_BYTES = 2048;
+/**
+ * For all leaders of a node. A link of 500 bytes/ms needs longer for this than an election timeout.
+ */
+export const MAX_UNCOMMITTED_BYTES = 1024 * 1024;
+/** The user of clients that must not be refused. */
+export const ADMINISTRATOR = 'root';
+export const DATA_DIR = '/data';
+/** The longest values of a run fill an output, or do not fit. */
+const TINY_PIECES = { ownKeys: 1, outputBytes: 2500, summaryBytes: 200, maxPieceBytes: 8000 };
+const PORT = 9091;
+const DEAD_AFTER_MS = 3000;
+/** Of an append, for each entry that one may have. */
+const APPEND_BYTES_PER_ENTRY = 500;
+export const DEFAULT_LOG_WRITE_MS = 3;
+/** How far ahead of time the durable bound of a node's clock may be. */
+const CLOCK_LEAD_MS = 3000;
+/** Faults leave at least so many nodes. */
+const MIN_NODES = 3;
+/** How fast a clock may run with the fault `clock-drift`. */
+const FASTEST_CLOCK = 2;
+/** After this time a supervisor restarts a process that ended by itself. */
+const SUPERVISOR_MS = 300;
+/** Why a node may refuse its damaged log: a vote is lost, or nothing says that none is. */
+const LOST_VOTE = /a vote is lost|expected a valid record|all that its only voter has written/;
+
+/** Why a node with a new disk may not come back yet. */
+const OLD_PLACE = /had another data directory/;
+
+/** Why an older release may not start. */
+const OLD_RELEASE = /has data format|can run cluster version/;
+
+export interface Running {
+  readonly machine: SimMachine;
+  readonly node: Node;
+}
+
+/** One machine of the cluster and the process on it, if one is up. */
+export class Host {
+  readonly name: string;
+  /** As `--zone`, from its next start on. '' is none. */
+  zone = '';
+  machine: SimMachine;
+  running: Running | null = null;
+  isStarting = false;
+  /** Ends the waiting for a start when the process is killed. */
+  endOfLife: () => void = () => {};
+  /** The longest that a write to the log takes. */
+  logWriteMs = DEFAULT_LOG_WRITE_MS;
+  /** Something is wrong with the disk, so that the process may end by itself. */
+  mayFail = false;
+  /** The damage to its log since it last stopped. */
+  flipped: FlippedRecord | null = null;
+  /** The damage to its tables. */
+  damagedTables: DamagedTables | null = null;
+  /** Out of service until the others have shown that they go on without it (`faults/outage.ts`). */
+  isOut = false;
+  /** It was added later, or its disk was lost. So its first start has to join the cluster. */
+  isJoiner = false;
+  hasJoined = false;
+  /** A start has ended well. Before that, nobody was answered, and the next start makes its log anew. */
+  hasBegun = false;
+  /** It was asked to leave, or has to before it can come back. */
+  isLeaving = false;
+  /** It was removed from the cluster and does not come back. */
+  isGone = false;
+  /** Of the release that is installed. If the node refuses to start with an older one, it gets the newest. */
+  highestVersion: number = HIGHEST_VERSION;
+
+  constructor(name: string, machine: SimMachine) {
+    this.name = name;
+    this.machine = machine;
+  }
+
+  get isDown(): boolean {
+    return this.running === null && !this.isStarting && !this.isGone;
+  }
+}
+
+/** What a cluster needs whose clients also write documents and ask about them (queries/). */
+export interface QuerySetup {
+  /** The ranges of other clients begin here, as their checkers know no documents. */
+  readonly firstOrdinaryKey: string;
+  /** An entry has so much more room. */
+  readonly indexRowBytes: number;
+  readonly buildStepKeys: number;
+  readonly queryStepKeys: number;
+}
+
+/** Gives the nodes their keys for encryption at rest (encryption/). */
+export interface ClusterKeys {
+  readonly rotationIntervalMs: number;
+  /** The keys of the process that begins on this host now. */
+  starting(host: Host): KeyList;
+  /** Whether the process has ended because it was given a wrong key on purpose. */
+  explains(host: Host, error: unknown): boolean;
+}
+
+/** Makes a cluster one of several in a world (mirrors/). */
+export interface SiteSetup {
+  /** The names of its nodes begin with this instead of `n`. */
+  readonly name: string;
+  /** That of the first cluster, which makes its own. */
+  readonly network: ClusterNetwork | undefined;
+  /** How far all its wall clocks are ahead. */
+  readonly skewMs: number;
+  /** Changes the options of a process that starts. */
+  optionsOf(options: NodeOptions): NodeOptions;
+  onRunning(host: Host, running: Running): void;
+}
+
+export interface SimClusterOptions {
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly swarm: Swarm;
+  readonly reached: Reached;
+  /** Size of the log's ring. The smallest one is full whenever the disk is slow. */
+  readonly ringBytes?: number | 'smallest';
+  /** Where the processes on a machine can keep a backup. By default nowhere. */
+  readonly backups?: (machine: SimMachine) => NonNullable<NodeOptions['backups']>;
+  /** By default tiny times and sizes. */
+  readonly backupTuning?: BackupTuning;
+  readonly queries?: QuerySetup;
+  /** By default all nodes share a rack, and ticks are five times as fast as in production. */
+  readonly zones?: ZoneLayout | undefined;
+  readonly site?: SiteSetup;
+}
+
+/**
+ * A cluster of whole nodes (Raft, replicas, log, engine) in one process under one seeded scheduler.
+ */
+export class SimCluster {
+  readonly #hosts: Host[];
+  readonly network: ClusterNetwork;
+  /** A disk was lost, so no other one may be lost in this run. */
+  hasLostDisk = false;
+  #lastNumber = 0;
+  /** In a cluster of two nodes, the one whose clock jumps. */
+  wrongClock: Host | null = null;
+  /** A clock has jumped a day ahead. */
+  hasLeapt = false;
+  /** The only node whose disk may lose data. */
+  damaged: Host | null = null;
+  /** A copy of all disks exists, and will be put back. */
+  hasCopy = false;
+  /** As --auth-max-age. */
+  authMaxAgeMs = 60_000;
+  /** What a client gets that comes to the node as this user. */
+  enter: (running: Running, user: string) => ClientCalls = ({ node }) => node.service;
+  /** What the feeds of a process deliver to. Null: the nodes have no feeds. */
+  feeds: ((machine: SimMachine) => { readonly sinks: Sinks; readonly tuning?: Partial<FeedTuning> }) | null = null;
+  /** As in the options, for the processes that start from now on. */
+  backups: SimClusterOptions['backups'];
+  backupTuning: BackupTuning;
+  /** Null: the nodes don't encrypt. */
+  keys: ClusterKeys | null = null;
+  /** There are users, so nodes refuse requests when they can't hear of changes of rights. */
+  hasUsers = false;
+  /** Since when the administrator has a login that counts; Infinity without one. */
+  loggedInMs = -Infinity;
+  /** Must `look` whenever a clock was moved. */
+  readonly clocks: ClockCeiling;
+  readonly #scheduler: Scheduler;
+  readonly #prng: Prng;
+  readonly #swarm: Swarm;
+  readonly #ringBytes: number | 'smallest';
+  readonly #queries: QuerySetup | undefined;
+  readonly #zones: ZoneLayout | undefined;
+  readonly #site: SiteSetup | undefined;
+  /** Clients repeat their writes with an Idempotency-Key instead of a session. */
+  usesIdempotencyKeys = false;
+  /** Most scans are exports and counts, and workers read all but their first key. */
+  exportsWithWorkers = false;
+  readonly #reached: Reached;
+  readonly #watch: RaftWatch;
+  #lastReplaced: string | null = null;
+  /** Messages are dropped now and then though the links carry them. */
+  hasFullQueues = false;
+  /**
+   * Makes clients ask the node at once. Called when it was just elected, in the middle of that, or
+   * has just woken.
+   */
+  probe: (node: string, withinMs?: number) => void = () => {};
+
+  constructor(options: SimClusterOptions) {
+    const { scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups, backupTuning } = options;
+    this.#queries = options.queries;
+    this.#zones = options.zones;
+    this.#site = options.site;
+    this.#ringBytes = ringBytes;
+    this.backups = backups;
+    this.backupTuning = backupTuning ?? BACKUP_TUNING;
+    this.#scheduler = scheduler;
+    this.#prng = prng;
+    this.#swarm = swarm;
+    this.#reached = reached;
+    this.clocks = new ClockCeiling({
+      wallMs: () => new Map(this.hosts.map(({ name, machine }) => [name, machine.clock.wallMs()])),
+      groups: this.#clockVoters(),
+      nowMs: () => scheduler.nowMs,
+      fastestRate: swarm.faults.has('clock-drift') ? FASTEST_CLOCK : 1,
+    });
+    this.#watch = new RaftWatch(
+      reached,
+      // Revisions of a site follow those of the other site, whatever its own clocks show.
+      options.site === undefined ? this.clocks : null,
+      (error) => scheduler.fail(error),
+      (news, node) => {
+        if (news === 'elected') this.probe(node);
+        else this.#lastReplaced = node;
+      },
+    );
+    this.#hosts = this.#founders.map((name) => this.#newHost(name));
+    // A clock may be set back before anybody asks.
+    this.clocks.look();
+    this.network = options.site?.network ?? this.#makeNetwork();
+  }
+
+  #newHost(name: string): Host {
+    const host = new Host(name, SimMachine.inWorld(this.#scheduler, this.#prng.fork()));
+    if (this.#zones !== undefined && this.#zones.startsUnnamed !== true) host.zone = zoneOf(this.#zones, name);
+    host.machine.clock.jumpWall(this.#site?.skewMs ?? 0);
+    return host;
+  }
+
+  /** All machines but those whose nodes were removed. */
+  get hosts(): readonly Host[] {
+    return this.#hosts;
+  }
+
+  get reached(): Reached {
+    return this.#reached;
+  }
+
+  /**
+   * The voters of each group. Their clocks limit how far ahead its leader may be. A single voter
+   * follows the clocks of all nodes.
+   */
+  #clockVoters(): readonly (readonly string[])[] | number {
+    const { groups: partitions, replicationFactor, faults } = this.#swarm;
+    if (faults.has('node-change') || this.#zones !== undefined) return Math.max(MIN_NODES, replicationFactor);
+    const members = this.#founders;
+    if (replicationFactor === 1) return [members];
+    return initialReplicas({ members, partitions, replicationFactor });
+  }
+
+  /** The longest call of a client. */
+  get #longestCallBytes(): number {
+    const { longestBatch, longestValueBytes } = this.#swarm.workload;
+    return longestBatch * (longestValueBytes + OPERATION_BYTES) + BATCH_BYTES;
+  }
+
+  /** No more than the clients need, so that queues between nodes can be small. */
+  get #maxEntryBytes(): number {
+    return Math.min(MAX_ENTRY_BYTES, this.#longestCallBytes + MAP_BYTES + (this.#queries?.indexRowBytes ?? 0));
+  }
+
+  #makeNetwork(): ClusterNetwork {
+    const { hasMessageFaults, limits, workload } = this.#swarm;
+    const zones = this.#zones;
+    return new ClusterNetwork({
+      // The first letter of a node's name is that of its cluster.
+      roundTripMs: zones && ((a, b) => (a[0] === b[0] ? roundTripMs(zones, a, b) : null)),
+      scheduler: this.#scheduler,
+      prng: this.#prng,
+      hasMessageFaults,
+      limits,
+      maxEntryBytes: this.#maxEntryBytes,
+      maxAppendBytes: limits.entriesPerMessage * APPEND_BYTES_PER_ENTRY,
+      callsBytes: workload.clients * Math.min(MAX_ENTRY_BYTES, this.#longestCallBytes),
+    });
+  }
+
+  /**
+   * The node that last replaced a part of a log, or all of it. Its disk is a good target for
+   * faults.
+   */
+  get lastReplaced(): Host | undefined {
+    return this.hosts.find(({ name }) => name === this.#lastReplaced);
+  }
+
+  /** Is told of each new leader. */
+  watchElections(hear: (election: Election) => void): void {
+    this.#watch.onElection = hear;
+  }
+
+  watchEntries(hear: OnEntry): void {
+    this.#watch.onEntry = hear;
+  }
+
+  watchApplied(hear: OnApplied): void {
+    this.#watch.onApplied = hear;
+  }
+
+  /** Where a range of ordinary clients begins on the wire, if they ask for one from `startKey` on. */
+  rangeStart(startKey: string): string {
+    return startKey || (this.#queries?.firstOrdinaryKey ?? '');
+  }
+
+  get groups(): number {
+    return this.#swarm.groups;
+  }
+
+  /** Of the logs. */
+  get segmentBytes(): number {
+    return Math.max(64 * 1024, this.#swarm.limits.logSegmentSizeBytes);
+  }
+
+  get names(): string[] {
+    return this.hosts.map(({ name }) => name);
+  }
+
+  get #founders(): string[] {
+    return Array.from({ length: this.#swarm.nodes }, (_, i) => `${this.#site?.name ?? 'n'}${i + 1}`);
+  }
+
+  async startAll(): Promise<void> {
+    await Promise.all(this.hosts.map((host) => this.start(host)));
+  }
+
+  /** Resolves when the node is up, or when it was killed before that. */
+  async start(host: Host): Promise<void> {
+    assert(host.isDown, `${host.name} is up already`);
+    host.isStarting = true;
+    const killed = new Promise<void>((resolve) => {
+      host.endOfLife = resolve;
+    });
+    const { machine } = host;
+    const opened = machine.events.run(() => this.#open(host));
+    await Promise.race([opened.catch((error: unknown) => this.#ended(host, machine, error)), killed]);
+  }
+
+  async #open(host: Host): Promise<void> {
+    const { machine, name } = host;
+    const { clock, disk, random } = machine;
+    const { limits, groups, replicationFactor } = this.#swarm;
+    makeDirectoryDurablySync(disk.blocking, DATA_DIR);
+    const addressOf = (nodeId: string): Member => ({ nodeId, host: nodeId, port: PORT });
+    const others = this.names.filter((other) => other !== name).map(addressOf);
+    const place = host.isJoiner
+      ? { cluster: [], join: others, partitions: 0, replicationFactor: 0 }
+      : { cluster: this.#founders.map(addressOf), join: [], partitions: groups, replicationFactor };
+    // An answer fits in an empty queue, as those to other calls do.
+    const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
+    const feeds = this.feeds?.(machine);
+    const options: NodeOptions = {
+      ...place,
+      nodeId: name,
+      zone: host.zone,
+      highestVersion: host.highestVersion,
+      dataDir: DATA_DIR,
+      host: name,
+      peerPort: PORT,
+      advertiseHost: '',
+      clientPort: () => 0,
+      memtableSizeBytes: limits.memtableSizeBytes,
+      blockCacheSizeBytes: 1024 * 1024,
+      logSegmentSizeBytes: this.segmentBytes,
+      historyWindowMs: limits.historyWindowMs,
+      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      maxValueBytes: MAX_VALUE_BYTES,
+      maxEntryBytes: this.#maxEntryBytes,
+      deadAfterMs: this.#zones === undefined ? DEAD_AFTER_MS : (this.#zones.deadAfterMs ?? Infinity),
+      disk,
+      network: this.network.attach(name, machine),
+      clock,
+      random,
+      executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces)),
+      logWriter: new SimLogWriter({
+        disk: disk.blocking,
+        clock,
+        latencyMs: () => machine.prng.unit() * host.logWriteMs,
+        random: machine.nonces,
+      }),
+      access: { maxAgeMs: this.authMaxAgeMs },
+      logger: SILENT_LOGGER,
+      about: { version: '0', startedAtMs: 0, httpLibrary: '' },
+      ...(this.backups && { backups: this.backups(machine) }),
+      ...(feeds && { feeds }),
+      ...(this.keys && { encryptionKeys: this.keys.starting(host) }),
+      onOpened: (opened) => this.#opened(host, machine, opened),
+      onFatal: (error) => this.#ended(host, machine, error),
+      onHangingDisk: () => this.#endedHanging(host, machine),
+      onRemoved: () => {
+        if (host.machine === machine) this.#removed(host);
+      },
+      tuning: {
+        onRecovered: (groups, log) => {
+          // Else entries would be read back from the log's segments wherever a snapshot could be
+          // needed.
+          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) log.readEntries = () => Promise.resolve(null);
+          this.#watch.started(groups, log, !host.hasBegun);
+        },
+        ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
+        ...(this.#zones === undefined && { tickMs: 10 }),
+        readersStayMs: limits.readersStayMs,
+        // Runs have few keys, so each deleted one begins a stretch.
+        stretches: { lookRows: 1, surveyRows: 1 },
+        maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
+        raft: {
+          maxSentBytes: limits.inFlightBytes,
+          maxAppendBytes: limits.entriesPerMessage * APPEND_BYTES_PER_ENTRY,
+          maxBytesInMemory: limits.snapshotAfterEntries * 200,
+        },
+        peers: this.network.peerLimits,
+        parts: { pageBytes },
+        // Watches that are far behind spill to scratch files.
+        watches: { indexBytes: limits.memtableSizeBytes / 2 },
+        ...(this.exportsWithWorkers && { pool: TINY_PIECES }),
+        ...(this.#queries && {
+          indexes: { stepKeys: this.#queries.buildStepKeys },
+          queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },
+        }),
+        ...(this.keys && { rotationIntervalMs: this.keys.rotationIntervalMs }),
+        backups: this.backupTuning,
+        feeds: feeds?.tuning ?? {},
+        routed: { maxCalls: limits.requestsUnderWay },
+        carry: (transport) => this.network.carry(machine, transport),
+      },
+    };
+    const node = await openNode(this.#site?.optionsOf(options) ?? options);
+    if (host.machine !== machine) return;
+    void node.membership.start();
+    host.isStarting = false;
+    host.running = { machine, node };
+    this.#site?.onRunning(host, host.running);
+  }
+
+  /** The node's groups are open. Whoever was killed or removed meanwhile goes no further. */
+  #opened(host: Host, machine: SimMachine, node: LocalNode): Promise<void> | void {
+    const isRemoved = !node.host.meta.isPresent && node.host.meta.lastMemberId !== 0;
+    if (host.machine === machine && isRemoved) this.#removed(host);
+    if (host.machine !== machine || host.isGone) return new Promise(() => {});
+    host.flipped = null;
+    host.hasBegun = true;
+    this.#reached.count('starts');
+    if (node.log.recovered.tornBytes > 0) this.#reached.count('torn tails');
+    if (host.isJoiner && !host.hasJoined) this.#reached.count('nodes joined');
+    host.hasJoined = true;
+  }
+
+  // --- Nodes that come and go.
+
+  /** A machine with an empty disk, whose node is to join. */
+  add(name: string): Host {
+    const host = this.#newHost(name);
+    host.isJoiner = true;
+    this.#hosts.push(host);
+    this.clocks.look();
+    return host;
+  }
+
+  /**
+   * Destroys the disk. The machine gets a new one, and the node joins again when its old member is
+   * gone.
+   */
+  loseDisk(host: Host): void {
+    this.kill(host, 'power-loss');
+    host.damagedTables = null;
+    const wallMs = host.machine.clock.wallMs();
+    host.machine = SimMachine.inWorld(this.#scheduler, this.#prng.fork());
+    host.machine.clock.jumpWall(wallMs - host.machine.clock.wallMs());
+    host.isJoiner = true;
+    host.hasJoined = false;
+  }
+
+  /** Replaces the disk of a node that is down. */
+  setDisk(host: Host, disk: SimDisk): void {
+    assert(host.isDown, `${host.name} is down`);
+    host.machine = host.machine.next(this.#prng.fork(), disk);
+  }
+
+  /** Copies all disks at one instant. The result puts the copies back, for which all nodes must be down. */
+  copyDisks(prng: Prng): () => void {
+    const copies = this.hosts.map((host) => ({ host, disk: host.machine.disk.crashImage(prng) }));
+    this.hasCopy = true;
+    return () => {
+      for (const { host, disk } of copies) {
+        disk.capacityBytes = host.machine.disk.capacityBytes;
+        this.setDisk(host, disk);
+      }
+      this.hasCopy = false;
+      this.#watch.rewound();
+    };
+  }
+
+  /** The disk of a node that is down has lost some of what the node has promised. */
+  forgot({ members }: Promises): void {
+    for (const [group, member] of members) this.#watch.forgot(group, member);
+  }
+
+  /** A number that no node has had. */
+  nextNumber(): number {
+    this.#lastNumber = Math.max(this.#lastNumber, this.#swarm.nodes) + 1;
+    return this.#lastNumber;
+  }
+
+  sleep(ms: number): Promise<void> {
+    return this.#scheduler.sleep(ms);
+  }
+
+  /** Whether nodes come and go in this run. */
+  get changesNodes(): boolean {
+    return this.#swarm.faults.has('node-change');
+  }
+
+  /** Copies the tables of a node that is down from a good disk. */
+  repairTables(host: Host): void {
+    host.damagedTables?.repair(host.machine.disk);
+    host.damagedTables = null;
+  }
+
+  /**
+   * Whether the cluster can lose this node's disk: every group has three voters, and the others
+   * have all that is committed. The node `away` need not have it, but each group must have a
+   * majority without both nodes.
+   */
+  isSafeWithout({ name }: Host, away?: Host): boolean {
+    const leaders = this.#hosts.flatMap(
+      ({ running, machine }) =>
+        (machine.events.isPaused ? undefined : running?.node.host.allGroups.filter((group) => group.isServing)) ?? [],
+    );
+    const groups = new Set(leaders.map(({ groupId }) => groupId));
+    if (groups.size <= this.groups) return false;
+    return leaders.every(({ raft: { configuration, progress, commitIndex, id, durableIndex } }) => {
+      const others = configuration.voters.filter((voter) => {
+        const { nodeId } = configuration.member(voter)!;
+        return nodeId !== name && nodeId !== away?.name;
+      });
+      if (others.length * 2 <= configuration.voters.length) return false;
+      const matches = others.map((voter) =>
+        voter === id ? durableIndex : (progress.find((member) => member.id === voter)?.match ?? 0),
+      );
+      return !configuration.joint && configuration.voters.length >= 3 && matches.every((match) => match >= commitIndex);
+    });
+  }
+
+  /** The membership of another node that is up. */
+  otherThan(host: Host): Membership | undefined {
+    const isThere = (other: Host): boolean => other.running !== null && !other.isOut && !other.machine.events.isPaused;
+    return this.#hosts.find((other) => other !== host && isThere(other))?.running?.node.membership;
+  }
+
+  #removed(host: Host): void {
+    this.#reached.count('nodes removed');
+    this.kill(host, 'exit');
+    host.isGone = true;
+    this.#hosts.splice(this.#hosts.indexOf(host), 1);
+  }
+
+  /** The process or the whole machine stops in the middle of whatever it does. */
+  kill(host: Host, end: 'power-loss' | 'exit'): void {
+    this.network.detach(host.name, end);
+    this.#reached.count(host.isStarting ? 'killed while starting' : 'killed while running');
+    this.#retire(host);
+    this.clocks.crashed(CLOCK_LEAD_MS);
+    host.machine = host.machine.next(this.#prng.fork(), end);
+    this.#reached.count(end === 'exit' ? 'kills' : 'power losses');
+  }
+
+  /**
+   * The process has ended by itself. If a fault explains that, it is started again. Otherwise the
+   * run fails.
+   */
+  #ended(host: Host, machine: SimMachine, error: unknown): void {
+    if (host.machine !== machine || machine.disk.isOff) return;
+    if (this.keys?.explains(host, error) === true) {
+      this.kill(host, 'exit');
+      this.#startSoon(host);
+      return;
+    }
+    const { flipped, damagedTables } = host;
+    if (damagedTables?.explain(error) === true) {
+      this.#reached.count('starts refused for a damaged table');
+      this.kill(host, 'exit');
+      this.repairTables(host);
+      this.#startSoon(host);
+      return;
+    }
+    if (host.highestVersion < HIGHEST_VERSION && error instanceof CairnError && OLD_RELEASE.test(error.message)) {
+      this.#reached.count(host.hasJoined ? 'starts of an older release refused' : 'joins of an older release refused');
+      this.kill(host, 'exit');
+      host.highestVersion = HIGHEST_VERSION;
+      this.#startSoon(host);
+      return;
+    }
+    const isRefused = flipped !== null && error instanceof CorruptionError && LOST_VOTE.test(error.message);
+    const isEarly = host.isJoiner && error instanceof CairnError && OLD_PLACE.test(error.message);
+    if (!host.mayFail && !isRefused && !isEarly) {
+      this.#scheduler.fail(error);
+      return;
+    }
+    if (isEarly) this.#reached.count('joins refused while the old node was there');
+    else this.#reached.count(isRefused ? 'starts refused for a lost vote' : 'ended by an error of the disk');
+    this.kill(host, 'exit');
+    if (isRefused) {
+      flipped.flip(host.machine.disk);
+      host.flipped = null;
+    }
+    this.#startSoon(host);
+  }
+
+  #endedHanging(host: Host, machine: SimMachine): void {
+    if (host.machine !== machine || machine.disk.isOff) return;
+    this.#reached.count('ended by a log write that did not return');
+    this.kill(host, 'exit');
+    this.#startSoon(host);
+  }
+
+  #startSoon(host: Host): void {
+    const { machine: next } = host;
+    this.#scheduler.schedule(SUPERVISOR_MS, () => {
+      if (host.machine === next && host.isDown && !host.isOut) void this.start(host);
+    });
+  }
+
+  #retire(host: Host): void {
+    if (host.running !== null) this.#count(host.running);
+    host.running = null;
+    host.isStarting = false;
+    host.endOfLife();
+  }
+
+  /** Adds up what the node has done. */
+  #count({ node }: Running): void {
+    const { engine, host, timestamps, parts, scanPool, peers, service, transactions, indexes, queries } = node;
+    const { flushedTables, compactions } = engine.stats();
+    const { counters } = peers;
+    const { forwardedCalls, retries } = service.routing;
+    const done: Readonly<Record<string, number>> = {
+      instants: timestamps.rounds - timestamps.failedRounds,
+      'instants given up': timestamps.failedRounds,
+      'tables flushed': flushedTables,
+      compactions,
+      'snapshots sent': host.snapshots.sent,
+      'snapshots installed': host.snapshots.received,
+      'entries read back from segments': host.loadedEntries,
+      'frames sent': counters.sentFrames,
+      'frames received': counters.receivedFrames,
+      'messages sent': counters.sentMessages,
+      'messages received': counters.receivedMessages,
+      'connections lost': counters.lostConnections,
+      'connections refused': counters.refusedConnections,
+      'messages to full queues': counters.overflowedMessages,
+      'requests refused': counters.refusedRequests,
+      'requests of unknown outcome': counters.unknownRequests,
+      'bulk streams broken': counters.brokenBulkStreams,
+      'calls forwarded': forwardedCalls,
+      'transactions handed over': transactions.coordinator.handovers,
+      'calls tried again': retries,
+      'parts read elsewhere': parts.requests,
+      'parts taken over': parts.failures,
+      'keys read by workers': scanPool.keys.worker,
+      'steps of index builds and removals': indexes.stats.stepsAppended,
+      'index builds that met an older lock': indexes.stats.waitsForOlderLocks,
+      'queries planned again': queries.stats.replans,
+    };
+    for (const [what, count] of Object.entries(done)) this.#reached.count(what, count);
+  }
+
+  /** Switches all machines off, so that nothing keeps memory. */
+  stopAll(): void {
+    for (const { machine } of this.hosts) machine.powerOff();
+  }
+
+  countRunning(): void {
+    for (const { running } of this.hosts) if (running !== null) this.#count(running);
+  }
+
+  leaderOf(partition: number): Host | undefined {
+    return this.hosts.find(({ running }) => running?.node.host.groups[partition]!.isServing === true);
+  }
+
+  /** A client that asks the given node first, or any node. */
+  client(node: string | null = null, user = ADMINISTRATOR): ClusterClient {
+    return new SimClient(this, this.#scheduler, this.#prng.fork(), node, user);
+  }
+
+  /** Ends the faults of links, disks, logs, clocks and processes. A node that is out stays out. */
+  healAll(): void {
+    this.network.healAll();
+    for (const host of this.hosts) {
+      host.mayFail = false;
+      if (!host.isOut) host.logWriteMs = DEFAULT_LOG_WRITE_MS;
+      host.machine.disk.capacityBytes = Infinity;
+      host.machine.disk.heal();
+      host.machine.clock.drift(1);
+      host.machine.events.resume(false);
+    }
+  }
+
+  /** Whether each replica votes, as far as running nodes know. */
+  get hasAllVoters(): boolean {
+    const groups = this.hosts.flatMap(({ running }) => running?.node.host.groups ?? []);
+    const replicas = Math.min(this.#swarm.replicationFactor, this.hosts.length);
+    // One of an even number may be a learner.
+    const most = replicas % 2 === 0 ? replicas - 1 : replicas;
+    return groups.every(({ isPresent, raft }) => {
+      const { voters, joint } = raft.configuration;
+      return !isPresent || (!joint && voters.length >= most);
+    });
+  }
+
+  /** Every group is led by a node that serves. */
+  get isWhole(): boolean {
+    return Array.from({ length: this.#swarm.groups }, (_, partition) => this.leaderOf(partition)).every(Boolean);
+  }
+}
+
+/** A ring has room for two entries and what the log itself needs (log/log-options.ts). */
+function smallestRingBytes(maxEntryBytes: number): number {
+  return 4096 * Math.ceil((2.7 * (maxEntryBytes + 2048)) / 4096);
+}

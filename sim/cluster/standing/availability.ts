@@ -1,0 +1,107 @@
+import { xxHash32 } from '../../../src/base/hash.js';
+import { partitionOf } from '../../../src/base/placement.js';
+import { META_GROUP } from '../../../src/replication/groups/group-ids.js';
+import { steadyMajority, type SteadyMajority } from '../../checkers/steady-majority.js';
+import type { Reached } from '../reached.js';
+import type { SimCluster } from '../sim-cluster.js';
+import type { Workload } from '../workload.js';
+import { RECONNECT_MS, type Health } from './health.js';
+
+/**
+ * Rule recovery-within-5-s allows 5 s. Nodes need up to 3 s of it to find each other
+ * (`RECONNECT_MS`).
+ */
+const SILENT_MS = 2_000;
+const PROBE_EVERY_MS = 500;
+/** Without an answer the next node is asked so soon: the others may have no way to the leader. */
+const NEXT_NODE_MS = 200;
+const PROBE_CLIENT = 2000;
+
+interface Probed {
+  readonly key: string;
+  answeredMs: number;
+  askedMs: number;
+  asked: number;
+}
+
+export interface AvailabilityOptions {
+  readonly cluster: SimCluster;
+  readonly health: Health;
+  readonly workload: Workload;
+  readonly reached: Reached;
+  readonly nowMs: () => number;
+  readonly onProbe: (probe: Promise<void>) => void;
+}
+
+/**
+ * Rule recovery-within-5-s, also while faults last: a partition takes writes if a majority of its
+ * voters has worked and could talk to each other for 5 s without a break, whatever happens to the
+ * others. If there are users, the same must hold for the meta group, which tells their rights. Clients ask the nodes of that majority in turn. One answer is enough. The keys asked for
+ * are in no transaction: one that is locked waits for the transaction's home partition too.
+ */
+export class Availability {
+  readonly #options: AvailabilityOptions;
+  readonly #partitions: readonly Probed[];
+
+  constructor(options: AvailabilityOptions) {
+    this.#options = options;
+    const { cluster, workload } = options;
+    this.#partitions = Array.from({ length: cluster.groups }, (_, partition) => {
+      const isThere = (key: string): boolean => partitionOfKey(key, cluster.groups) === partition;
+      return { key: workload.addKey(firstKey(isThere)), answeredMs: 0, askedMs: 0, asked: 0 };
+    });
+  }
+
+  /** Says which promise is broken, or null. */
+  look(): string | null {
+    const { cluster, health, reached, nowMs } = this.#options;
+    const rights = cluster.hasUsers ? steadyMajority(health.workingReplicas(META_GROUP), health.linkSinceMs) : null;
+    if (cluster.hasUsers && rights === null) return null;
+    for (const [partition, probed] of this.#partitions.entries()) {
+      const majority = steadyMajority(health.workingReplicas(partition + 1), health.linkSinceMs);
+      if (majority === null) continue;
+      const sinceMs = Math.max(majority.sinceMs, rights?.sinceMs ?? 0) + RECONNECT_MS;
+      const silentMs = nowMs() - Math.max(probed.answeredMs, sinceMs, cluster.loggedInMs);
+      if (silentMs > 0) reached.count('looks for an answer that was due');
+      if (silentMs > SILENT_MS) return this.#describe(partition, probed, majority);
+      const everyMs = probed.askedMs > probed.answeredMs ? NEXT_NODE_MS : PROBE_EVERY_MS;
+      if (nowMs() - Math.max(probed.askedMs, probed.answeredMs) >= everyMs) this.#ask(probed, majority);
+    }
+    return null;
+  }
+
+  #ask(probed: Probed, { nodes }: SteadyMajority): void {
+    const { cluster, workload, nowMs, onProbe } = this.#options;
+    probed.askedMs = nowMs();
+    const node = nodes[probed.asked++ % nodes.length]!;
+    const probe = workload.write(PROBE_CLIENT, cluster.client(node), probed.key).then((isWritten) => {
+      if (isWritten) probed.answeredMs = nowMs();
+      // A node may take only two requests at a time. So clients ask again soon, as the real one does.
+      else probed.askedMs = -Infinity;
+    });
+    onProbe(probe);
+  }
+
+  #describe(partition: number, { answeredMs }: Probed, { nodes, sinceMs }: SteadyMajority): string {
+    const { cluster, nowMs } = this.#options;
+    const replicas = cluster.hosts.flatMap(({ name, running }) => {
+      const group = running?.node.host.groups[partition];
+      if (group === undefined || !group.isPresent) return [];
+      const { role, term, commitIndex, lastIndex, transferee } = group.raft;
+      return `${name} ${role} of term ${term}, committed ${commitIndex} of ${lastIndex}${transferee === 0 ? '' : ', hands over'}`;
+    });
+    const ms = (atMs: number): string => atMs.toFixed(0);
+    const whole = `${nodes.join(', ')} have worked and talked to each other since ${ms(sinceMs)} ms`;
+    const silence = `took no write from ${ms(answeredMs)} to ${ms(nowMs())} ms`;
+    return `partition ${partition} ${silence}, but ${whole} (${replicas.join('; ')})`;
+  }
+}
+
+function partitionOfKey(name: string, partitions: number): number {
+  const key = Buffer.from(name);
+  return partitionOf(key, 0, key.length, xxHash32(key, 0, key.length), partitions);
+}
+
+function firstKey(isThere: (key: string) => boolean): string {
+  for (let i = 0; ; i++) if (isThere(`probe:${i}`)) return `probe:${i}`;
+}

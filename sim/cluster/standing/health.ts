@@ -1,0 +1,90 @@
+import type { Group } from '../../../src/replication/groups/group.js';
+import type { WorkingReplica } from '../../checkers/steady-majority.js';
+import { Streaks } from '../../checkers/streaks.js';
+import { DEFAULT_LOG_WRITE_MS, type Host, type SimCluster } from '../sim-cluster.js';
+
+/** After an outage a connection's next try may take up to 3 s, as with TCP (`sim-pipe.ts`). */
+export const RECONNECT_MS = 3_000;
+
+/**
+ * Since when each node of a simulated cluster works, and each pair of nodes can talk. This looks at
+ * the simulated machines and links, not at the planned faults, so a new kind of fault changes
+ * nothing here.
+ */
+export class Health {
+  readonly #cluster: SimCluster;
+  readonly #nowMs: () => number;
+  readonly #nodes = new Streaks<unknown>();
+  readonly #links = new Streaks<true>();
+  readonly #replicas = new Streaks<string>();
+  #weathers = 0;
+
+  constructor(cluster: SimCluster, nowMs: () => number) {
+    this.#cluster = cluster;
+    this.#nowMs = nowMs;
+  }
+
+  /** To be called often: most of what fails and heals between two looks is not seen. */
+  look(): void {
+    const { hosts, network } = this.#cluster;
+    const isSteady = network.weathers === this.#weathers;
+    this.#weathers = network.weathers;
+    const nowMs = this.#nowMs();
+    for (const host of hosts) {
+      this.#nodes.look(host.name, isWorking(host) ? host.running : null, nowMs);
+      for (const group of host.running?.node.host.allGroups ?? []) {
+        this.#replicas.look(replicaName(host, group), membershipOf(group), nowMs);
+      }
+      for (const other of hosts) {
+        if (other.name <= host.name) continue;
+        const isPlain = network.isPlain(host.name, other.name) && network.isPlain(other.name, host.name);
+        const wasOpen = !network.wasHalfOpen(host.name, other.name) && isSteady;
+        const isOpen = wasOpen && isPlain && !this.#cluster.hasFullQueues;
+        this.#links.look(linkName(host.name, other.name), isOpen ? true : null, nowMs);
+      }
+    }
+  }
+
+  /**
+   * Since when the node works: its process runs, it has met all members of the cluster, and its
+   * disk takes writes at once. Infinity if it does not work.
+   */
+  nodeSinceMs(node: string): number {
+    return this.#nodes.sinceMs(node);
+  }
+
+  /** Since when messages between the two nodes arrive soon, in both directions. */
+  readonly linkSinceMs = (a: string, b: string): number => this.#links.sinceMs(a < b ? linkName(a, b) : linkName(b, a));
+
+  /** The group's replicas on nodes that work. */
+  workingReplicas(groupId: number): WorkingReplica[] {
+    const working: WorkingReplica[] = [];
+    for (const host of this.#cluster.hosts) {
+      const group = host.running?.node.host.allGroups[groupId];
+      if (group === undefined) continue;
+      const sinceMs = Math.max(this.#nodes.sinceMs(host.name), this.#replicas.sinceMs(replicaName(host, group)));
+      const { id, configuration } = group.raft;
+      if (sinceMs < Infinity) working.push({ node: host.name, id, configuration, sinceMs });
+    }
+    return working;
+  }
+}
+
+function isWorking({ running, machine, logWriteMs, damagedTables }: Host): boolean {
+  if (running === null || machine.events.isPaused || machine.clock.isLate || damagedTables !== null) return false;
+  if (logWriteMs > DEFAULT_LOG_WRITE_MS || machine.disk.capacityBytes < Infinity) return false;
+  return running.node.host.missingMembers.length === 0;
+}
+
+/** Null for a replica that can't vote. */
+function membershipOf({ isPresent, raft }: Group): string | null {
+  return isPresent && !raft.repairing ? `${raft.id} ${raft.configurationIndex}` : null;
+}
+
+function replicaName({ name }: Host, { groupId }: Group): string {
+  return `${name} ${groupId}`;
+}
+
+function linkName(a: string, b: string): string {
+  return `${a} ${b}`;
+}

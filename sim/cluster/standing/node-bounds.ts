@@ -1,0 +1,76 @@
+import { entryBytes } from '../../../src/replication/raft/entry.js';
+import type { Group } from '../../../src/replication/groups/group.js';
+import { MAX_UNCOMMITTED_BYTES, type Running, type SimCluster } from '../sim-cluster.js';
+import type { Health } from './health.js';
+
+/** Segments that are written until the flush is done that the log has asked for. */
+const SEGMENTS_DURING_FLUSH = 4;
+/** A node that was paused or had a full disk flushes when it can again. */
+const FLUSHED_MS = 2_000;
+/** A leader's own entries don't count, and one entry is always taken. */
+const OWN_ENTRIES_BYTES = 8 * 1024;
+
+/**
+ * Checks that what a node holds back stays bounded, whatever happens around it:
+ * - The log asks for a flush when its segments are larger than `Log.sizeBoundBytes`, and the flush
+ *   gives them back. So it is larger only by what is written meanwhile, and by what waits for a
+ *   quorum. An entry that pins its segment for good shows here.
+ * - The leaders of a node refuse writes when too many bytes of all of them wait for a quorum.
+ */
+export class NodeBounds {
+  readonly #cluster: SimCluster;
+  readonly #health: Health;
+  readonly #nowMs: () => number;
+
+  constructor(cluster: SimCluster, health: Health, nowMs: () => number) {
+    this.#cluster = cluster;
+    this.#health = health;
+    this.#nowMs = nowMs;
+  }
+
+  /** Says which bound is broken, or null. */
+  look(): string | null {
+    for (const { name, running } of this.#cluster.hosts) {
+      if (running === null) continue;
+      const broken = this.#lookAtLog(name, running) ?? this.#lookAtUncommitted(running);
+      if (broken !== null) return `${name}: ${broken}`;
+    }
+    return null;
+  }
+
+  #lookAtLog(name: string, running: Running): string | null {
+    const { log, host } = running.node;
+    if (this.#nowMs() - this.#health.nodeSinceMs(name) < FLUSHED_MS) return null;
+    const leastBytes = log.sizeBoundBytes + SEGMENTS_DURING_FLUSH * this.#cluster.segmentBytes;
+    if (log.sizeBytes <= leastBytes) return null;
+    const mostBytes = leastBytes + uncommittedBytes(host.allGroups);
+    if (log.sizeBytes <= mostBytes || isKeptForReaders(running.node)) return null;
+    return `its log has ${log.segmentCount} segments of ${log.sizeBytes} bytes, expected at most ${mostBytes}`;
+  }
+
+  #lookAtUncommitted({ node: { host, maxEntryBytes } }: Running): string | null {
+    const led = host.allGroups.filter(({ raft }) => raft.role === 'leader');
+    const bytes = uncommittedBytes(led);
+    const limitBytes = MAX_UNCOMMITTED_BYTES + led.length * (maxEntryBytes + OWN_ENTRIES_BYTES);
+    return bytes <= limitBytes ? null : `${bytes} bytes wait for a quorum, expected at most ${limitBytes}`;
+  }
+}
+
+/**
+ * Whether the oldest log segment waits for a replica that has left the node. Reads that began
+ * before still need its data for 30 s, and until then a start may find the replica again. So the
+ * log keeps its entries too.
+ */
+export function isKeptForReaders({ log, engine, host }: Running['node']): boolean {
+  const flushed = engine.flushedIndexes();
+  const keepers = log.pinning((_group, replicaId) => flushed.get(replicaId) ?? Infinity);
+  return keepers.some(({ group }) => host.allGroups[group]?.isPresent === false);
+}
+
+function uncommittedBytes(groups: readonly Group[]): number {
+  let bytes = 0;
+  for (const { raft } of groups) {
+    for (let index = raft.commitIndex + 1; index <= raft.lastIndex; index++) bytes += entryBytes(raft.entry(index));
+  }
+  return bytes;
+}

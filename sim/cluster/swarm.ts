@@ -1,0 +1,189 @@
+import type { Prng } from '../../src/base/prng.js';
+
+/** Everything that may go wrong. */
+export const FAULTS = [
+  'kill',
+  'power-loss',
+  'all-power-loss',
+  'pause',
+  'split',
+  'one-way-cut',
+  'bridge',
+  'isolate-leader',
+  'break-connections',
+  'half-open',
+  'slow-link',
+  'packet-loss',
+  'narrow-link',
+  'flipped-frame',
+  'clock-jump',
+  'clock-drift',
+  'disk-full',
+  'disk-error',
+  'slow-log',
+  'flipped-disk-byte',
+  'leader-transfer',
+  'membership',
+  'node-change',
+  'hanging-log',
+  'outage',
+  'lost-log-tail',
+  'disk-set-back',
+  'flipped-byte-beside-dead-node',
+  'flipped-table-byte',
+  'slow-reader',
+  'long-pause',
+] as const;
+
+export type Fault = (typeof FAULTS)[number];
+
+export const CALLS = [
+  'get',
+  'put',
+  'conditional-put',
+  'delete',
+  'conditional-delete',
+  'batch',
+  'scan',
+  'past-scan',
+  'stale-get',
+] as const;
+
+/** Calls on several keys at once. */
+export const TRANSACTION_CALLS = ['transaction', 'dependent-write', 'read-transaction'] as const;
+
+export type CallKind = (typeof CALLS)[number] | (typeof TRANSACTION_CALLS)[number];
+
+/** With this value followers that are behind get snapshots, whatever the log still holds. */
+export const MIN_KEPT_ENTRIES = 5;
+
+/** So small that flushes, new segments, snapshots and full windows come all the time. */
+export interface SwarmLimits {
+  readonly memtableSizeBytes: number;
+  readonly logSegmentSizeBytes: number;
+  /** About so many applied entries stay in memory for followers that are behind. */
+  readonly snapshotAfterEntries: number;
+  /** Of appends to one follower. */
+  readonly inFlightBytes: number;
+  readonly sendQueueBytes: number;
+  readonly windowBytes: number;
+  readonly entriesPerMessage: number;
+  readonly historyWindowMs: number;
+  /** To one node, from one node or waiting for a leader; more are refused. */
+  readonly requestsUnderWay: number;
+  /** How long leaders defer nothing after a read on another node. Default: as in production. */
+  readonly readersStayMs?: number;
+}
+
+export interface WorkloadShape {
+  readonly clients: number;
+  readonly keys: number;
+  /** How often each call comes, relative to the others; those left out do not come. */
+  readonly calls: ReadonlyMap<CallKind, number>;
+  /** The share of calls that go to one key. */
+  readonly hotShare: number;
+  readonly longestPauseMs: number;
+  /** Whether there are times in which nobody writes. */
+  readonly lulls: boolean;
+  readonly longestBatch: number;
+  readonly longestValueBytes: number;
+  /** The share of puts with a ttl. */
+  readonly ttlShare: number;
+}
+
+export interface Swarm {
+  readonly nodes: number;
+  readonly groups: number;
+  /** On so many nodes each group is. */
+  readonly replicationFactor: number;
+  /** Raft's messages are lost, come twice and overtake each other, not only whole connections. */
+  readonly hasMessageFaults: boolean;
+  readonly faults: ReadonlySet<Fault>;
+  /** The mean time between two faults. */
+  readonly faultEveryMs: number;
+  readonly limits: SwarmLimits;
+  readonly workload: WorkloadShape;
+}
+
+/**
+ * One seed's configuration. Each leaves out about half of the faults and some kinds of calls (Groce
+ * et al., "Swarm testing"). With all of them, frequent ones would hide what only a few together
+ * reach.
+ */
+export function drawSwarm(prng: Prng): Swarm {
+  const nodes = prng.chance(0.8) ? 3 : 5;
+  const groups = prng.pick([1, 1, 2, 4, 8]);
+  const hasMessageFaults = prng.chance(0.4);
+  // Of its own, so that one more kind of fault leaves the rest of a seed as it was.
+  const faultDice = prng.fork();
+  const faults = new Set(FAULTS.filter(() => faultDice.chance(0.5)));
+  return {
+    nodes,
+    groups,
+    // A node that leaves needs one that takes its place.
+    replicationFactor: hasMessageFaults && !faults.has('node-change') ? nodes : 3,
+    hasMessageFaults,
+    faults,
+    faultEveryMs: prng.pick([100, 400, 1000, 3000]),
+    limits: {
+      memtableSizeBytes: prng.pick([16, 64, 256]) * 1024,
+      logSegmentSizeBytes: prng.pick([32, 64, 256]) * 1024,
+      snapshotAfterEntries: prng.pick([MIN_KEPT_ENTRIES, 20, 100, 10_000]),
+      inFlightBytes: prng.pick([200, 2000, 1 << 20]),
+      sendQueueBytes: prng.pick([0, 0, 1 << 20]),
+      windowBytes: prng.pick([500, 5000, 65_536]),
+      entriesPerMessage: prng.pick([1, 3, 100]),
+      historyWindowMs: prng.pick([0, 200, 600_000]),
+      requestsUnderWay: prng.pick([2, 16, 16_384]),
+    },
+    workload: drawWorkload(prng),
+  };
+}
+
+function drawWorkload(prng: Prng): WorkloadShape {
+  const calls = new Map<CallKind, number>();
+  for (const kind of CALLS) if (prng.chance(0.7)) calls.set(kind, prng.between(1, 5));
+  // Without a read and a write nothing can be found.
+  if (!calls.has('put') && !calls.has('batch')) calls.set('put', 3);
+  if (!calls.has('get') && !calls.has('scan')) calls.set('get', 3);
+  return {
+    clients: prng.pick([1, 3, 8, 16]),
+    keys: prng.pick([1, 3, 8, 30]),
+    calls,
+    hotShare: prng.pick([0, 0.3, 0.9]),
+    longestPauseMs: prng.pick([0, 10, 60]),
+    longestBatch: prng.pick([1, 4, 12]),
+    longestValueBytes: prng.pick([0, 100, 3000]),
+    lulls: prng.chance(0.3),
+    ttlShare: prng.pick([0, 0, 0.1, 0.5]),
+  };
+}
+
+/**
+ * Adds transactions to the calls of more than half of the seeds. `prng` is their own, so that the
+ * rest of a seed's run is drawn as without them.
+ */
+export function withTransactions(shape: WorkloadShape, prng: Prng): WorkloadShape {
+  if (prng.chance(0.4)) return shape;
+  const calls = new Map(shape.calls);
+  for (const kind of TRANSACTION_CALLS) if (prng.chance(0.7)) calls.set(kind, prng.between(1, 5));
+  return { ...shape, calls };
+}
+
+/** Clients that meet in a few keys of several partitions, mostly with transactions. */
+export function mostlyTransactions(shape: WorkloadShape, prng: Prng): WorkloadShape {
+  const calls = new Map<CallKind, number>([
+    ['get', 3],
+    ['put', 2],
+    ['scan', 1],
+  ]);
+  for (const kind of TRANSACTION_CALLS) calls.set(kind, prng.between(2, 6));
+  return {
+    ...shape,
+    calls,
+    clients: prng.pick([3, 8]),
+    keys: prng.pick([8, 30]),
+    hotShare: prng.pick([0, 0.3]),
+    ttlShare: prng.pick([0, 0.3]),
+  };
+}

@@ -1,0 +1,15 @@
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { CorruptionError } from '../../src/base/errors.js';
+import type { Compressor } from '../../src/ports/backup-target.js';
+
+/** Without threads, whose time no seed decides. */
+export const INLINE_COMPRESSOR: Compressor = {
+  gzip: async (bytes) => gzipSync(bytes),
+  async gunzip(bytes) {
+    try {
+      return gunzipSync(bytes);
+    } catch (error) {
+      throw new CorruptionError('gzip', 'bytes that can be unpacked', (error as Error).message);
+    }
+  },
+};

@@ -1,0 +1,112 @@
+import { CairnError } from '../src/base/errors.js';
+import type { WriteName } from '../src/encoding/codec/client-hot-codec.js';
+import type { Service } from '../src/database/service/service.js';
+import type { Command, Outcome, Retry } from '../src/database/commands/command.js';
+import type { Condition } from '../src/database/commands/condition.js';
+import type { BatchOperation } from '../src/database/commands/batch.js';
+import { plainPut, type Put } from '../src/database/commands/put.js';
+import { hashKey } from '../src/database/commands/key.js';
+import { withRetry } from '../src/database/writes/idempotency/idempotency-keys.js';
+
+/** What tests write to. */
+export type WriteTarget = Pick<Service, 'partitionCount' | 'write'>;
+
+export interface Written {
+  /** 'ok', or the code of the error. */
+  readonly code: string;
+  /** 0 after an error. */
+  readonly revision: number;
+  readonly deleted: boolean;
+  readonly error: CairnError | null;
+}
+
+export interface PutOptions {
+  readonly ttlSeconds?: number;
+  readonly expiresAtMs?: number;
+  readonly contentType?: string;
+  readonly condition?: Condition | null;
+}
+
+type Bytes = string | Uint8Array;
+
+export function putOf(partitionCount: number, key: Bytes, value: Bytes, wishes: PutOptions = {}): Put {
+  const { ttlSeconds = 0, expiresAtMs = 0, contentType = '', condition = null } = wishes;
+  const expiry = { ttlSeconds, expiresAtMs };
+  return {
+    kind: 'put',
+    key: hashKey(bytesOf(key), partitionCount),
+    value: bytesOf(value),
+    contentType,
+    expiry,
+    condition,
+  };
+}
+
+export function putOperation(partitionCount: number, key: Bytes, value: Bytes): BatchOperation {
+  return plainPut(hashKey(bytesOf(key), partitionCount), bytesOf(value));
+}
+
+export function deletionOf(partitionCount: number, key: Bytes): BatchOperation {
+  return { kind: 'delete', key: hashKey(bytesOf(key), partitionCount), condition: null };
+}
+
+export function write(target: WriteTarget, command: Command): Promise<Outcome> {
+  return new Promise((resolve) => target.write(command, resolve));
+}
+
+/** Gives everything that is written to the target this name, as the client does (client/session-slots.ts). */
+export function named(target: WriteTarget, { client, slot, sequence, repeated }: WriteName): WriteTarget {
+  const retry: Retry = {
+    by: 'session',
+    client: Buffer.from(client).toString('latin1'),
+    slot,
+    sequence,
+    isRepeated: repeated,
+  };
+  return {
+    partitionCount: target.partitionCount,
+    write: (command, done) => target.write({ ...command, retry }, done),
+  };
+}
+
+/** Gives what is written to the target this Idempotency-Key. */
+export function keyed(target: WriteTarget, key: string): WriteTarget {
+  return {
+    partitionCount: target.partitionCount,
+    write: (command, done) => target.write(withRetry(command, key), done),
+  };
+}
+
+export function put(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutOptions = {}): Promise<Written> {
+  return write(target, putOf(target.partitionCount, key, value, wishes)).then(written);
+}
+
+/** Does the same as `put` of JSON with a merge patch that is not an object. */
+export function mergeWhole(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutOptions = {}): Promise<Written> {
+  const { value: patch, key: placed, expiry, condition } = putOf(target.partitionCount, key, value, wishes);
+  return write(target, { kind: 'patch', format: 'merge', key: placed, patch, expiry, condition }).then(written);
+}
+
+export function remove(target: WriteTarget, name: Bytes, condition: Condition | null = null): Promise<Written> {
+  const key = hashKey(bytesOf(name), target.partitionCount);
+  return write(target, { kind: 'delete', key, condition }).then(written);
+}
+
+export async function batch(
+  target: WriteTarget,
+  operations: readonly BatchOperation[],
+  mayShare = false,
+): Promise<readonly Written[]> {
+  const outcome = await write(target, { kind: 'batch', operations, ...(mayShare && { mayShare }) });
+  if (outcome instanceof CairnError) throw outcome;
+  return outcome.results!.map(written);
+}
+
+export function written(outcome: Outcome): Written {
+  if (outcome instanceof CairnError) return { code: outcome.code, revision: 0, deleted: false, error: outcome };
+  return { code: 'ok', revision: outcome.revision, deleted: outcome.deleted ?? false, error: null };
+}
+
+function bytesOf(bytes: Bytes): Uint8Array {
+  return typeof bytes === 'string' ? Buffer.from(bytes) : bytes;
+}

@@ -1,0 +1,208 @@
+// Cairn has role-based access control (RBAC): users have roles, and roles give rights on key
+// prefixes. Every node must enforce a change, though none may ask another one per request. So
+// users, roles and tokens are one cluster setting. The leader of the meta group checks the caller's
+// right again and stores a change by compare-and-swap. A barrier then waits until all nodes have
+// applied it. authenticator.ts enforces the setting, and freshness.ts bounds how stale it can be.
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
+import { revisionToMs } from '../../base/times.js';
+import { requireFeature, type Feature } from '../../base/versions.js';
+import { barrier } from '../../replication/cluster/barrier.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
+import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.js';
+import type { Timer } from '../../ports/clock.js';
+import type { SyncDisk } from '../../ports/disk.js';
+import {
+  AUTH_CONFIG,
+  changed,
+  hasLongSubject,
+  isOwn,
+  type AccessChange,
+  type AuthConfig,
+  type SigningKey,
+} from './auth-config.js';
+import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
+import { Freshness } from './freshness.js';
+import { rotateKeys } from './key-rotation.js';
+import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
+import type { ClusterRight } from './roles.js';
+import { UsersMark } from './users-mark.js';
+
+/** By default no client needs a token, until the cluster turns authentication on. */
+export type AccessConfig = Partial<Pick<AuthenticatorOptions, 'isForced' | 'maxAgeMs' | 'foreign'>>;
+
+export interface AccessOptions extends ClusterContext {
+  readonly settings: Settings;
+  readonly clusterId: string;
+  readonly disk: { readonly blocking: SyncDisk };
+  readonly dataDir: string;
+  /** This node has not received the cluster's settings yet. */
+  readonly isJoining: boolean;
+  readonly access?: AccessConfig;
+}
+
+/** A change that was stored. */
+export interface Stored {
+  readonly epoch: number;
+  /** Nodes that have not confirmed it. They follow, or refuse requests after `--auth-max-age`. */
+  readonly pending: readonly string[];
+}
+
+const DEFAULTS = { isForced: false, maxAgeMs: 60_000, foreign: null };
+const ASK_MS = 2000;
+/** How long a change waits for the nodes. */
+const KNOWN_MS = 1000;
+/** Earlier releases could not restore a role with one of these rights. */
+const FEATURES_OF_RIGHTS: Partial<Record<ClusterRight, Feature>> = {
+  feeds: 'feeds',
+  mirror: 'mirrors',
+  standby: 'mirrors',
+};
+
+/** Changes of users, roles and tokens. `Authenticator` says what they allow. */
+export class Access {
+  readonly known: Authenticator;
+  readonly #options: AccessOptions;
+  readonly #endpoint: RpcEndpoint<AccessRequest, AccessResponse>;
+  readonly #setting: Setting<AuthConfig>;
+  readonly #freshness: Freshness;
+  #keyRotation: Timer | null = null;
+
+  private constructor(options: AccessOptions, setting: Setting<AuthConfig>, known: Authenticator) {
+    this.known = known;
+    this.#options = options;
+    this.#setting = setting;
+    this.#endpoint = new RpcEndpoint(options, ACCESS, ASK_MS, (request) => this.handle(request));
+    this.#freshness = new Freshness({ ...options, setting, known });
+  }
+
+  /** Reads the users and roles that this node has, and follows their changes. */
+  static async open(options: AccessOptions): Promise<Access> {
+    const { host, clock, clusterId, settings, disk, dataDir, logger } = options;
+    const known = new Authenticator({
+      ...DEFAULTS,
+      ...options.access,
+      clusterId,
+      isBehind: isSettingInTail(host.meta, AUTH_CONFIG) || options.isJoining,
+      // Tokens expire by the cluster's time. A node whose clock is ahead would refuse all logins.
+      clock: { wallMs: () => host.clusterClocks.wallMs, monotonicMs: () => clock.monotonicMs() },
+    });
+    const mark = new UsersMark(disk.blocking, dataDir, logger);
+    const setting = await settings.open(AUTH_CONFIG, (config) => {
+      if (config.users.length > 0) mark.set();
+      known.changed(config);
+    });
+    // If a table or the end of the log is lost, the node must not conclude that there are no users.
+    if (mark.isSet && !known.hasUsers) known.forgot(setting.isUnreadable);
+    return new Access(options, setting, known);
+  }
+
+  start(): void {
+    this.#freshness.start();
+    this.#keyRotation = rotateKeys(this.#options, this);
+  }
+
+  close(): void {
+    this.#freshness.close();
+    this.#keyRotation?.cancel();
+  }
+
+  /** The newest set, as linearizable reads are. */
+  async latest(): Promise<AuthConfig | null> {
+    return this.#setting.read();
+  }
+
+  /** Throws `read_only` on a mirror, which has its users from its source. */
+  refuseOnMirror(): void {
+    this.#setting.refuseOnMirror();
+  }
+
+  /** Throws `read_only` on an edge, which can neither compare a password nor sign a token. */
+  refuseOnEdge(): void {
+    const { settings } = this.#options;
+    if (settings.role.isEdge) settings.refuseOnMirror('a login with a password');
+  }
+
+  /** Resolves when it is stored, and all nodes know it or `KNOWN_MS` have passed. */
+  async change(by: Principal, change: AccessChange): Promise<Stored> {
+    this.refuseOnMirror();
+    if (change.what === 'user' && hasLongSubject(change.name)) {
+      const what = 'a user name with a space or more than 100 characters behind its "#"';
+      requireFeature(this.#options.features, 'long-subjects', what);
+    }
+    for (const rule of change.what === 'role' ? change.role.allow : []) {
+      for (const right of 'cluster' in rule ? rule.cluster : []) {
+        const feature = FEATURES_OF_RIGHTS[right];
+        if (feature !== undefined) requireFeature(this.#options.features, feature, `the right "${right}"`);
+      }
+    }
+    if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
+    const request = { kind: 'change', by: userField(by)!, roles: rolesField(by), change } as const;
+    const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => ({ ...request, epoch }));
+    return { epoch, pending: bugPlanted('access-answered-early') ? [] : await this.#pendingNodes(epoch) };
+  }
+
+  /**
+   * A node that knows of no users goes on serving when it hears nothing, so that a cluster without
+   * authentication can be read without a quorum. So it must have heard of them before anonymous
+   * clients are refused.
+   */
+  async #mustAllKnowUsers(): Promise<void> {
+    const set = await this.latest();
+    if (set === null || set.isEnabled || bugPlanted('access-enabled-unheard')) return;
+    const missing = await this.#pendingNodes(set.epoch);
+    if (missing.length === 0) return;
+    const nodes = missing.join(', ');
+    const text = `expected every node to confirm that it knows the users; ${nodes} has not, and could admit anonymous clients`;
+    const advice =
+      'try again when it runs and reaches the others, or if it is gone for good, remove it with `cairn node remove`';
+    throw new CairnError('access_refused', `${text}; ${advice}`);
+  }
+
+  /** The nodes that do not know these rights after `KNOWN_MS`. */
+  async #pendingNodes(epoch: number): Promise<readonly string[]> {
+    const { nodeId, others, clock, roundTrips } = this.#options;
+    const timeoutMs = KNOWN_MS + 2 * roundTrips.longestMs;
+    const { pending } = await barrier(clock, [nodeId, ...others()], timeoutMs, async (node, leftMs) => {
+      const known = await this.#endpoint.call(node, { kind: 'known' }, leftMs);
+      if (known.epoch < epoch) throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} yet`);
+    });
+    return pending;
+  }
+
+  /** Answers another node, or this one. */
+  async handle(request: AccessRequest): Promise<AccessResponse> {
+    if (request.kind === 'known') return { epoch: this.known.epoch, ageMs: this.known.ageMs };
+    const { by, roles, change, epoch } = request;
+    const set = await this.#setting.compareAndSwap(epoch, (current) => {
+      // The other node may not have heard that this user has lost its rights.
+      const identity = by === '' ? null : this.known.ofUser(principalOf(by, roles));
+      const refusal = isOwn(by, change, current) ? identity?.refusal() : identity?.clusterRefusal('admin');
+      if (refusal) throw refusal;
+      return changed(current, change, this.#nowMs);
+    });
+    return { epoch: set?.epoch ?? 0 };
+  }
+
+  /**
+   * The lower of two clocks. Revisions stay ahead after a node alone had a wrong clock. The wall
+   * clock may be wrong until this node has heard those of others.
+   */
+  get #nowMs(): number {
+    const { host } = this.#options;
+    return Math.min(revisionToMs(host.now()), host.clusterClocks.wallMs);
+  }
+
+  newKey(): SigningKey {
+    return { id: this.randomText(6), seed: this.randomText(32), createdAtMs: this.#options.clock.wallMs() };
+  }
+
+  /** Random bytes in base64url. */
+  randomText(length: number): string {
+    const bytes = new Uint8Array(length);
+    this.#options.random.fill(bytes);
+    return Buffer.from(bytes).toString('base64url');
+  }
+}

@@ -1,0 +1,347 @@
+import { CairnError } from '../../base/errors.js';
+import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
+import { Grants } from './grants.js';
+import { ADMIN_ROLE, type Role } from './roles.js';
+
+export interface User {
+  readonly name: string;
+  /**
+   * Its hash; '' for users that can't log in, as they have certificates or tokens of an external
+   * issuer.
+   */
+  readonly password: string;
+  readonly roles: readonly string[];
+  /**
+   * The epoch in which the user or its password was set. Logins from before don't count any more.
+   */
+  readonly since: number;
+}
+
+/** A token for a program, which an administrator has made. Those of logins are not listed. */
+export interface ListedToken {
+  readonly id: string;
+  readonly user: string;
+  /** What it is for. */
+  readonly note: string;
+  readonly createdAtMs: number;
+  readonly expiresAtMs: number;
+}
+
+interface RevokedLogin {
+  readonly id: string;
+  readonly expiresAtMs: number;
+  /** Who has revoked it as the own one. */
+  readonly user?: string;
+}
+
+/** The cluster signs tokens with the newest key, and accepts those of all. */
+export interface SigningKey {
+  readonly id: string;
+  /** 32 bytes in base64url, from which the Ed25519 key follows. */
+  readonly seed: string;
+  readonly createdAtMs: number;
+}
+
+/** A key of another cluster whose tokens count here: of the source, or of an earlier source. */
+export interface TrustedKey {
+  readonly id: string;
+  /** `iss` of its tokens. */
+  readonly issuer: string;
+  /** 32 bytes in base64url. */
+  readonly publicKey: string;
+  /** When its last listed token has expired. It is set at the first rotation after a promotion. */
+  readonly untilMs?: number;
+}
+
+/** Who may do what in the cluster: a cluster setting. */
+export interface AuthConfig {
+  /** Rises with each change. */
+  readonly epoch: number;
+  /** Requests need a token. */
+  readonly isEnabled: boolean;
+  readonly users: readonly User[];
+  readonly roles: readonly Role[];
+  readonly tokens: readonly ListedToken[];
+  /** Logins that were revoked before their end. */
+  readonly revoked: readonly RevokedLogin[];
+  /** The newest at the end. An edge has none. */
+  readonly keys: readonly SigningKey[];
+  /** The member is absent unless the cluster is a mirror, or was one. */
+  readonly trusted?: readonly TrustedKey[];
+}
+
+/** One change. It names the state that is wanted, so that it is safe to repeat. */
+export type AccessChange =
+  /** The first administrator, or with `isReset` a new password for one. */
+  | {
+      readonly what: 'administrator';
+      readonly name: string;
+      readonly password: string;
+      readonly isReset: boolean;
+      readonly key: SigningKey;
+    }
+  | {
+      readonly what: 'user';
+      readonly name: string;
+      /** Without one the user keeps its own. */
+      readonly password?: string;
+      readonly roles?: readonly string[];
+      /** `since` of the user whose password was compared. */
+      readonly knownSince?: number;
+    }
+  | { readonly what: 'role'; readonly role: Role }
+  | { readonly what: 'token'; readonly token: ListedToken }
+  | { readonly what: 'no-user' | 'no-role'; readonly name: string }
+  /**
+   * `expiresAtMs`: when a login ends at the latest, and can be forgotten. Earlier versions need
+   * `nowMs`.
+   */
+  | ({ readonly what: 'no-token'; readonly nowMs: number } & RevokedLogin)
+  | { readonly what: 'enabled'; readonly isEnabled: boolean }
+  /** With `isOnly` all earlier tokens end. */
+  | { readonly what: 'key'; readonly key: SigningKey; readonly isOnly: boolean };
+
+const DAY_MS = 24 * 3_600_000;
+export const LOGIN_MS: number = DAY_MS / 2;
+export const MAX_TOKEN_MS: number = 366 * DAY_MS;
+const MAX_USERS = 1000;
+const MAX_ROLES = 256;
+const MAX_TOKENS = 2000;
+const MAX_TOKENS_OF_USER = 100;
+const MAX_REVOKED = 5000;
+const MAX_REVOKED_OF_USER = 250;
+/** Every node keeps the document in memory, and each change writes all of it. */
+const MAX_BYTES = 1 << 20;
+/** How the ids of listed tokens begin, and those of logins. */
+export const LISTED = 't-';
+export const LOGGED_IN = 'l-';
+
+/**
+ * `iss` and `sub` of an external issuer's token: `https://login.example#ann`. OpenID Connect allows
+ * 255 in `sub`.
+ */
+export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}$/;
+/** The part of these names that cluster version 5 can store. */
+const SHORT_FOREIGN_USER_NAME = /^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
+
+const NOBODY: AuthConfig = { epoch: 0, isEnabled: false, users: [], roles: [], tokens: [], revoked: [], keys: [] };
+
+/** Whether a user can be stored under this name only with the feature `long-subjects`. */
+export function hasLongSubject(name: string): boolean {
+  return FOREIGN_USER_NAME.test(name) && !SHORT_FOREIGN_USER_NAME.test(name);
+}
+
+/** Whether every user may do this: change the own password, and make and revoke the own tokens. */
+export function isOwn(user: string, change: AccessChange, set: AuthConfig | null): boolean {
+  switch (change.what) {
+    case 'user':
+      return change.name === user && change.password !== undefined && change.roles === undefined;
+    case 'token':
+      return change.token.user === user;
+    case 'no-token':
+      // The node that got the request has compared the id of a login.
+      return !change.id.startsWith(LISTED) || set?.tokens.find(({ id }) => id === change.id)?.user === user;
+    default:
+      return false;
+  }
+}
+
+/**
+ * Returns null if nothing changes. Throws a CairnError if the change is not possible. `nowMs`: by
+ * the clocks of most nodes. What has expired is removed, and that of one node may be wrong.
+ */
+export function changed(current: AuthConfig | null, change: AccessChange, nowMs: number): AuthConfig | null {
+  const set = current ?? NOBODY;
+  const next = applied(set, change, nowMs);
+  if (next === null) return null;
+  for (const [name, found, most] of [
+    ['users', next.users.length, MAX_USERS],
+    ['roles', next.roles.length, MAX_ROLES],
+    ['tokens', next.tokens.length, MAX_TOKENS],
+    ['revoked logins', next.revoked.length, MAX_REVOKED],
+    ['bytes of users, roles and tokens', JSON.stringify(next).length, MAX_BYTES],
+  ] as const) {
+    if (found > most) throw new CairnError('too_large', `expected at most ${most} ${name}, found ${found}`);
+  }
+  if (set.users.length > 0 && !hasAdministrator(next)) {
+    throw new CairnError('access_refused', 'expected an administrator to remain, found none after this change');
+  }
+  return { ...next, epoch: set.epoch + 1 };
+}
+
+function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConfig | null {
+  switch (change.what) {
+    case 'administrator':
+      return withAdministrator(set, change);
+    case 'user':
+      return withUser(set, change);
+    case 'role': {
+      const { role } = change;
+      const known = set.roles.find(({ name }) => name === role.name);
+      if (known !== undefined && JSON.stringify(known) === JSON.stringify(role)) return null;
+      return { ...set, roles: byName([...set.roles.filter((each) => each !== known), role]) };
+    }
+    case 'token': {
+      const { token } = change;
+      if (set.tokens.some(({ id }) => id === token.id)) return null;
+      mustHave('user', set.users, token.user);
+      const valid = set.tokens.filter(({ expiresAtMs }) => expiresAtMs > nowMs);
+      if (valid.filter(({ user }) => user === token.user).length >= MAX_TOKENS_OF_USER) {
+        const text = `expected at most ${MAX_TOKENS_OF_USER} tokens of user "${token.user}"; revoke some first`;
+        throw new CairnError('access_refused', text);
+      }
+      return { ...set, tokens: [...valid, token] };
+    }
+    case 'no-user': {
+      const { name } = change;
+      if (!set.users.some((user) => user.name === name)) return null;
+      return {
+        ...set,
+        users: set.users.filter((user) => user.name !== name),
+        tokens: set.tokens.filter(({ user }) => user !== name),
+      };
+    }
+    case 'no-role': {
+      const { name } = change;
+      if (!set.roles.some((role) => role.name === name)) return null;
+      const owner = set.users.find(({ roles }) => roles.includes(name));
+      if (owner !== undefined) {
+        throw new CairnError(
+          'access_refused',
+          `user "${owner.name}" has the role "${name}"; take it from all users first`,
+        );
+      }
+      return { ...set, roles: set.roles.filter((role) => role.name !== name) };
+    }
+    case 'no-token':
+      return withoutToken(set, change, nowMs);
+    case 'enabled':
+      if (change.isEnabled && set.users.length === 0) throw noAdministrator();
+      return set.isEnabled === change.isEnabled ? null : { ...set, isEnabled: change.isEnabled };
+    case 'key': {
+      const { key, isOnly } = change;
+      if (set.keys.some(({ id }) => id === key.id)) return null;
+      const keys = [...(isOnly ? [] : keptKeys(set.keys, nowMs)), key];
+      return { ...set, keys, ...(set.trusted && { trusted: isOnly ? [] : keptTrust(set.trusted, nowMs) }) };
+    }
+  }
+}
+
+/** A key is kept as long as a token may live that it has signed. */
+function keptKeys(keys: readonly SigningKey[], nowMs: number): readonly SigningKey[] {
+  return keys.filter((_, i) => (keys[i + 1]?.createdAtMs ?? nowMs) + MAX_TOKEN_MS > nowMs);
+}
+
+function keptTrust(keys: readonly TrustedKey[], nowMs: number): readonly TrustedKey[] {
+  return keys.map((key) => ({ untilMs: nowMs + MAX_TOKEN_MS, ...key })).filter(({ untilMs }) => untilMs > nowMs);
+}
+
+function withAdministrator(
+  set: AuthConfig,
+  { name, password, isReset, key }: Extract<AccessChange, { what: 'administrator' }>,
+): AuthConfig | null {
+  const known = set.users.find((user) => user.name === name);
+  // The answer to the first attempt was lost.
+  if (known?.password === password) return null;
+  if (set.users.length > 0 && !isReset) {
+    throw new CairnError('access_refused', 'this cluster has an administrator already, who can add users');
+  }
+  const roles = [...set.roles.filter((role) => role.name !== ADMIN_ROLE.name), ADMIN_ROLE];
+  const user = {
+    name,
+    password,
+    roles: [...new Set([ADMIN_ROLE.name, ...(known?.roles ?? [])])],
+    since: set.epoch + 1,
+  };
+  return {
+    ...set,
+    users: byName([...set.users.filter((each) => each !== known), user]),
+    roles: byName(roles),
+    keys: set.keys.length > 0 ? set.keys : [key],
+  };
+}
+
+function withUser(
+  set: AuthConfig,
+  { name, password, roles, knownSince }: Extract<AccessChange, { what: 'user' }>,
+): AuthConfig | null {
+  // Otherwise an anonymous client could become an administrator before `cairn init` has run.
+  if (set.users.length === 0) throw noAdministrator();
+  const known = set.users.find((user) => user.name === name);
+  if (knownSince !== undefined && known?.since !== knownSince) {
+    throw new CairnError('unauthenticated', 'the password was changed meanwhile; log in with the new one');
+  }
+  for (const role of roles ?? []) mustHave('role', set.roles, role);
+  const user: User = {
+    name,
+    password: password ?? known?.password ?? '',
+    roles: roles ?? known?.roles ?? [],
+    since: known === undefined || password !== undefined ? set.epoch + 1 : known.since,
+  };
+  const isSame = known !== undefined && user.password === known.password && user.roles.join() === known.roles.join();
+  return isSame ? null : { ...set, users: byName([...set.users.filter((each) => each !== known), user]) };
+}
+
+function withoutToken(
+  set: AuthConfig,
+  { id, expiresAtMs, user }: Extract<AccessChange, { what: 'no-token' }>,
+  nowMs: number,
+): AuthConfig | null {
+  const tokens = set.tokens.filter((token) => token.id !== id);
+  if (tokens.length < set.tokens.length) return { ...set, tokens };
+  // An external issuer may choose ids that look like those of listed tokens.
+  if (set.revoked.some((each) => each.id === id)) return null;
+  const revoked = set.revoked.filter((each) => each.expiresAtMs > nowMs);
+  if (user === undefined) return { ...set, revoked: [...revoked, { id, expiresAtMs }] };
+  const ofOthers = revoked.filter((each) => each.user !== user);
+  if (revoked.length - ofOthers.length < MAX_REVOKED_OF_USER) {
+    return { ...set, revoked: [...revoked, { id, expiresAtMs, user }] };
+  }
+  // One user must not fill the list. To forget a revoked login would make it count again.
+  const known = set.users.find(({ name }) => name === user);
+  if (known === undefined || known.password === '') {
+    const text = `expected at most ${MAX_REVOKED_OF_USER} revoked tokens of user "${user}"; ask an administrator`;
+    throw new CairnError('access_refused', text);
+  }
+  // This ends all logins of the user, so none of them has to be listed.
+  const users = byName([...set.users.filter((each) => each !== known), { ...known, since: set.epoch + 1 }]);
+  return { ...set, users, revoked: ofOthers };
+}
+
+function rolesOf(set: AuthConfig, user: User): readonly Role[] {
+  return set.roles.filter(({ name }) => user.roles.includes(name));
+}
+
+function hasAdministrator(set: AuthConfig): boolean {
+  return set.users.some((user) => new Grants(rolesOf(set, user)).allowsCluster('admin'));
+}
+
+export function noAdministrator(): CairnError {
+  return new CairnError('access_refused', 'there is no administrator yet; `cairn init` makes the first one');
+}
+
+/** Throws `name_not_found`. */
+export function mustHave<T extends { readonly name: string }>(what: string, all: readonly T[], name: string): T {
+  const found = all.find((each) => each.name === name);
+  if (found !== undefined) return found;
+  throw new CairnError('name_not_found', `there is no ${what} "${name}"`);
+}
+
+function byName<T extends { readonly name: string }>(all: readonly T[]): T[] {
+  return [...all].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+export const AUTH_CONFIG: SettingDefinition<AuthConfig> = defineSetting({
+  name: 'access',
+  expected: 'users, roles, tokens and keys',
+  isValid: ({ users, roles, tokens, revoked, keys, trusted = [] }) =>
+    [users, roles, tokens, revoked, keys, trusted].every(Array.isArray),
+  mirrorRefuses: 'a change of users, roles, tokens or keys',
+  // Tokens and signing keys are never in a backup.
+  backup: {
+    members: (config) => ({
+      users: (config?.users ?? []).map(({ name, password, roles }) => ({ name, password, roles })),
+      roles: config?.roles ?? [],
+    }),
+  },
+});

@@ -1,0 +1,347 @@
+// Each request needs authentication and authorization, and can wait for neither a disk nor another
+// node. So this class answers from memory. It verifies a JWT once and caches the identity by the
+// token's text, or takes the user from an mTLS certificate. The grants of the user's roles (RBAC)
+// are cached until the setting changes. If the setting may be stale, it fails closed.
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { rolesField, userField, type Principal } from '../../base/principal.js';
+import type { Clock } from '../../ports/clock.js';
+import { LISTED, type AuthConfig, type User } from './auth-config.js';
+import { externalUser, type ExternalIssuer } from './external-issuer.js';
+import { Grants } from './grants.js';
+import { Identity, type FollowedWatch, type IdentitySource, type Proof } from './identity.js';
+import {
+  ed25519Keys,
+  ed25519PublicKey,
+  issuerOf,
+  parseToken,
+  quoted,
+  refusedToken,
+  signerOf,
+  signToken,
+  type Ed25519Keys,
+  type VerifyingKey,
+} from './jwt.js';
+
+export interface AuthenticatorOptions {
+  readonly clusterId: string;
+  readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
+  /**
+   * This node wants a token although authentication is off in the cluster: anonymous clients can
+   * reach it.
+   */
+  readonly isForced: boolean;
+  /** The node refuses requests when what it knows is older than this. */
+  readonly maxAgeMs: number;
+  readonly foreign: ExternalIssuer | null;
+  /** The node may have known more before it stopped, or has just joined. */
+  readonly isBehind: boolean;
+}
+
+/** A verified token is found by its text. A signature takes 0.1 ms to verify. */
+const MAX_TOKENS = 10_000;
+
+/** Who may do what, as far as this node knows. It answers at once: requests can't wait. */
+export class Authenticator implements IdentitySource {
+  #version = 0;
+  nowMs: number;
+  /** On a mirror, returns the time of its source, by which tokens expire there too. Otherwise null. */
+  sourceNowMs: () => number | null = () => null;
+  readonly #options: AuthenticatorOptions;
+  #set: AuthConfig | null = null;
+  #keys: readonly Ed25519Keys[] = [];
+  /** The keys that verify the tokens of this cluster and of its sources. */
+  #verifying: readonly { readonly issuer: string; readonly key: VerifyingKey }[] = [];
+  /** The keys of the external issuer at the last tick. */
+  #externalKeys: readonly VerifyingKey[] | null = null;
+  readonly #identities = new Map<string, Identity>();
+  /** The identities of users whom other nodes have authenticated. */
+  readonly #users = new Map<Principal, Identity>();
+  /** Caches grants by the names of their roles. */
+  readonly #grants = new Map<string, Grants>();
+  readonly #watches = new Set<FollowedWatch>();
+  /** When the newest set was certainly known here, by the monotonic clock. */
+  #confirmedMs = -Infinity;
+  /** What this node knows does not count, as it may be too old. */
+  #isOld: boolean;
+  #isBehind: boolean;
+  #isDamaged = false;
+
+  constructor(options: AuthenticatorOptions) {
+    this.#options = options;
+    this.nowMs = options.clock.wallMs();
+    this.#isOld = this.#isBehind = options.isBehind;
+  }
+
+  /**
+   * This node has lost what it knew, or can't read it. Nothing counts until the next `confirmed`.
+   */
+  forgot(isDamaged: boolean): void {
+    this.#isBehind = !bugPlanted('access-damage-ignored');
+    this.#isDamaged = isDamaged;
+    this.tick();
+  }
+
+  get version(): number {
+    this.#checkAge();
+    return this.#version;
+  }
+
+  get maxAgeMs(): number {
+    return this.#options.maxAgeMs;
+  }
+
+  get set(): AuthConfig | null {
+    return this.#set;
+  }
+
+  get epoch(): number {
+    return this.#set?.epoch ?? 0;
+  }
+
+  /** The cluster wants tokens. */
+  get isEnabled(): boolean {
+    return this.#set?.isEnabled === true;
+  }
+
+  /**
+   * This node wants tokens. It also does when the cluster may have turned authentication on
+   * meanwhile.
+   */
+  get isRequired(): boolean {
+    this.#checkAge();
+    return this.#options.isForced || this.isEnabled || this.#isOld;
+  }
+
+  /** A call that is about access needs a user as soon as there is one. */
+  needsUser(isAboutAccess: boolean): boolean {
+    return this.isRequired || (isAboutAccess && this.hasUsers);
+  }
+
+  get isForced(): boolean {
+    return this.#options.isForced;
+  }
+
+  get hasUsers(): boolean {
+    return (this.#set?.users.length ?? 0) > 0;
+  }
+
+  /** Takes a newer version of the setting. */
+  changed(set: AuthConfig): void {
+    this.#set = set;
+    const known = new Map(this.#keys.map((keys) => [keys.verifying.id, keys]));
+    this.#keys = set.keys.map(({ id, seed }) => known.get(id) ?? ed25519Keys(id, Buffer.from(seed, 'base64url')));
+    const own = issuerOf(this.#options.clusterId);
+    this.#verifying = [
+      ...this.#keys.map(({ verifying }) => ({ issuer: own, key: verifying })),
+      ...(set.trusted ?? []).map(({ id, issuer, publicKey }) => ({ issuer, key: ed25519PublicKey(id, publicKey) })),
+    ];
+    this.#invalidate();
+  }
+
+  /** The newest set was known here at this moment of the monotonic clock. */
+  confirmed(atMs: number): void {
+    this.#confirmedMs = Math.max(this.#confirmedMs, atMs);
+    this.#isBehind = this.#isDamaged = false;
+    this.tick();
+  }
+
+  /** How long ago this node certainly had the newest setting, or null if it never had. */
+  get ageMs(): number | null {
+    const ageMs = this.#options.clock.monotonicMs() - this.#confirmedMs;
+    return ageMs === Infinity ? null : ageMs;
+  }
+
+  /** Call it every second. Tokens end by this. */
+  tick(): void {
+    const { clock, foreign } = this.#options;
+    this.nowMs = this.sourceNowMs() ?? clock.wallMs();
+    const externalKeys = foreign?.keys() ?? null;
+    // Before authentication is turned on, every node knows that there are users.
+    const isOld = this.#isBehind || this.#isOverdue;
+    if (isOld !== this.#isOld || externalKeys !== this.#externalKeys) {
+      this.#isOld = isOld;
+      this.#externalKeys = externalKeys;
+      this.#invalidate();
+    } else this.#checkWatches();
+  }
+
+  get #isOverdue(): boolean {
+    const { clock, maxAgeMs } = this.#options;
+    return this.hasUsers && clock.monotonicMs() - this.#confirmedMs > maxAgeMs;
+  }
+
+  /** A process that was paused must not serve requests before its next tick. */
+  #checkAge(): void {
+    if (!this.#isOld && this.#isOverdue) this.tick();
+  }
+
+  #invalidate(): void {
+    this.#version++;
+    this.#grants.clear();
+    this.#checkWatches();
+  }
+
+  follow(watch: FollowedWatch): void {
+    this.#watches.add(watch);
+    this.#check(watch);
+  }
+
+  /** Why a client that has not said who it is may do nothing now, or null. */
+  strangerRefusal(isAboutAccess = false): CairnError | null {
+    if (!this.needsUser(isAboutAccess)) return null;
+    if (this.#isOld) return this.#tooOld();
+    const reason = this.isRequired ? 'authentication was turned on' : 'there is an administrator now';
+    return new CairnError('unauthenticated', `${reason}; connect again with a token`);
+  }
+
+  #checkWatches(): void {
+    for (const watch of this.#watches) this.#check(watch);
+  }
+
+  #check(followed: FollowedWatch): void {
+    const refusal = followed.watch.isClosed ? null : followed.refusal();
+    if (refusal !== null) followed.watch.end(refusal);
+    if (followed.watch.isClosed) this.#watches.delete(followed);
+  }
+
+  // --- Identities.
+
+  /** Throws `unauthenticated`. `token` is '' when the request had none. */
+  identify(token: string): Identity {
+    const known = this.#identities.get(token);
+    if (known !== undefined) return known;
+    const identity = this.#verify(token);
+    if (this.#identities.size === MAX_TOKENS) this.#identities.delete(this.#identities.keys().next().value!);
+    this.#identities.set(token, identity);
+    return identity;
+  }
+
+  #verify(text: string): Identity {
+    // The key that has signed it may be newer than what this node knows.
+    if (this.#isOld) throw this.#tooOld();
+    if (text === '') throw this.#noToken();
+    const { clusterId, foreign } = this.#options;
+    const token = parseToken(text);
+    const { iss, sub, jti: tokenId, exp, since } = token.claims;
+    if (iss === foreign?.issuer) return new Identity(this, ...externalUser(foreign, token, this.nowMs));
+    const keys = this.#verifying.flatMap(({ issuer, key }) => (issuer === iss ? [key] : []));
+    if (keys.length === 0 && iss !== issuerOf(clusterId)) {
+      const expected = `expected a token of this cluster${foreign === null ? '' : ' or of --jwt-issuer'}`;
+      throw refusedToken(`${expected}, found one of ${iss.startsWith(issuerOf('')) ? 'another cluster' : quoted(iss)}`);
+    }
+    const signer = signerOf(token, keys, true);
+    if (signer === null || tokenId === undefined) {
+      throw refusedToken(
+        'expected a signature of a key of this cluster, found another one; the keys may have been replaced',
+      );
+    }
+    const proof = { tokenId, expiresAtMs: exp * 1000, keyId: signer.id };
+    return new Identity(this, sub, since === undefined ? proof : { ...proof, since });
+  }
+
+  /** Why the node refuses all requests that need a token, or null. */
+  get problem(): CairnError | null {
+    this.#checkAge();
+    return this.#isOld ? this.#tooOld() : null;
+  }
+
+  #tooOld(): CairnError {
+    const seconds = Math.round(this.#options.maxAgeMs / 1000);
+    if (this.#isDamaged) {
+      const text = 'this node can not read who may do what, as one of its tables is damaged: see its log';
+      return new CairnError('unavailable', text);
+    }
+    const text =
+      this.#confirmedMs === -Infinity
+        ? 'this node has just started and does not know the rights of users yet; retry'
+        : `this node has not heard of changes of rights for more than ${seconds} s (--auth-max-age); ask another node`;
+    return new CairnError('unavailable', text);
+  }
+
+  #noToken(): CairnError {
+    const expected = 'expected a token in the header Authorization (Bearer ...), found none';
+    if (this.hasUsers) return new CairnError('unauthenticated', expected);
+    const hint = 'there is no administrator yet: `cairn init` on the machine of a node makes the first one';
+    return new CairnError('unauthenticated', `${expected}; ${hint}`);
+  }
+
+  /** Whether this node takes roles from the tokens of this user's issuer. */
+  takesClaimsOf(user: string): boolean {
+    const { foreign } = this.#options;
+    return foreign?.rolesClaim !== undefined && user.startsWith(`${foreign.issuer}#`);
+  }
+
+  /** A user whom a certificate names. */
+  ofCertificate(user: string, expiresAtMs: number): Identity {
+    return new Identity(this, user, { tokenId: '', expiresAtMs });
+  }
+
+  /** A user whom another node has checked. */
+  ofUser(principal: Principal): Identity {
+    let identity = this.#users.get(principal);
+    if (identity === undefined) {
+      if (this.#users.size === MAX_TOKENS) this.#users.clear();
+      const roles = rolesField(principal)?.split(' ');
+      identity = new Identity(this, userField(principal)!, {
+        tokenId: '',
+        expiresAtMs: Infinity,
+        ...(roles && { roles }),
+      });
+      this.#users.set(principal, identity);
+    }
+    return identity;
+  }
+
+  grantsOf(name: string, proof: Proof): Grants {
+    const set = this.#set;
+    if (this.#isOld) throw this.#tooOld();
+    const user = set?.users.find((each) => each.name === name);
+    const roles =
+      set?.roles.filter((role) => user?.roles.includes(role.name) || proof.roles?.includes(role.name)) ?? [];
+    if (set === null || (user === undefined && roles.length === 0)) throw noUser(name, proof);
+    const reason = whyEnded(set, user, proof);
+    if (reason !== null) throw refusedToken(reason);
+    const names = roles.map((role) => role.name).join(' ');
+    let grants = this.#grants.get(names);
+    if (grants === undefined) {
+      if (this.#grants.size === MAX_TOKENS) this.#grants.clear();
+      this.#grants.set(names, (grants = new Grants(roles)));
+    }
+    return grants;
+  }
+
+  /** A token for a user, signed with the newest key. Throws `unavailable` if there is none. */
+  tokenFor(user: string, tokenId: string, expiresAtMs: number, since?: number): string {
+    const keys = this.#keys.at(-1);
+    if (keys === undefined) throw new CairnError('unavailable', 'this node does not know the keys of the cluster yet');
+    return signToken(keys, {
+      iss: issuerOf(this.#options.clusterId),
+      sub: user,
+      jti: tokenId,
+      exp: Math.floor(expiresAtMs / 1000),
+      ...(since !== undefined && { since }),
+    });
+  }
+}
+
+function noUser(name: string, { roles }: Proof): CairnError {
+  const claim =
+    roles === undefined ? '' : `, and the token names none of its roles (--jwt-roles-claim): found ${quoted(roles)}`;
+  return new CairnError('unauthenticated', `there is no user "${name}" in this cluster${claim}`);
+}
+
+/** Why a token that was verified does not count any more, or null. */
+function whyEnded(set: AuthConfig, user: User | undefined, { tokenId, since, keyId, isSigned }: Proof): string | null {
+  if (isSigned?.() === false) return 'its issuer has withdrawn the key that signed it';
+  if (keyId !== undefined && ![...set.keys, ...(set.trusted ?? [])].some(({ id }) => id === keyId))
+    return 'it was revoked, as the keys of the cluster were replaced';
+  // An external issuer may choose any ids.
+  if (keyId !== undefined && tokenId.startsWith(LISTED)) {
+    return set.tokens.some((token) => token.id === tokenId && token.user === user?.name) ? null : 'it was revoked';
+  }
+  if (since !== undefined && since !== user?.since && !bugPlanted('access-old-login-counts')) {
+    return 'the password has changed, or all logins of the user were revoked';
+  }
+  return set.revoked.some(({ id }) => id === tokenId) ? 'it was revoked' : null;
+}

@@ -1,0 +1,108 @@
+// A node checks rights against its own copy of the users and roles. If it is cut off, it would
+// accept a revoked token for ever. So the copy is a lease with bounded staleness: a linearizable
+// read of the setting renews it, and after `--auth-max-age` without one the node refuses requests
+// (rule rights-have-bounded-staleness).
+import { CairnError } from '../../base/errors.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { Setting } from '../../replication/cluster/settings.js';
+import { succeedsWithin } from '../../ports/backoff.js';
+import type { Timer } from '../../ports/clock.js';
+import type { AuthConfig } from './auth-config.js';
+import type { Authenticator } from './authenticator.js';
+import { ACCESS } from './requests.js';
+
+export interface FreshnessOptions extends Pick<ClusterContext, 'clock' | 'others' | 'ask'> {
+  readonly setting: Pick<Setting<AuthConfig>, 'latest'>;
+  readonly known: Authenticator;
+}
+
+const TICK_MS = 1000;
+/** The tick while the node refuses requests because its copy may be stale. */
+const HURRIED_TICK_MS = 50;
+const MAX_PAUSE_MS = 400;
+/**
+ * A node confirms its copy this often, or four times per `--auth-max-age` if that is more often.
+ */
+const CONFIRM_MS = 5000;
+/** The timeout of one confirmation. The leader may change, and never respond. */
+const ROUND_MS = 1000;
+
+/** Confirms regularly that this node has applied all changes of users, roles and tokens. */
+export class Freshness {
+  readonly #options: FreshnessOptions;
+  #timer: Timer | null = null;
+  #confirmedMs = -Infinity;
+  #isConfirming = false;
+  /** The pause after a round that fails. */
+  #pauseMs = HURRIED_TICK_MS;
+  /** Counts the calls to other nodes, which are asked in turn. */
+  #peerCalls = 0;
+  #isClosed = false;
+
+  constructor(options: FreshnessOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#tick();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+  }
+
+  #tick(): void {
+    if (this.#isClosed) return;
+    const { known } = this.#options;
+    known.tick();
+    this.#confirm();
+    this.#tickIn(known.problem === null ? TICK_MS : HURRIED_TICK_MS);
+  }
+
+  #tickIn(delayMs: number): void {
+    if (this.#isClosed) return;
+    this.#timer?.cancel();
+    this.#timer = this.#options.clock.setTimer(delayMs, () => this.#tick());
+  }
+
+  /** A ReadIndex round of the meta group shows that this node has applied all changes. */
+  #confirm(): void {
+    const { clock, known, setting } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#isConfirming || nowMs - this.#confirmedMs < Math.min(CONFIRM_MS, known.maxAgeMs / 4)) return;
+    this.#isConfirming = true;
+    void succeedsWithin(clock, setting.latest(), ROUND_MS).then((isConfirmed) => {
+      this.#isConfirming = false;
+      if (isConfirmed) {
+        this.#confirmedMs = nowMs;
+        this.#pauseMs = HURRIED_TICK_MS;
+        known.confirmed(nowMs);
+        return;
+      }
+      void this.#confirmThroughPeer();
+      // Retry soon, before the cached roles pass `--auth-max-age`. Back off, so that retries do not
+      // overload a slow link.
+      if (known.hasUsers) this.#tickIn(this.#pauseMs);
+      this.#pauseMs = Math.min(2 * this.#pauseMs, MAX_PAUSE_MS);
+    });
+  }
+
+  /**
+   * Another node may reach the leader of the meta group when this one can't. If this node refused
+   * all requests then, the partitions that it leads would take no writes.
+   */
+  async #confirmThroughPeer(): Promise<void> {
+    const { clock, known, others, ask } = this.#options;
+    const nodes = others();
+    if (!known.hasUsers || nodes.length === 0) return;
+    const askedMs = clock.monotonicMs();
+    try {
+      const node = nodes[this.#peerCalls++ % nodes.length]!;
+      const { epoch, ageMs = null } = await ask(ACCESS, node, { kind: 'known' }, ROUND_MS);
+      if (ageMs !== null && known.epoch >= epoch) known.confirmed(askedMs - ageMs);
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+    }
+  }
+}

@@ -1,0 +1,183 @@
+import { CairnError } from '../../base/errors.js';
+import { compareBytes } from '../../base/bytes.js';
+import { successorOfPrefix, type KeyRange as KeyBounds } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { principalOf, type Principal } from '../../base/principal.js';
+import type { Service } from '../service/service.js';
+import type { Watch } from '../watch/watch.js';
+import type { Grants, KeyRange } from './grants.js';
+import { GuardedService } from './guarded-service.js';
+import type { RateLimit } from './rate-limits.js';
+import type { ClusterRight, KeyRight, Role } from './roles.js';
+
+const EXPIRED = new CairnError('unauthenticated', 'the token or certificate has expired; log in with a new one');
+const NO_ROLE = ': none of its roles allows it';
+
+/** How an identity was proved, and so for how long it counts. */
+export interface Proof {
+  /** The id of the token; '' for a certificate, and for a request that another node has checked. */
+  readonly tokenId: string;
+  /** When the proof expires by the wall clock, or Infinity if it does not. */
+  readonly expiresAtMs: number;
+  /** `since` of the user when it logged in. */
+  readonly since?: number;
+  /** The cluster's key that has signed the token. */
+  readonly keyId?: string;
+  /** Tells whether a current key of the external issuer has signed the token. */
+  readonly isSigned?: () => boolean;
+  /**
+   * Names of roles that a token of an external issuer gives, beside the stored ones. The cluster
+   * may not have them all.
+   */
+  readonly roles?: readonly string[];
+}
+
+/** What an identity depends on. `Authenticator` has it. */
+export interface IdentitySource {
+  /** Rises when an identity has to be looked at again. */
+  readonly version: number;
+  /** The wall clock, a second behind at most. */
+  readonly nowMs: number;
+  /** What the user may do now. Throws `unauthenticated` if the proof does not count any more. */
+  grantsOf(user: string, proof: Proof): Grants;
+  /** Ends a watch when it is not allowed any more. */
+  follow(watch: FollowedWatch): void;
+}
+
+export interface FollowedWatch {
+  readonly watch: Pick<Watch, 'isClosed' | 'end'>;
+  /** Why it is not allowed, or null. */
+  readonly refusal: () => CairnError | null;
+}
+
+/**
+ * A user whose token or certificate was checked. It holds for later requests too, until something
+ * changes.
+ */
+export class Identity {
+  readonly user: string;
+  readonly proof: Proof;
+  readonly #source: IdentitySource;
+  #principal: Principal;
+  #version = -1;
+  #grants: Grants | null = null;
+  #refusal: CairnError | null = null;
+  #guarded: GuardedService | null = null;
+
+  constructor(source: IdentitySource, user: string, proof: Proof) {
+    this.#source = source;
+    this.user = this.#principal = user;
+    this.proof = proof;
+  }
+
+  /** Why it counts for nothing now, or null. */
+  refusal(): CairnError | null {
+    const { version, nowMs } = this.#source;
+    const isKept = this.#grants !== null && bugPlanted('access-old-rights-kept');
+    if (this.#version !== version && !isKept) this.#look(version);
+    // Not kept: a clock that was wrong for a moment must not end the token.
+    return this.#refusal ?? (nowMs >= this.proof.expiresAtMs ? EXPIRED : null);
+  }
+
+  #look(version: number): void {
+    this.#version = version;
+    this.#refusal = null;
+    try {
+      this.#grants = this.#source.grantsOf(this.user, this.proof);
+      const given = this.#grants.roles.map(({ name }) => name).filter((name) => this.proof.roles?.includes(name));
+      this.#principal = principalOf(this.user, given.join(' '));
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      this.#refusal = error;
+    }
+  }
+
+  /** What other nodes need to check its rights again. To be read after `refusal`. */
+  get principal(): Principal {
+    return this.#principal;
+  }
+
+  /** Stored ones and those of its token. To be read after `refusal`. */
+  get roles(): readonly Role[] {
+    return this.#grants?.roles ?? [];
+  }
+
+  /** That of its roles. To be read after `refusal`. */
+  get rateLimit(): RateLimit | null {
+    return this.#grants?.rateLimit ?? null;
+  }
+
+  /**
+   * The keys that it may write, in order. A call that is made of steps looks at them before the
+   * first.
+   */
+  get writable(): KeyBounds[] {
+    if (this.refusal() !== null) return [];
+    return this.#grants!.rangesOf('write').map(({ start, end }) => ({ startKey: start, endKey: end }));
+  }
+
+  /** Why it may not use the key in this way, or null. */
+  keyRefusal(right: KeyRight, bytes: Uint8Array, start = 0, length = bytes.length): CairnError | null {
+    const refusal = this.refusal();
+    if (refusal !== null || this.#grants!.allowsKey(right, bytes, start, length)) return refusal;
+    return this.#forbidden(
+      `may not ${right} the key ${textOf(bytes.subarray(start, start + length))}${NO_ROLE}`,
+      right,
+    );
+  }
+
+  rangeRefusal(right: KeyRight, range: KeyRange): CairnError | null {
+    const refusal = this.refusal();
+    if (refusal !== null || this.#grants!.allowsRange(right, range)) return refusal;
+    return this.#forbidden(`may not ${right} ${rangeText(range)}${NO_ROLE}`, right);
+  }
+
+  clusterRefusal(right: ClusterRight): CairnError | null {
+    const refusal = this.refusal();
+    if (refusal !== null || this.#grants!.allowsCluster(right)) return refusal;
+    return this.#forbidden(`may not do this: none of its roles has the right "${right}"`, right);
+  }
+
+  /** Whether it may know of an index: as an admin, or if it may read some key with the prefix. */
+  maySeeIndex(prefix: Uint8Array): boolean {
+    return this.#isAdminOrHasRightBelow('read', prefix);
+  }
+
+  /** A user who may only write sees the schema too, because the values that the user writes must fit it. */
+  maySeeSchema(prefix: Uint8Array): boolean {
+    return this.#isAdminOrHasRightBelow('read', prefix) || this.#isAdminOrHasRightBelow('write', prefix);
+  }
+
+  #isAdminOrHasRightBelow(right: KeyRight, prefix: Uint8Array): boolean {
+    if (this.refusal() !== null) return false;
+    const behind = successorOfPrefix(prefix);
+    const overlaps = ({ start, end }: KeyRange): boolean =>
+      (behind === null || compareBytes(start, behind) < 0) && (end === null || compareBytes(prefix, end) < 0);
+    return this.#grants!.allowsCluster('admin') || this.#grants!.rangesOf(right).some(overlaps);
+  }
+
+  follow(watch: FollowedWatch): void {
+    this.#source.follow(watch);
+  }
+
+  /** The service as this user may use it. */
+  over(service: Service): GuardedService {
+    if (this.#guarded?.service !== service) this.#guarded = new GuardedService(service, this);
+    return this.#guarded;
+  }
+
+  #forbidden(reason: string, right: string): CairnError {
+    return new CairnError('forbidden', `user "${this.user}" ${reason}`, { extra: { user: this.user, right } });
+  }
+}
+
+function rangeText({ start, end }: KeyRange): string {
+  if (end === null) return start.length === 0 ? 'all keys' : `all keys from ${textOf(start)} on`;
+  const prefixEnd = successorOfPrefix(start);
+  if (prefixEnd !== null && compareBytes(prefixEnd, end) === 0) return `all keys with the prefix ${textOf(start)}`;
+  return `all keys from ${textOf(start)} to ${textOf(end)}`;
+}
+
+function textOf(key: Uint8Array): string {
+  return JSON.stringify(Buffer.from(key.buffer, key.byteOffset, key.length).toString('utf8').slice(0, 200));
+}

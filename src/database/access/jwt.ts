@@ -1,0 +1,179 @@
+import { createPrivateKey, createPublicKey, sign, verify, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { CairnError } from '../../base/errors.js';
+
+/** What a token says (RFC 7519), as far as Cairn reads it. */
+export interface Claims {
+  readonly iss: string;
+  readonly sub: string;
+  readonly aud?: string | readonly string[];
+  readonly jti?: string;
+  /** Seconds since 1970, as the next two. */
+  readonly exp: number;
+  readonly nbf?: number;
+  readonly iat?: number;
+  /** Cairn's own logins carry the `since` of their user. */
+  readonly since?: number;
+}
+
+/** A key that verifies tokens. Its algorithm is fixed: a token can't choose another one. */
+export interface VerifyingKey {
+  readonly id: string;
+  readonly algorithm: keyof typeof ALGORITHMS;
+  readonly key: KeyObject;
+}
+
+/** No others, above all not "none", and none with a secret that both sides share. */
+const ALGORITHMS = {
+  EdDSA: { hash: null, options: {} },
+  ES256: { hash: 'sha256', options: { dsaEncoding: 'ieee-p1363' } },
+  RS256: { hash: 'sha256', options: {} },
+} as const;
+const CLAIM_TYPES: readonly (readonly [name: keyof Claims, type: 'string' | 'number', isRequired: boolean])[] = [
+  ['iss', 'string', true],
+  ['sub', 'string', true],
+  ['exp', 'number', true],
+  ['nbf', 'number', false],
+  ['jti', 'string', false],
+];
+const MIN_RSA_BITS = 2048;
+const MAX_TOKEN_BYTES = 8 << 10;
+const PART = /^[\w-]+$/;
+/** PKCS #8 of an Ed25519 key, up to its 32 bytes. */
+const ED25519_HEAD = Buffer.from('302e020100300506032b657004220420', 'hex');
+
+export interface Ed25519Keys {
+  readonly signing: KeyObject;
+  readonly verifying: VerifyingKey;
+}
+
+export function ed25519Keys(id: string, seed: Uint8Array): Ed25519Keys {
+  const signing = createPrivateKey({ key: Buffer.concat([ED25519_HEAD, seed]), format: 'der', type: 'pkcs8' });
+  return { signing, verifying: { id, algorithm: 'EdDSA', key: createPublicKey(signing) } };
+}
+
+/** The 32 bytes of an Ed25519 public key in base64url. */
+export function publicKeyText({ key }: VerifyingKey): string {
+  return key.export({ format: 'jwk' }).x!;
+}
+
+export function ed25519PublicKey(id: string, x: string): VerifyingKey {
+  return { id, algorithm: 'EdDSA', key: createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' }) };
+}
+
+/** `iss` of a cluster's own tokens. */
+export function issuerOf(clusterId: string): string {
+  return `cairn:${clusterId}`;
+}
+
+export function signToken({ signing, verifying }: Ed25519Keys, claims: Claims): string {
+  const text = `${encode({ alg: 'EdDSA', kid: verifying.id })}.${encode(claims)}`;
+  return `${text}.${sign(null, Buffer.from(text), signing).toString('base64url')}`;
+}
+
+function encode(value: object): string {
+  return Buffer.from(JSON.stringify(value)).toString('base64url');
+}
+
+/** A token that is well formed. Nothing in it counts before `signerOf` has found its key. */
+export interface Token {
+  readonly algorithm: keyof typeof ALGORITHMS;
+  /** `kid` of its header. */
+  readonly keyId: unknown;
+  readonly claims: Claims;
+  readonly text: string;
+}
+
+/** Throws `unauthenticated` with the reason. */
+export function parseToken(text: string): Token {
+  if (text.length > MAX_TOKEN_BYTES) {
+    throw refusedToken(`expected at most ${MAX_TOKEN_BYTES} bytes, found ${text.length}`);
+  }
+  const parts = text.split('.');
+  const isJwt = parts.length === 3 && parts.every((part) => PART.test(part));
+  const [header, claims] = isJwt ? [decode(parts[0]!), decode(parts[1]!)] : [null, null];
+  // The text may be a password, so the error does not show it.
+  if (header === null || claims === null) throw refusedToken('expected a signed JWT, found something else');
+  const { alg, kid: keyId } = header;
+  if (typeof alg !== 'string' || !Object.hasOwn(ALGORITHMS, alg)) {
+    throw refusedToken(`expected one of ${Object.keys(ALGORITHMS).join(', ')} in "alg", found ${quoted(alg)}`);
+  }
+  // `crit` names what a reader must understand, and this one understands nothing more.
+  if ('crit' in header) throw refusedToken('expected no "crit" in its header, found one');
+  mustBeWhole(claims);
+  return { algorithm: alg as Token['algorithm'], keyId, claims: claims as unknown as Claims, text };
+}
+
+/**
+ * The key that has signed the token, or null. `namesKey`: the issuer always says which key it is,
+ * so the others need not be tried.
+ */
+export function signerOf(token: Token, keys: readonly VerifyingKey[], namesKey = false): VerifyingKey | null {
+  const { text, keyId } = token;
+  const end = text.lastIndexOf('.');
+  const signed = Buffer.from(text.slice(0, end));
+  const signature = Buffer.from(text.slice(end + 1), 'base64url');
+  const signer = keys.find(({ id, algorithm, key }) => {
+    const isAnyKey = !namesKey && (id === '' || keyId === undefined);
+    if (token.algorithm !== algorithm || (!isAnyKey && keyId !== id)) return false;
+    const { hash, options } = ALGORITHMS[algorithm];
+    return verify(hash, signed, { key, ...options }, signature);
+  });
+  return signer ?? null;
+}
+
+export function refusedToken(reason: string): CairnError {
+  return new CairnError('unauthenticated', `the token was refused: ${reason}`);
+}
+
+/**
+ * A part of a token for an error. Anybody may have written it, so nested values are not followed.
+ */
+export function quoted(value: unknown): string {
+  if (value === undefined) return 'none';
+  const isPlain = (each: unknown): boolean => typeof each !== 'object' || each === null;
+  const isFlat = Array.isArray(value) ? value.every(isPlain) : isPlain(value);
+  return isFlat ? JSON.stringify(value).slice(0, 200) : 'an object';
+}
+
+function decode(part: string): Readonly<Record<string, unknown>> | null {
+  try {
+    const value: unknown = JSON.parse(Buffer.from(part, 'base64url').toString('utf8'));
+    return typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : null;
+  } catch {
+    return null;
+  }
+}
+
+function mustBeWhole(claims: Readonly<Record<string, unknown>>): void {
+  for (const [name, type, isRequired] of CLAIM_TYPES) {
+    const value = claims[name];
+    const fits = type === 'string' ? typeof value === 'string' && value !== '' : Number.isFinite(value);
+    if (fits || (value === undefined && !isRequired)) continue;
+    throw refusedToken(`expected a ${type} in the claim "${name}", found ${quoted(value)}`);
+  }
+}
+
+/** The keys of a JWKS (RFC 7517) that can verify tokens here. Null if it is no JWKS. */
+export function keysOfSet(set: unknown): readonly VerifyingKey[] | null {
+  const keys = (set as { keys?: unknown } | null)?.keys;
+  if (!Array.isArray(keys)) return null;
+  return keys.flatMap((jwk: (JsonWebKey & { kid?: unknown; alg?: unknown; use?: unknown }) | null) => {
+    if (jwk === null) return [];
+    const algorithm = algorithmOf(jwk);
+    if (algorithm === null || (jwk.use !== undefined && jwk.use !== 'sig')) return [];
+    if (jwk.alg !== undefined && jwk.alg !== algorithm) return [];
+    try {
+      const key = createPublicKey({ key: jwk, format: 'jwk' });
+      const isWeak = algorithm === 'RS256' && (key.asymmetricKeyDetails?.modulusLength ?? 0) < MIN_RSA_BITS;
+      return isWeak ? [] : [{ id: typeof jwk.kid === 'string' ? jwk.kid : '', algorithm, key }];
+    } catch {
+      return [];
+    }
+  });
+}
+
+function algorithmOf({ kty, crv }: JsonWebKey): keyof typeof ALGORITHMS | null {
+  if (kty === 'OKP' && crv === 'Ed25519') return 'EdDSA';
+  if (kty === 'EC' && crv === 'P-256') return 'ES256';
+  return kty === 'RSA' ? 'RS256' : null;
+}

@@ -1,0 +1,191 @@
+import { CairnError } from '../../base/errors.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Passwords } from '../../ports/passwords.js';
+import { LOGGED_IN, LOGIN_MS, type User } from './auth-config.js';
+import type { Access } from './access.js';
+
+export interface Login {
+  readonly token: string;
+  readonly expiresAtMs: number;
+}
+
+interface Failures {
+  count: number;
+  /** No attempt is allowed before this time of the monotonic clock. */
+  untilMs: number;
+}
+
+/** Where the wrong password of one login is counted. */
+interface Counters {
+  /** Its user at its address. */
+  readonly place: string;
+  /** The login waits for these, and makes them wait. */
+  readonly names: readonly string[];
+  /** It only raises the count of this one. */
+  readonly alsoCounted: string | null;
+}
+
+/** This many wrong passwords cause no delay. */
+const FREE_FAILURES = 3;
+const FIRST_WAIT_MS = 250;
+/** With a longer delay, an anonymous client could lock users out. */
+const LONGEST_WAIT_MS = 8000;
+/** Passwords that are being checked: each takes some 30 ms. */
+const MAX_CHECKS = 32;
+/** Logins that wait for earlier ones of their user or address. */
+const MAX_QUEUED = 256;
+const MAX_REMEMBERED = 10_000;
+const MAX_PASSWORD_BYTES = 1024;
+/** No user with a password has a longer one. */
+const MAX_NAME_LENGTH = 301;
+
+/**
+ * Checks passwords. After wrong ones, their user and their address have to wait before the next
+ * try. A check that is under way may turn out wrong, so only as many run at once as could fail
+ * without a wait between them. The others are queued: they go on if the passwords before them were
+ * right, and are refused if those were wrong.
+ */
+export class Logins {
+  readonly #access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>;
+  readonly #passwords: Passwords;
+  readonly #clock: Clock;
+  readonly #failures = new Map<string, Failures>();
+  /** The addresses from which users have logged in. */
+  readonly #places = new Set<string>();
+  /** How many checks are under way, by the same names as `#failures`. */
+  readonly #checksOf = new Map<string, number>();
+  #checks = 0;
+  /** Logins that wait for a free slot. Each resumes when a check has ended. */
+  readonly #queued: (() => void)[] = [];
+
+  constructor(access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>, passwords: Passwords, clock: Clock) {
+    this.#access = access;
+    this.#passwords = passwords;
+    this.#clock = clock;
+  }
+
+  /**
+   * `address`: where the client is, as `networkOf` names it. Rejects with `unauthenticated`,
+   * `rate_limited`, `overloaded` or `read_only`.
+   */
+  async login(name: string, password: string, address: string): Promise<Login> {
+    const { since } = await this.check(name, password, address);
+    const expiresAtMs = this.#access.known.nowMs + LOGIN_MS;
+    const token = this.#access.known.tokenFor(name, LOGGED_IN + this.#access.randomText(12), expiresAtMs, since);
+    return { token, expiresAtMs };
+  }
+
+  knows(name: string): boolean {
+    return this.#userOf(name) !== undefined;
+  }
+
+  /** Others have certificates, or tokens of an external issuer. */
+  hasPassword(name: string): boolean {
+    return (this.#userOf(name)?.password ?? '') !== '';
+  }
+
+  #userOf(name: string): User | undefined {
+    return this.#access.known.set?.users.find((each) => each.name === name);
+  }
+
+  /** Resolves with the user as it was when the password was compared. It may have changed since. */
+  async check(name: string, password: string, address: string): Promise<User> {
+    this.#access.refuseOnEdge();
+    // Names are remembered, so long ones would fill the memory.
+    if (name.length > MAX_NAME_LENGTH) throw wrongPassword();
+    for (;;) {
+      const counters = this.#countersOf(name, address);
+      this.#mustNotWait(counters.names);
+      if (counters.names.every((each) => this.#hasRoom(each))) return this.#verify(name, password, counters);
+      if (this.#queued.length >= MAX_QUEUED) throw manyLogins();
+      await new Promise<void>((resolve) => this.#queued.push(resolve));
+    }
+  }
+
+  #countersOf(name: string, address: string): Counters {
+    // Failed guesses from other addresses must not lock out the user's own machines.
+    const place = `${name} from ${address}`;
+    const guesser = `address ${address}`;
+    if (this.#places.has(place)) return { place, names: [place, guesser], alsoCounted: null };
+    // Nor does one who guesses all the time keep out everybody else.
+    const [ofGuessers, ofOthers] = [`user ${name}`, `user ${name} from new addresses`];
+    return this.#failures.has(guesser)
+      ? { place, names: [ofGuessers, guesser], alsoCounted: ofOthers }
+      : { place, names: [ofOthers, guesser], alsoCounted: ofGuessers };
+  }
+
+  #mustNotWait(names: readonly string[]): void {
+    const nowMs = this.#clock.monotonicMs();
+    const waitMs = Math.max(...names.map((each) => (this.#failures.get(each)?.untilMs ?? nowMs) - nowMs));
+    if (waitMs <= 0) return;
+    const retryAfter = Math.ceil(waitMs / 1000);
+    const text = `too many wrong passwords for this user or from this address; try again in ${retryAfter} s`;
+    throw new CairnError('rate_limited', text, { extra: { retryAfter } });
+  }
+
+  #hasRoom(name: string): boolean {
+    const checks = this.#checksOf.get(name) ?? 0;
+    return checks === 0 || checks + (this.#failures.get(name)?.count ?? 0) <= FREE_FAILURES;
+  }
+
+  async #verify(name: string, password: string, { place, names, alsoCounted }: Counters): Promise<User> {
+    if (this.#checks >= MAX_CHECKS) throw manyLogins();
+    const user = this.#userOf(name);
+    this.#countChecks(names, 1);
+    try {
+      const fits = await this.#passwords.verify(user?.password ?? '', password.slice(0, MAX_PASSWORD_BYTES));
+      if (fits && user !== undefined) {
+        for (const each of names) this.#failures.delete(each);
+        if (this.#places.size >= MAX_REMEMBERED) this.#places.clear();
+        this.#places.add(place);
+        return user;
+      }
+      for (const each of names) this.#failed(each);
+      if (alsoCounted !== null) this.#failed(alsoCounted, false);
+      throw wrongPassword();
+    } finally {
+      this.#countChecks(names, -1);
+      for (const resume of this.#queued.splice(0)) resume();
+    }
+  }
+
+  #countChecks(names: readonly string[], change: 1 | -1): void {
+    this.#checks += change;
+    for (const name of names) {
+      const checks = (this.#checksOf.get(name) ?? 0) + change;
+      if (checks === 0) this.#checksOf.delete(name);
+      else this.#checksOf.set(name, checks);
+    }
+  }
+
+  #failed(name: string, waits = true): void {
+    const { count: before = 0, untilMs = 0 } = this.#failures.get(name) ?? {};
+    const count = before + 1;
+    const waitMs = count <= FREE_FAILURES ? 0 : FIRST_WAIT_MS * 2 ** Math.min(10, count - FREE_FAILURES - 1);
+    // The entry moves to the end of the map, whose first entry is the oldest.
+    this.#failures.delete(name);
+    if (this.#failures.size >= MAX_REMEMBERED) this.#failures.delete(this.#failures.keys().next().value!);
+    const nextMs = this.#clock.monotonicMs() + Math.min(LONGEST_WAIT_MS, waitMs);
+    this.#failures.set(name, { count, untilMs: waits ? nextMs : untilMs });
+  }
+
+  /** Rejects with `invalid_request` for a password that is too easy to guess. */
+  async hash(password: string): Promise<string> {
+    const { length } = password;
+    if (length < 8 || length > MAX_PASSWORD_BYTES) {
+      throw new CairnError(
+        'invalid_request',
+        `password: expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`,
+      );
+    }
+    return this.#passwords.hash(password);
+  }
+}
+
+function manyLogins(): CairnError {
+  return new CairnError('overloaded', 'many others are logging in; retry');
+}
+
+function wrongPassword(): CairnError {
+  return new CairnError('unauthenticated', 'expected a user and its password, found another password or no such user');
+}

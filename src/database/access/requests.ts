@@ -1,0 +1,40 @@
+import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
+import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import type { Rpc } from '../../replication/peers/rpc.js';
+import type { AccessChange } from './auth-config.js';
+
+/** What nodes ask each other about users and rights. It is JSON, as it is rare. */
+export type AccessRequest =
+  /**
+   * For the leader of the meta group. It is refused with `not_ready` if the set has another epoch,
+   * so that a request that comes late undoes nothing.
+   */
+  | {
+      readonly kind: 'change';
+      readonly epoch: number;
+      /** Who wants it; '' for a node itself, which has the token of its data directory. */
+      readonly by: string;
+      /** The roles that its token adds, as in `Principal`. Earlier versions ignore them. */
+      readonly roles?: string | null;
+      readonly change: AccessChange;
+    }
+  /** Which epoch does the node know, and how new is that? */
+  | { readonly kind: 'known' };
+
+/** The response to `change` has the epoch that includes the change. */
+export interface AccessResponse {
+  readonly epoch: number;
+  /** `known` says how long ago this epoch was certainly the latest. Older releases omit it. */
+  readonly ageMs?: number | null;
+}
+
+export const ACCESS: Rpc<AccessRequest, AccessResponse> = jsonRpc(
+  peerWire.Rpc.ACCESS,
+  'access',
+  {
+    change: ({ epoch, by, roles, change }) =>
+      Number.isSafeInteger(epoch) && [by, roles ?? '', change.what].every((text) => typeof text === 'string'),
+    known: () => true,
+  },
+  ({ epoch, ageMs }) => Number.isSafeInteger(epoch) && (ageMs ?? 0) >= 0,
+);

@@ -1,0 +1,69 @@
+import { CairnError } from '../../base/errors.js';
+
+/** `read` includes watching. */
+export const KEY_RIGHTS = ['read', 'write'] as const;
+export type KeyRight = (typeof KEY_RIGHTS)[number];
+
+/** `admin` includes the others. */
+export const CLUSTER_RIGHTS = ['admin', 'backup', 'feeds', 'metrics', 'mirror', 'standby'] as const;
+export type ClusterRight = (typeof CLUSTER_RIGHTS)[number];
+
+/** What a role allows. Nothing forbids. */
+export type Rule =
+  | { readonly prefix: string; readonly rights: readonly KeyRight[] }
+  | { readonly key: string; readonly rights: readonly KeyRight[] }
+  | { readonly cluster: readonly ClusterRight[] };
+
+export interface Role {
+  readonly name: string;
+  readonly allow: readonly Rule[];
+  /** Counts instead of the nodes' own limit: `5000/s`. */
+  readonly rateLimit?: string;
+}
+
+/** What the first administrator gets. */
+export const ADMIN_ROLE: Role = {
+  name: 'admin',
+  allow: [{ prefix: '', rights: ['read', 'write'] }, { cluster: ['admin'] }],
+};
+
+const MAX_RULES = 100;
+const EXAMPLE =
+  '{"prefix":"orders/","rights":["read","write"]}, {"key":"config","rights":["read"]} or {"cluster":["metrics"]}';
+
+/** Checks the `allow` of a role that a user has written. Throws `invalid_request`. */
+export function rulesOf(allow: unknown): readonly Rule[] {
+  if (!Array.isArray(allow) || allow.length > MAX_RULES) {
+    throw wrong(`allow: expected a list of at most ${MAX_RULES} rules, found ${describe(allow)}`);
+  }
+  return allow.map((rule: unknown, i) => ruleOf(rule, `allow[${i}]`));
+}
+
+function ruleOf(rule: unknown, where: string): Rule {
+  const members = typeof rule === 'object' && rule !== null ? (rule as Readonly<Record<string, unknown>>) : {};
+  const { length } = Object.keys(members);
+  const { cluster, prefix, key, rights } = members;
+  if (length === 1 && 'cluster' in members) return { cluster: namesOf(cluster, CLUSTER_RIGHTS, `${where}.cluster`) };
+  if (length === 2 && typeof prefix === 'string' && 'rights' in members) {
+    return { prefix, rights: namesOf(rights, KEY_RIGHTS, `${where}.rights`) };
+  }
+  if (length === 2 && typeof key === 'string' && key !== '' && 'rights' in members) {
+    return { key, rights: namesOf(rights, KEY_RIGHTS, `${where}.rights`) };
+  }
+  throw wrong(`${where}: expected ${EXAMPLE}, found ${describe(rule)}`);
+}
+
+function namesOf<T extends string>(value: unknown, known: readonly T[], where: string): readonly T[] {
+  if (Array.isArray(value) && value.length > 0 && value.every((each) => known.includes(each as T))) {
+    return [...new Set(value as T[])];
+  }
+  throw wrong(`${where}: expected a list with ${known.join(' or ')}, found ${describe(value)}`);
+}
+
+function describe(value: unknown): string {
+  return value === undefined ? 'nothing' : JSON.stringify(value).slice(0, 100);
+}
+
+function wrong(text: string): CairnError {
+  return new CairnError('invalid_request', text);
+}

@@ -1,0 +1,49 @@
+// Routing, access control, limits, locks, forwarding and idempotency all depend on the kind of a
+// command. If each had a switch of its own, a new command would compile with some of them wrong: it
+// might return the old value and be checked for the write right alone.
+//
+// So each kind has one file that defines its type and its `CommandSpec`, and this table collects
+// them. A missing kind or member does not compile. The central member is `evaluate`: the leader
+// runs it against its latest state and replicates the resulting rows, not the command. So
+// compare-and-swap, patches and schema checks run once, and followers only store rows.
+
+import type { CairnError } from '../../base/errors.js';
+import { BATCH } from './batch.js';
+import type { CommandSpec } from './command-spec.js';
+import type { Command } from './command.js';
+import { DELETE } from './delete.js';
+import { DELETE_UNCHANGED } from './delete-unchanged.js';
+import { PATCH } from './patch.js';
+import { PUT } from './put.js';
+import { TXN } from './txn.js';
+import type { WriteLimits } from './write-limits.js';
+
+export const COMMANDS: { readonly [C in Command as C['kind']]: CommandSpec<C> } = {
+  put: PUT,
+  delete: DELETE,
+  patch: PATCH,
+  batch: BATCH,
+  txn: TXN,
+  deleteUnchanged: DELETE_UNCHANGED,
+};
+
+/** A put skips the lookup by name, which V8 makes megamorphic once it has seen several kinds. */
+export function specOf({ kind }: Pick<Command, 'kind'>): CommandSpec<Command> {
+  return kind === 'put' ? PUT : COMMANDS[kind];
+}
+
+export function ownCommand(command: Command): Command {
+  return specOf(command).own(command);
+}
+
+export function commandBytes(command: Command): number {
+  return specOf(command).bytes(command);
+}
+
+export function problemOf(command: Command, limits: WriteLimits): CairnError | null {
+  return specOf(command).validate(command, limits);
+}
+
+export function primaryPartitionOf(command: Command): number {
+  return specOf(command).partition(command);
+}

@@ -1,0 +1,99 @@
+import { compareBytes } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
+import { compareNumbers } from '../../encoding/json/decimal.js';
+import { TextValue } from '../../encoding/json/draft.js';
+import { equalValues } from '../../encoding/json/equal.js';
+import { findValue } from '../../encoding/json/find.js';
+import { JsonText } from '../../encoding/json/json-text.js';
+import { parsePointer } from '../../encoding/json/pointer.js';
+import type { RequestFields } from '../../encoding/codec/client-protocol.js';
+import { needsRead, type OperationSpec } from './command-spec.js';
+import { copyValue } from './content.js';
+import { copyKey, type Key } from './key.js';
+import type { FoundContent } from './txn-view.js';
+import { keyProblem, pathProblem } from './write-limits.js';
+
+/** The operators, in the order of their numbers in proto/client.proto. */
+export const OPERATORS = ['=', '!=', '<', '<=', '>', '>='] as const;
+export type CompareOperator = (typeof OPERATORS)[number];
+
+export type Compare =
+  /** The revision of an absent key is 0. */
+  | { readonly target: 'revision'; readonly key: Key; readonly operator: CompareOperator; readonly revision: Revision }
+  | { readonly target: 'exists'; readonly key: Key; readonly exists: boolean }
+  /**
+   * Compares the JSON value at `path` (a JSON pointer, '' for all of it) with `value`, JSON text.
+   * Numbers and strings have an order; other values can only be equal or not. What is absent, or
+   * no JSON, equals nothing.
+   */
+  | {
+      readonly target: 'value';
+      readonly key: Key;
+      readonly path: string;
+      readonly operator: CompareOperator;
+      readonly value: Uint8Array;
+    };
+
+export type CompareFields = NonNullable<NonNullable<RequestFields['txn']>['compare']>[number];
+
+export const COMPARE: OperationSpec<Compare, CompareFields> = {
+  rights: needsRead,
+  bytes: (compare) => compare.key.bytes.length + (compare.target === 'value' ? compare.value.length : 0),
+  validate: (compare) => keyProblem(compare.key) ?? (compare.target === 'value' ? pathProblem(compare.path) : null),
+  readsValue: ({ target }) => target === 'value',
+  own(compare) {
+    const key = copyKey(compare.key);
+    return compare.target === 'value' ? { ...compare, key, value: copyValue(compare.value) } : { ...compare, key };
+  },
+  encode(compare) {
+    const key = compare.key.bytes;
+    if (compare.target === 'exists') return { key, exists: compare.exists };
+    const operator = OPERATORS.indexOf(compare.operator);
+    if (compare.target === 'revision') return { key, operator, revision: compare.revision };
+    return { key, operator, value: compare.value, path: compare.path };
+  },
+};
+
+/** Whether a comparison holds for what was found under its key; null for an absent key. */
+export function holds(compare: Compare, found: FoundContent | null): boolean {
+  switch (compare.target) {
+    case 'exists':
+      return (found !== null) === compare.exists;
+    case 'revision':
+      return isOrdered((found?.revision ?? 0) - compare.revision, compare.operator);
+    case 'value': {
+      const isUnequal = compare.operator === '!=';
+      if (found === null || found.contentType !== '') return isUnequal;
+      const text = new JsonText(found.value);
+      const node = findValue(text, parsePointer(compare.path));
+      if (node === null) return isUnequal;
+      return valueHolds(new TextValue(text, node), compare.operator, new TextValue(new JsonText(compare.value), 0));
+    }
+  }
+}
+
+function valueHolds(found: TextValue, operator: CompareOperator, wanted: TextValue): boolean {
+  if (operator === '=' || operator === '!=') return equalValues(found, wanted) === (operator === '=');
+  const [a, i, b, j] = [found.text, found.value, wanted.text, wanted.value];
+  if (a.isNumber(i) && b.isNumber(j)) return isOrdered(compareNumbers(a.source(i), b.source(j)), operator);
+  if (!a.isString(i) || !b.isString(j)) return false;
+  return isOrdered(compareBytes(Buffer.from(a.string(i)), Buffer.from(b.string(j))), operator);
+}
+
+/** `difference` is negative, 0 or positive, like the result of a comparator. */
+function isOrdered(difference: number, operator: CompareOperator): boolean {
+  switch (operator) {
+    case '=':
+      return difference === 0;
+    case '!=':
+      return difference !== 0;
+    case '<':
+      return difference < 0;
+    case '<=':
+      return difference <= 0;
+    case '>':
+      return difference > 0;
+    case '>=':
+      return difference >= 0;
+  }
+}

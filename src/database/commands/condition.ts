@@ -1,0 +1,68 @@
+import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { RequestFields } from '../../encoding/codec/client-protocol.js';
+import type { State, Version } from './state.js';
+
+/** Makes a write a compare-and-swap. All members that are set must hold. */
+export interface Condition {
+  /** The current revision is one of these. */
+  readonly revisions?: readonly Revision[];
+  /** The key exists (`If-Match: *`). */
+  readonly exists?: true;
+  /** The key is absent (`If-None-Match: *`). */
+  readonly absent?: true;
+  /** Nobody has written or deleted the key above this revision. */
+  readonly unchangedSince?: Revision;
+}
+
+type ConditionFields = NonNullable<NonNullable<RequestFields['put']>['condition']>;
+
+/** Returns null if the condition holds. `version` is what `state` has just read. */
+export function failureOf(
+  { revisions, exists, absent, unchangedSince = Infinity }: Condition,
+  version: Version | null,
+  { lastChange }: State,
+): CairnError | null {
+  const current = version?.revision ?? 0;
+  if (lastChange > unchangedSince) {
+    const text = `expected no change of the key since revision ${unchangedSince}, found one at ${lastChange}`;
+    return new CairnError('precondition_failed', text, { extra: { currentRevision: current } });
+  }
+  const holds =
+    (exists !== true || current !== 0) &&
+    (absent !== true || current === 0) &&
+    (revisions === undefined || (current !== 0 && revisions.includes(current)));
+  if (holds) return null;
+  const found = current === 0 ? 'no value' : `revision ${current}`;
+  // Such a condition comes from If-Match. Another node sends it with both flags.
+  const hasNoRevision = revisions?.length === 0 || (exists === true && absent === true);
+  const expected =
+    revisions !== undefined
+      ? `revision ${revisions.join(' or ')}`
+      : exists === true
+        ? 'an existing key'
+        : 'an absent key';
+  const message = hasNoRevision
+    ? `expected a strong tag with a revision in If-Match, found none; the key has ${found}`
+    : `expected ${expected}, found ${found}`;
+  return new CairnError('precondition_failed', message, { extra: { currentRevision: current } });
+}
+
+export function conditionFields(condition: Condition | null): ConditionFields | null {
+  if (condition === null) return null;
+  // An empty list would arrive as no list at all. This condition holds for no key either.
+  if (condition.revisions?.length === 0) return { exists: true, absent: true };
+  const { revisions = [], exists = false, absent = false, unchangedSince = 0 } = condition;
+  return { revisions: [...revisions], exists, absent, unchangedSince };
+}
+
+export function conditionOf(fields: ConditionFields | null | undefined): Condition | null {
+  if (!fields) return null;
+  const revisions = fields.revisions ?? [];
+  return {
+    ...(revisions.length > 0 ? { revisions } : {}),
+    ...(fields.exists ? { exists: true as const } : {}),
+    ...(fields.absent ? { absent: true as const } : {}),
+    ...(fields.unchangedSince ? { unchangedSince: fields.unchangedSince } : {}),
+  };
+}

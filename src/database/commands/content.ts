@@ -1,0 +1,81 @@
+import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import { MAX_REVISION, REVISIONS_PER_MS, revisionAtMs } from '../../replication/groups/revision-clock.js';
+import { JsonPatch } from '../../encoding/json/json-patch.js';
+import { MergePatch } from '../../encoding/json/merge-patch.js';
+import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.js';
+import type { Expiry } from './command.js';
+import type { Patch } from './patch.js';
+import { payloadOf, type Version } from './state.js';
+
+/** What a key holds, or what a write puts there. */
+export interface Content {
+  /** JSON text, or raw bytes when `contentType` is not ''. */
+  readonly value: Uint8Array;
+  readonly contentType: string;
+  /** A ttl counts from the revision of the write. Null means that `expiresAt` applies. */
+  readonly expiry: Expiry | null;
+  /** When the value expires, or 0 for never. */
+  readonly expiresAt: Revision;
+}
+
+/**
+ * Copies into Node's buffer pool: an array of its own costs 0.8 us, and commands are short-lived.
+ */
+export function copyValue(value: Uint8Array): Uint8Array {
+  return Buffer.from(value);
+}
+
+/** The value is a view, valid as long as the version. */
+export function contentOf(version: Version): Content {
+  const contentType = recordContentType(version.bytes, version.recordStart);
+  const expiresAt = recordExpiresAt(version.bytes, version.recordStart);
+  return { value: payloadOf(version), contentType, expiry: null, expiresAt };
+}
+
+/** Returns when the content expires if `revision` writes it, or 0 for never. */
+export function expiryOf({ expiry, expiresAt }: Content, revision: Revision, clockLag: Revision): Revision {
+  if (expiry !== null) return endOf(expiry, revision, clockLag);
+  return expiresAt === 0 ? 0 : Math.max(expiresAt, revision);
+}
+
+/**
+ * Returns 0 for never, otherwise at least `revision`. A record that expires at its own revision
+ * hides older versions, as a tombstone does.
+ */
+export function endOf({ ttlSeconds, expiresAtMs }: Expiry, revision: Revision, clockLag: Revision): Revision {
+  if (ttlSeconds === 0 && expiresAtMs === 0) return 0;
+  const end =
+    expiresAtMs > 0 ? revisionAtMs(expiresAtMs) : revision + clockLag + Math.ceil(ttlSeconds * 1000) * REVISIONS_PER_MS;
+  return Math.min(Math.max(end, revision), MAX_REVISION);
+}
+
+/**
+ * Applies a patch to a key's content, which is null for an absent key. The caller checks the
+ * condition. `onWork` gets the bytes that the patch has read and written beside the value. Throws
+ * `key_not_found`, `patch_failed`, `too_large`, or what is wrong with the patch.
+ */
+export function patchedContent(
+  { format, patch, expiry }: Patch,
+  found: Content | null,
+  maxBytes: number,
+  onWork: (bytes: number) => void = () => undefined,
+): Content {
+  const parsed = format === 'merge' ? new MergePatch(patch) : new JsonPatch(patch);
+  if (expiry !== null && parsed.isEmpty) {
+    if (found !== null) return { ...found, expiry };
+    throw new CairnError('key_not_found', 'expected an existing key to set its expiry, found none');
+  }
+  const value = patched(parsed, found, maxBytes);
+  onWork(value.length + (parsed instanceof JsonPatch ? parsed.readBytes : 0));
+  return { value, contentType: '', expiry, expiresAt: found?.expiresAt ?? 0 };
+}
+
+function patched(patch: MergePatch | JsonPatch, found: Content | null, maxBytes: number): Uint8Array {
+  if (found === null) {
+    if (patch instanceof MergePatch) return patch.apply(null, maxBytes);
+    throw new CairnError('key_not_found', 'there is no value to patch; a merge patch would create one');
+  }
+  if (found.contentType === '') return patch.apply(found.value, maxBytes);
+  throw new CairnError('patch_failed', `expected a JSON value, found one of the type ${found.contentType}`);
+}

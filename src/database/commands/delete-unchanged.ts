@@ -1,0 +1,129 @@
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
+import type { CommandRoute, CommandSpec } from './command-spec.js';
+import type { Done, Idempotent, Outcome } from './command.js';
+import { copyKey, type Key } from './key.js';
+import { partsOf, withSender } from './parts.js';
+import { NOT_HERE } from './state.js';
+import { firstProblem, keyProblem, MAX_BATCH_KEYS, tooManyKeys } from './write-limits.js';
+
+/**
+ * Deletes those of its keys whose value is not newer than `upTo` (rule
+ * range-deletes-spare-newer-keys). It is one page of the deletion of a range. The keys of one
+ * partition become one entry, and each partition succeeds or fails on its own.
+ */
+export interface DeleteUnchanged extends Idempotent {
+  readonly kind: 'deleteUnchanged';
+  /** In ascending order, as a scan finds them. So none is there twice. */
+  readonly keys: readonly Key[];
+  readonly upTo: Revision;
+}
+
+export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
+  feature: 'delete-unchanged',
+  isLong: false,
+  keys: ({ keys }) => keys,
+  submit: writeParts,
+  rights: ({ keys }, user) => firstProblem(keys, ({ bytes }) => user.keyRefusal('write', bytes)),
+  bytes: ({ keys }) => keys.reduce((sum, { bytes }) => sum + bytes.length, 0),
+  own: (command) => ({ ...command, keys: command.keys.map(copyKey) }),
+  validate: (command) => pageProblem(command, MAX_BATCH_KEYS),
+  readsValue: () => false,
+
+  partition({ keys }) {
+    const first = keys[0]?.partition ?? -1;
+    return keys.every(({ partition }) => partition === first) ? first : -1;
+  },
+
+  evaluate({ keys, upTo }, state, limits, revision, rows) {
+    rows.reserve(keys.reduce((sum, key) => sum + maxChangeBytes(key, null, false), 0));
+    let isKnown = true;
+    let deletedCount = 0;
+    // It looks at all keys, so that the caller reads all missing ones from disk at once.
+    for (const key of keys) {
+      const version = state.read(key);
+      if (version === NOT_HERE) isKnown = false;
+      if (!isKnown || version === null) continue;
+      if (version.revision > upTo && !bugPlanted('range-delete-takes-newer-keys')) continue;
+      applyChange(rows, state.indexes, key, null, 0, staleRowsOf(key, version), revision);
+      deletedCount++;
+    }
+    if (!isKnown) return 'needs-fetch';
+    const problem = dropIfTooLarge(rows, state.indexes, limits.maxEntryBytes);
+    return problem ?? { revision: deletedCount > 0 ? revision : state.revision, deletedCount };
+  },
+
+  encode: ({ keys, upTo }) => ({ deleteUnchanged: { keys: keys.map(({ bytes }) => bytes), upTo } }),
+  encodeAnswer: ({ revision, deletedCount = 0 }, id) => ({ id, deleteUnchanged: { revision, deleted: deletedCount } }),
+  decodeAnswer: (_, { deleteUnchanged: fields }) =>
+    fields ? { revision: fields.revision ?? 0, deletedCount: fields.deleted ?? 0 } : null,
+  // An answer does not say how many keys were asked for, so each record has the count.
+  plainAnswer: ({ keys }, revision) => ({ revision, deletedCount: keys.length }),
+  isPlainAnswer: () => false,
+};
+
+/** Check a command with this before it is split, so that a wrong one deletes nothing. */
+export function pageProblem({ keys, upTo }: DeleteUnchanged, maxKeys: number): CairnError | null {
+  if (upTo < 1) return new CairnError('invalid_request', 'up_to: expected a revision, found 0 or none');
+  if (keys.length === 0) return new CairnError('invalid_request', 'keys: expected at least one, found none');
+  if (keys.length > maxKeys) return tooManyKeys(keys.length, maxKeys);
+  for (let i = 1; i < keys.length; i++) {
+    if (compareBytes(keys[i - 1]!.bytes, keys[i]!.bytes) < 0) continue;
+    return new CairnError('invalid_request', `keys[${i}]: expected a key behind the one before, found another one`);
+  }
+  return firstProblem(keys, keyProblem);
+}
+
+/** How many keys the command has deleted, also if it has failed in some partitions. */
+export function deletedBy(outcome: Outcome): number {
+  return outcome instanceof CairnError ? Number(outcome.extra?.['deleted'] ?? 0) : (outcome.deletedCount ?? 0);
+}
+
+/** Splits the command into one for each partition, and answers when all of them are answered. */
+function writeParts({ kind, keys, upTo, retry, user }: DeleteUnchanged, route: CommandRoute, done: Done): void {
+  // The halves of a part are written after this returns.
+  const parts = partsOf(keys.map(copyKey), ({ partition }) => partition);
+  const outcomes: Outcome[] = [];
+  for (const { partition, items } of parts) {
+    writePart(partition, withSender({ kind, keys: items, upTo }, retry, user), route, (outcome) => {
+      if (outcomes.push(outcome) === parts.length) done(sumOf(outcomes));
+    });
+  }
+}
+
+/**
+ * Nobody knows beforehand how many index rows the keys have. If they are too many for one entry, the
+ * halves are deleted in turn. Those have no record for a retry, and need none: a second attempt
+ * finds nothing to delete.
+ */
+function writePart(partition: number, part: DeleteUnchanged, route: CommandRoute, done: Done): void {
+  const { kind, keys, upTo, user } = part;
+  const writeHalf = (half: readonly Key[], halfDone: Done): void =>
+    writePart(partition, withSender({ kind, keys: half, upTo }, undefined, user), route, halfDone);
+  route.write(partition, part, (outcome) => {
+    if (!(outcome instanceof CairnError) || outcome.code !== 'too_large' || keys.length === 1) return done(outcome);
+    const middle = keys.length >>> 1;
+    writeHalf(keys.slice(0, middle), (first) => {
+      if (first instanceof CairnError) done(first);
+      else writeHalf(keys.slice(middle), (second) => done(sumOf([first, second])));
+    });
+  });
+}
+
+function sumOf(outcomes: readonly Outcome[]): Outcome {
+  let revision = 0;
+  let deletedCount = 0;
+  let failure: CairnError | null = null;
+  for (const outcome of outcomes) {
+    deletedCount += deletedBy(outcome);
+    if (!(outcome instanceof CairnError)) revision = Math.max(revision, outcome.revision);
+    // An unknown outcome matters most: the caller must not think that those keys are still there.
+    else if (failure === null || outcome.code === 'deadline_exceeded') failure = outcome;
+  }
+  if (failure === null) return { revision, deletedCount };
+  if (deletedCount === 0) return failure;
+  return new CairnError(failure.code, failure.message, { extra: { ...failure.extra, deleted: deletedCount } });
+}

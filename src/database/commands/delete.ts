@@ -1,0 +1,41 @@
+import type { RequestFields } from '../../encoding/codec/client-protocol.js';
+import { applyChange, staleRowsOf } from './apply-change.js';
+import { needsWrite, ONE_KEY, type CommandSpec } from './command-spec.js';
+import type { Idempotent } from './command.js';
+import { conditionFields, failureOf, type Condition } from './condition.js';
+import { copyKey, type Key } from './key.js';
+import { NOT_HERE } from './state.js';
+import { keyProblem } from './write-limits.js';
+
+export interface Delete extends Idempotent {
+  readonly kind: 'delete';
+  readonly key: Key;
+  readonly condition: Condition | null;
+}
+
+export const DELETE: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
+  ...ONE_KEY,
+  isLong: false,
+  rights: needsWrite,
+  bytes: ({ key }) => key.bytes.length,
+  own: (deletion) => ({ ...deletion, key: copyKey(deletion.key) }),
+  validate: ({ key }) => keyProblem(key),
+  readsValue: () => false,
+
+  evaluate({ key, condition }, state, _limits, revision, rows) {
+    const version = state.read(key);
+    if (version === NOT_HERE) return 'needs-fetch';
+    const failure = condition === null ? null : failureOf(condition, version, state);
+    if (failure !== null) return failure;
+    if (version === null) return { revision: state.revision, deleted: false };
+    applyChange(rows, state.indexes, key, null, 0, staleRowsOf(key, version), revision);
+    return { revision, deleted: true };
+  },
+
+  encode: ({ key, condition }) => ({ delete: { key: key.bytes, condition: conditionFields(condition) } }),
+  encodeAnswer: ({ revision, deleted = false }, id) => ({ id, delete: { revision, deleted } }),
+  decodeAnswer: (_, { delete: fields }) =>
+    fields ? { revision: fields.revision ?? 0, deleted: fields.deleted ?? false } : null,
+  plainAnswer: (_, revision) => ({ revision, deleted: true }),
+  isPlainAnswer: ({ deleted }) => deleted === true,
+};

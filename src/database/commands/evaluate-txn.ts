@@ -1,0 +1,66 @@
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import type { Outcome } from './command.js';
+import type { Txn } from './txn.js';
+import type { WriteLimits } from './write-limits.js';
+import { NOT_HERE, type NeedsFetch, type State } from './state.js';
+import { answerOf, TxnView, writeChanges, type OperationResult } from './txn-view.js';
+
+/** Evaluates a transaction whose keys are all in this partition. */
+export function evaluateTxn(
+  txn: Txn,
+  state: State,
+  limits: WriteLimits,
+  revision: Revision,
+  rows: RowWriter,
+): Outcome | NeedsFetch {
+  if (!isInMemory(txn, state)) return 'needs-fetch';
+  const view = TxnView.over(state, limits);
+  try {
+    const succeeded = view.meets(txn.compares);
+    const results = runAll(txn, succeeded, view);
+    writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
+    const answered = rows.count > 0 ? revision : state.revision;
+    return { revision: answered, succeeded, results: results.map((result) => answerOf(result, answered)) };
+  } catch (error) {
+    return errorOrThrow(error);
+  }
+}
+
+/**
+ * Looks at all keys, so that the caller reads all missing ones from disk at once. A put needs
+ * nothing of its key.
+ */
+export function isInMemory({ compares, success, failure }: Txn, state: State): boolean {
+  let isWhole = true;
+  for (const { key } of compares) if (state.read(key) === NOT_HERE) isWhole = false;
+  for (const { kind, key } of success) if (kind !== 'put' && state.read(key) === NOT_HERE) isWhole = false;
+  for (const { kind, key } of failure) if (kind !== 'put' && state.read(key) === NOT_HERE) isWhole = false;
+  return isWhole;
+}
+
+/** Runs one of the two branches. Throws the error of an operation, with its position. */
+export function runAll(txn: Txn, succeeded: boolean, view: TxnView): OperationResult[] {
+  const name = succeeded ? 'success' : 'failure';
+  const results = txn[name].map((operation, i) => {
+    try {
+      return view.run(operation);
+    } catch (error) {
+      throw error instanceof CairnError ? inList(error, name, i) : error;
+    }
+  });
+  const wrong = view.violation();
+  if (wrong === null) return results;
+  const last = txn[name].findLastIndex(
+    ({ key, kind }) => kind !== 'get' && compareBytes(key.bytes, wrong.key.bytes) === 0,
+  );
+  throw inList(wrong.error, name, last);
+}
+
+/** Adds the position in a transaction to an error, as the member `place`: `success[2]`. */
+export function inList({ code, message, extra = {}, cause }: CairnError, name: string, position: number): CairnError {
+  const place = `${name}[${position}]`;
+  return new CairnError(code, `${place}: ${message}`, { extra: { ...extra, place }, cause });
+}

@@ -1,0 +1,289 @@
+// The rows of secondary indexes, in the namespace INDEXES of their key's partition. Their keys are
+//
+//   regular     id u32 | 1 | the order key of each field | the user's key
+//   irregular   id u32 | 0 | the user's key
+//
+// and their payload is the length of the user's key as u16. Numbers are big endian. A key above
+// MAX_INDEXED_KEY_BYTES would not fit: its row has that many bytes and a SHA-256 of the key, and the
+// whole key as payload. src/database/indexes/README.md has the reasons.
+
+import { createHash } from 'node:crypto';
+import { compareRanges, copyBytes, copyInto } from '../../base/bytes.js';
+import type { IndexDefinitionJson } from '../../base/query-json.js';
+import { MAX_ORDER_KEY_BYTES, NULL_KEY, writeOrderKey, writeSortKey } from '../../encoding/json/filter/order-key.js';
+import { PathReader } from '../../encoding/json/filter/path-reader.js';
+import type { PathValues } from '../../encoding/json/filter/path-values.js';
+import { parsePath, type Path } from '../../encoding/json/filter/path.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+import { recordPayloadStart } from '../../storage/lsm/record.js';
+import { writeSpace } from '../../storage/lsm/row-key.js';
+
+export interface IndexDefinition extends IndexDefinitionJson {
+  readonly name: string;
+  /** The epoch of the set in which it was created. No two indexes ever have the same. */
+  readonly id: number;
+}
+
+/** Marks the field that gets a row for each element. */
+export const ARRAY_SUFFIX = '[]';
+/** A value with more rows is irregular. */
+export const MAX_ROWS_OF_VALUE = 100;
+/** A value with a longer key is irregular. */
+export const MAX_INDEXED_KEY_BYTES = 1024;
+
+const IRREGULAR = 0;
+const REGULAR = 1;
+const HEAD_BYTES = 5;
+const KEY_LENGTH_BYTES = 2;
+const SHA256_BYTES = 32;
+
+/** Returns the path of a field of a definition. Throws `invalid_query`, which points to `where`. */
+export function fieldPath(field: string, where: string): Path {
+  return parsePath(field.endsWith(ARRAY_SUFFIX) ? field.slice(0, -ARRAY_SUFFIX.length) : field, where);
+}
+
+/** Returns a row key before all rows of the index, and behind those of lower ids. */
+export function indexStart(id: number): Uint8Array {
+  return headOf(id, IRREGULAR);
+}
+
+function headOf(id: number, range: number): Uint8Array {
+  const head = new Uint8Array(HEAD_BYTES);
+  writeSpace(head, 0, id);
+  head[HEAD_BYTES - 1] = range;
+  return head;
+}
+
+/** A definition, compiled. */
+export class Index {
+  readonly id: number;
+  readonly name: string;
+  readonly definition: IndexDefinition;
+  readonly prefix: Uint8Array;
+  readonly paths: readonly Path[];
+  /** The position of the field that ends in `[]`, or -1. */
+  readonly arrayField: number;
+  /** All regular rows begin with this, and all irregular ones lie before it. */
+  readonly regularStart: Uint8Array;
+  readonly irregularStart: Uint8Array;
+  readonly #reader = new PathReader();
+  readonly #fields: readonly PathValues[];
+
+  constructor(definition: IndexDefinition) {
+    const { id, name, prefix, fields } = definition;
+    this.id = id;
+    this.name = name;
+    this.definition = definition;
+    this.prefix = copyBytes(Buffer.from(prefix));
+    this.paths = fields.map((field, i) => fieldPath(field, `/fields/${i}`));
+    this.arrayField = fields.findIndex((field) => field.endsWith(ARRAY_SUFFIX));
+    this.regularStart = headOf(id, REGULAR);
+    this.irregularStart = headOf(id, IRREGULAR);
+    this.#fields = this.paths.map((path) => this.#reader.add(path));
+  }
+
+  /** Finds the values of each field in JSON text. They are valid until the next call. */
+  read(value: Uint8Array, start: number, end: number, words?: DataView): readonly PathValues[] {
+    this.#reader.read(value, start, end, words);
+    return this.#fields;
+  }
+}
+
+/** The distinct order keys of the values of a `[]` field, in ascending order. */
+class Elements {
+  /** Each key has a slot. The one behind the last is for the key that is being added. */
+  readonly bytes = new Uint8Array((MAX_ROWS_OF_VALUE + 1) * MAX_ORDER_KEY_BYTES);
+  readonly starts = new Int32Array(MAX_ROWS_OF_VALUE + 1);
+  readonly lengths = new Int32Array(MAX_ROWS_OF_VALUE + 1);
+  count = 0;
+
+  /** Returns false if there are too many. */
+  fill(values: PathValues): boolean {
+    this.count = 0;
+    if (values.isMissing) {
+      copyInto(this.bytes, 0, NULL_KEY);
+      this.#insert(0, NULL_KEY.length);
+    }
+    for (let i = 0; i < values.count; i++) {
+      const slot = this.count * MAX_ORDER_KEY_BYTES;
+      this.#insert(slot, writeOrderKey(values.bytes, values.start(i), values.end(i), this.bytes, slot) - slot);
+      if (this.count > MAX_ROWS_OF_VALUE) return false;
+    }
+    return true;
+  }
+
+  #insert(slot: number, length: number): void {
+    const { bytes, starts, lengths } = this;
+    let low = 0;
+    for (let high = this.count; low < high;) {
+      const middle = (low + high) >>> 1;
+      const order = compareRanges(bytes, starts[middle]!, lengths[middle]!, bytes, slot, length);
+      if (order === 0) return;
+      if (order < 0) low = middle + 1;
+      else high = middle;
+    }
+    for (let i = this.count++; i > low; i--) {
+      starts[i] = starts[i - 1]!;
+      lengths[i] = lengths[i - 1]!;
+    }
+    starts[low] = slot;
+    lengths[low] = length;
+  }
+}
+
+const elements = new Elements();
+
+/**
+ * The keys of the index rows of one value, distinct and in ascending order. One object serves many
+ * values in turn, so that a write allocates nothing for them.
+ */
+export class IndexRows {
+  /** Row `i` is `bytes[start(i) .. end(i))`. */
+  bytes: Uint8Array = new Uint8Array(0);
+  count = 0;
+  /** Whether the value is irregular for the index that was added last. */
+  isIrregular = false;
+  #ends: number[] = [];
+  /** Old values mostly lie in the same memtable, so one view serves many. */
+  #viewed: Uint8Array | null = null;
+  #words: DataView | undefined;
+
+  start(row: number): number {
+    return row === 0 ? 0 : this.#ends[row - 1]!;
+  }
+
+  end(row: number): number {
+    return this.#ends[row]!;
+  }
+
+  /** Compares a row with one of `other`. */
+  compare(row: number, other: IndexRows, otherRow: number): number {
+    const start = this.start(row);
+    const otherStart = other.start(otherRow);
+    return compareRanges(
+      this.bytes,
+      start,
+      this.end(row) - start,
+      other.bytes,
+      otherStart,
+      other.end(otherRow) - otherStart,
+    );
+  }
+
+  clear(): void {
+    this.count = 0;
+  }
+
+  /** Takes the rows of the JSON text `value[start .. end)` under `key`. */
+  fill(index: Index, key: Uint8Array, value: Uint8Array, start: number, end: number): this {
+    this.clear();
+    this.add(index, key, value, start, end);
+    return this;
+  }
+
+  /** Does what `fill` does, but keeps the rows of indexes with lower ids. */
+  add(index: Index, key: Uint8Array, value: Uint8Array, start: number, end: number): void {
+    if (value !== this.#viewed) {
+      this.#viewed = value;
+      this.#words = new DataView(value.buffer, value.byteOffset, value.length);
+    }
+    const fields = index.read(value, start, end, this.#words);
+    const { arrayField } = index;
+    let isRegular = key.length <= MAX_INDEXED_KEY_BYTES;
+    for (let i = 0; i < fields.length; i++) if (i !== arrayField && fields[i]!.hasArray) isRegular = false;
+    if (isRegular && arrayField >= 0) isRegular = elements.fill(fields[arrayField]!);
+    this.isIrregular = !isRegular;
+    if (!isRegular) this.#addIrregular(index, key);
+    else if (arrayField < 0) this.#addRegular(index, fields, 0, key);
+    else for (let i = 0; i < elements.count; i++) this.#addRegular(index, fields, i, key);
+  }
+
+  /** Calls `add` for each index. Their ids must ascend. */
+  addAll(indexes: readonly Index[], key: Uint8Array, value: Uint8Array, start: number, end: number): void {
+    for (let i = 0; i < indexes.length; i++) this.add(indexes[i]!, key, value, start, end);
+  }
+
+  /** Adds a row of `other`, which must be above all rows here. */
+  append(other: IndexRows, row: number): void {
+    const bytes = other.bytes.subarray(other.start(row), other.end(row));
+    const at = this.#reserve(bytes.length);
+    this.bytes.set(bytes, at);
+    this.#ends[this.count++] = at + bytes.length;
+  }
+
+  /** Returns a copy that takes no more memory than it needs. */
+  copy(): IndexRows {
+    const copy = new IndexRows();
+    copy.bytes = copyBytes(this.bytes, 0, this.start(this.count));
+    copy.count = this.count;
+    copy.isIrregular = this.isIrregular;
+    copy.#ends = this.#ends.slice(0, this.count);
+    return copy;
+  }
+
+  #addRegular(index: Index, fields: readonly PathValues[], element: number, key: Uint8Array): void {
+    let at = this.#begin(index.regularStart, fields.length * MAX_ORDER_KEY_BYTES + key.length);
+    const { bytes } = this;
+    for (let i = 0; i < fields.length; i++) {
+      if (i !== index.arrayField) at = writeSortKey(fields[i]!, false, bytes, at);
+      else {
+        const from = elements.starts[element]!;
+        for (let k = from, to = from + elements.lengths[element]!; k < to; k++) bytes[at++] = elements.bytes[k]!;
+      }
+    }
+    copyInto(bytes, at, key);
+    this.#ends[this.count++] = at + key.length;
+  }
+
+  #addIrregular(index: Index, key: Uint8Array): void {
+    const at = this.#begin(index.irregularStart, MAX_INDEXED_KEY_BYTES + SHA256_BYTES);
+    const name = key.length <= MAX_INDEXED_KEY_BYTES ? key : shortened(key);
+    copyInto(this.bytes, at, name);
+    this.#ends[this.count++] = at + name.length;
+  }
+
+  /** Begins a row that has at most `maxBytes` behind its head, and returns where those go. */
+  #begin(head: Uint8Array, maxBytes: number): number {
+    const at = this.#reserve(HEAD_BYTES + maxBytes);
+    copyInto(this.bytes, at, head);
+    return at + HEAD_BYTES;
+  }
+
+  /** Makes room for another row, and returns where it begins. */
+  #reserve(maxBytes: number): number {
+    const at = this.start(this.count);
+    const needed = at + maxBytes;
+    if (needed > this.bytes.length) {
+      const larger = new Uint8Array(2 * needed);
+      larger.set(this.bytes);
+      this.bytes = larger;
+    }
+    return at;
+  }
+}
+
+function shortened(key: Uint8Array): Uint8Array {
+  return Buffer.concat([key.subarray(0, MAX_INDEXED_KEY_BYTES), createHash('sha256').update(key).digest()]);
+}
+
+const keyLength = new Uint8Array(KEY_LENGTH_BYTES);
+
+/** Returns the payload of each index row of this key. It is valid until the next call. */
+export function indexRowPayload(key: Uint8Array): Uint8Array {
+  if (key.length > MAX_INDEXED_KEY_BYTES) return key;
+  keyLength[0] = key.length >>> 8;
+  keyLength[1] = key.length;
+  return keyLength;
+}
+
+type StoredRow = Pick<Cursor, 'key' | 'keyStart' | 'keyLength' | 'value' | 'valueStart' | 'valueLength'>;
+
+/** Returns the user's key of the row at which a cursor stands, as a view. */
+export function keyOfIndexRow(row: StoredRow): Uint8Array {
+  const { value, valueStart, valueLength } = row;
+  const payload = recordPayloadStart(value, valueStart, valueLength);
+  const recordEnd = valueStart + valueLength;
+  if (recordEnd - payload !== KEY_LENGTH_BYTES) return value.subarray(payload, recordEnd);
+  const end = row.keyStart + row.keyLength;
+  return row.key.subarray(end - ((value[payload]! << 8) | value[payload + 1]!), end);
+}

@@ -1,0 +1,54 @@
+import { copyBytes, equalRanges } from '../../base/bytes.js';
+import { nameKey } from '../../base/chosen-names.js';
+import { xxHash32 } from '../../base/hash.js';
+import { partitionOf } from '../../base/placement.js';
+import type { KeyIdentity } from '../../base/small-map.js';
+
+/** A key with its hash and partition, computed once when its request came in. */
+export interface Key {
+  readonly bytes: Uint8Array;
+  /** xxHash32 of the bytes. */
+  readonly hash: number;
+  readonly partition: number;
+}
+
+/**
+ * This is a class because V8 went on making object literals in a shape that it had given up at the
+ * first hash above 2^31. It then converted each of them at its first use.
+ */
+class HashedKey implements Key {
+  declare readonly bytes: Uint8Array;
+  declare readonly hash: number;
+  declare readonly partition: number;
+
+  constructor(bytes: Uint8Array, hash: number, partition: number) {
+    this.bytes = bytes;
+    this.hash = hash;
+    this.partition = partition;
+  }
+}
+
+export function hashKey(bytes: Uint8Array, partitionCount: number): Key {
+  const hash = xxHash32(bytes, 0, bytes.length);
+  return new HashedKey(bytes, hash, partitionOf(bytes, 0, bytes.length, hash, partitionCount));
+}
+
+/** The key of one of the system's own rows. It belongs to the partition whose entry has the row. */
+export function systemKey(bytes: Uint8Array): Key {
+  return new HashedKey(bytes, xxHash32(bytes, 0, bytes.length), -1);
+}
+
+export function copyKey({ bytes, hash, partition }: Key): Key {
+  return new HashedKey(copyBytes(bytes), hash, partition);
+}
+
+/** A key as text, for maps. */
+export function keyName({ buffer, byteOffset, length }: Uint8Array): string {
+  return nameKey(Buffer.from(buffer, byteOffset, length).toString('latin1'));
+}
+
+/** Lets a `SmallMap` use the bytes of keys as its keys. */
+export const KEY_BYTES: KeyIdentity<Uint8Array> = {
+  isSame: (a, b) => a.length === b.length && equalRanges(a, 0, b, 0, a.length),
+  nameOf: keyName,
+};

@@ -1,0 +1,83 @@
+import { errorOrThrow } from '../../base/errors.js';
+import { wire, type RequestFields } from '../../encoding/codec/client-protocol.js';
+import { applyChange, staleRowsOf } from './apply-change.js';
+import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
+import type { Expiry, Idempotent } from './command.js';
+import { conditionFields, conditionOf, failureOf, type Condition } from './condition.js';
+import { contentOf, copyValue, expiryOf, patchedContent } from './content.js';
+import { copyKey, type Key } from './key.js';
+import { NOT_HERE } from './state.js';
+import { keyProblem, sizeProblem } from './write-limits.js';
+
+/** Changes a JSON value where it is stored. What the patch does not touch keeps its text. */
+export interface Patch extends Idempotent {
+  readonly kind: 'patch';
+  readonly key: Key;
+  /** RFC 7396, which creates an absent key, or RFC 6902. */
+  readonly format: 'merge' | 'json';
+  readonly patch: Uint8Array;
+  /** Null leaves the expiry of the key as it is. */
+  readonly expiry: Expiry | null;
+  readonly condition: Condition | null;
+}
+
+export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
+  ...ONE_KEY,
+  ...REVISION_ANSWER,
+  isLong: true,
+  rights: needsReadAndWrite,
+  bytes: ({ key, patch }) => key.bytes.length + patch.length,
+  own: (patch) => ({ ...patch, key: copyKey(patch.key), patch: copyValue(patch.patch) }),
+  validate: ({ key, patch }, limits) => keyProblem(key) ?? sizeProblem('patch', patch, limits),
+  readsValue: () => true,
+
+  evaluate(patch, state, limits, revision, rows) {
+    const { key, condition } = patch;
+    const version = state.read(key);
+    if (version === NOT_HERE) return 'needs-fetch';
+    const failure = condition === null ? null : failureOf(condition, version, state);
+    if (failure !== null) return failure;
+    try {
+      const before = version === null ? null : contentOf(version);
+      const after = patchedContent(patch, before, limits.maxValueBytes);
+      // A patch that only renews the expiry leaves the value as it is.
+      const violation = after.value === before?.value ? null : state.violation(key, after);
+      if (violation !== null) return violation;
+      applyChange(
+        rows,
+        state.indexes,
+        key,
+        after,
+        expiryOf(after, revision, state.clockLag),
+        staleRowsOf(key, version),
+        revision,
+      );
+      return { revision };
+    } catch (error) {
+      return errorOrThrow(error);
+    }
+  },
+
+  encode: ({ key, patch, format, expiry, condition }) => ({
+    patch: {
+      key: key.bytes,
+      patch,
+      format: format === 'merge' ? wire.PatchFormat.MERGE : wire.PatchFormat.JSON,
+      ttlSeconds: expiry?.ttlSeconds ?? null,
+      condition: conditionFields(condition),
+    },
+  }),
+};
+
+/** Decodes a patch. The caller has hashed its `key`. */
+export function patchOf(key: Key, fields: NonNullable<RequestFields['patch']>): Patch {
+  const { patch, format, ttlSeconds, condition } = fields;
+  return {
+    kind: 'patch',
+    key,
+    format: format === wire.PatchFormat.JSON ? 'json' : 'merge',
+    patch: patch ?? new Uint8Array(0),
+    expiry: typeof ttlSeconds === 'number' ? { ttlSeconds, expiresAtMs: 0 } : null,
+    condition: conditionOf(condition),
+  };
+}

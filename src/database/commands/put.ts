@@ -1,0 +1,92 @@
+import type { RequestFields } from '../../encoding/codec/client-protocol.js';
+import { applyChange, staleRowsOf } from './apply-change.js';
+import { needsWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
+import { isNever, MAX_TTL_SECONDS, NEVER, type Expiry, type Idempotent, type Retry } from './command.js';
+import { conditionFields, conditionOf, failureOf, type Condition } from './condition.js';
+import { copyValue, endOf } from './content.js';
+import { copyKey, type Key } from './key.js';
+import { NOT_HERE } from './state.js';
+import { keyProblem, sizeProblem } from './write-limits.js';
+
+export interface Put extends Idempotent {
+  readonly kind: 'put';
+  readonly key: Key;
+  /** Valid JSON text, or raw bytes. */
+  readonly value: Uint8Array;
+  /** The media type of raw bytes, or '' for JSON. */
+  readonly contentType: string;
+  readonly expiry: Expiry;
+  readonly condition: Condition | null;
+}
+
+export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
+  ...ONE_KEY,
+  ...REVISION_ANSWER,
+  isLong: false,
+  rights: needsWrite,
+  bytes: ({ key, value }) => key.bytes.length + value.length,
+  own: (put) => ({ ...put, key: copyKey(put.key), value: copyValue(put.value) }),
+  validate: ({ key, value }, limits) => keyProblem(key) ?? sizeProblem('value', value, limits),
+  readsValue: () => false,
+
+  evaluate(put, state, _limits, revision, rows) {
+    const { key, condition, expiry } = put;
+    // A plain put is a blind write: it does not look at the key, unless an index covers it.
+    const version = condition !== null || !isNever(expiry) ? state.read(key) : null;
+    if (condition !== null) {
+      if (version === NOT_HERE) return 'needs-fetch';
+      const failure = failureOf(condition, version, state);
+      if (failure !== null) return failure;
+    }
+    const violation = state.violation(key, put);
+    if (violation !== null) return violation;
+    applyChange(
+      rows,
+      state.indexes,
+      key,
+      put,
+      endOf(expiry, revision, state.clockLag),
+      staleRowsOf(key, version),
+      revision,
+    );
+    return { revision };
+  },
+
+  encode(put) {
+    const { value, contentType } = put;
+    const { ttlSeconds, expiresAtMs } = put.expiry;
+    const key = put.key.bytes;
+    const condition = conditionFields(put.condition);
+    // Such a ttl came as `ttl_seconds`, and the leader takes it only in that field.
+    if (ttlSeconds > MAX_TTL_SECONDS) return { put: { key, value, contentType, ttlSeconds, expiresAtMs, condition } };
+    return { put: { key, value, contentType, fractionalTtlSeconds: ttlSeconds, expiresAtMs, condition } };
+  },
+};
+
+/** A put of JSON without conditions or expiry, which nearly all writes are. */
+export function plainPut(key: Key, value: Uint8Array, retry: Retry | null = null): Put & { readonly condition: null } {
+  if (retry === null) return { kind: 'put', key, value, contentType: '', expiry: NEVER, condition: null };
+  return { kind: 'put', key, value, contentType: '', expiry: NEVER, condition: null, retry };
+}
+
+export function isPlainPut({ contentType, expiry, condition }: Put): boolean {
+  return contentType === '' && isNever(expiry) && condition === null;
+}
+
+/** JSON is stored without a content type. Clients may name it all the same. */
+export function storedType(contentType: string | null | undefined): string {
+  return !contentType || contentType === 'application/json' ? '' : contentType;
+}
+
+/** Decodes a put. The caller has hashed its `key`. */
+export function putOf(key: Key, fields: NonNullable<RequestFields['put']>): Put {
+  const { value, contentType, fractionalTtlSeconds, ttlSeconds, expiresAtMs, condition } = fields;
+  return {
+    kind: 'put',
+    key,
+    value: value ?? new Uint8Array(0),
+    contentType: storedType(contentType),
+    expiry: { ttlSeconds: fractionalTtlSeconds || ttlSeconds || 0, expiresAtMs: expiresAtMs ?? 0 },
+    condition: conditionOf(condition),
+  };
+}

@@ -1,0 +1,97 @@
+import type { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import { recordPayloadStart } from '../../storage/lsm/record.js';
+import type { Index } from './index-rows.js';
+import type { Key } from './key.js';
+
+/** The latest state of one partition, unapplied writes included, at the time of the evaluation. */
+export interface State {
+  /**
+   * The revision for an answer that writes nothing, at least 1. At this revision all keys are as
+   * `read` has returned them.
+   */
+  readonly revision: Revision;
+  /**
+   * Returns the key's version, null if it is absent, or NOT_HERE if it must be read from disk
+   * first. The version is valid until the next call. The default `namespace` is USER_DATA.
+   */
+  read(key: Key, namespace?: number): Version | null;
+  /** The revision of the newest version or tombstone that the last `read` met, or 0. */
+  readonly lastChange: Revision;
+  /** Returns the error for a value that violates the schema of its key's prefix, or null. */
+  violation(key: Key, value: ValueToStore): CairnError | null;
+  /** The epoch of the schemas that `violation` checks with. */
+  readonly schemaEpoch: number;
+  /** How far the revisions lag behind the wall clock. Each ttl is extended by this much. */
+  readonly clockLag: Revision;
+  readonly indexes: IndexUpkeep;
+}
+
+export interface IndexRowsSize {
+  readonly rowCount: number;
+  /** What the rows take in an entry. */
+  readonly bytes: number;
+}
+
+/**
+ * Writes the rows of secondary indexes during one evaluation. It reads stored values by itself, and
+ * has the evaluation repeated if one is on disk. A call invalidates the version of `State.read`.
+ */
+export interface IndexUpkeep {
+  /** The index rows that were written so far, deletions included. */
+  readonly rowCount: number;
+  /** Turns the rows of the key's stored value into those of `value`. Only `applyChange` calls it. */
+  change(
+    rows: RowWriter,
+    key: Key,
+    value: ValueToStore | null,
+    expiresAt: Revision,
+    revision: Revision,
+    own: Revision,
+  ): void;
+  /** The rows that were written so far are dropped. */
+  dropped(): void;
+  /** Makes further changes of this evaluation ignore the indexes that were created after `epoch`. */
+  leaveOutAfter(epoch: number): void;
+  /**
+   * The most that `change` writes at `revision` or later, if the key is not written meanwhile. Null
+   * means that no index covers the key.
+   */
+  worstChange(key: Key, value: ValueToStore | null, revision: Revision): IndexRowsSize | null;
+  /**
+   * Writes the rows of the key's stored value in one index. If they would grow an entry that has
+   * rows beyond `maxBytes`, it writes nothing and returns false.
+   */
+  build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean;
+  /** Writes one row of the value that `key` got at `revision`. The row must have no version from there on. */
+  buildRow(rows: RowWriter, row: Uint8Array, key: Uint8Array, expiresAt: Revision, revision: Revision): void;
+  /** Deletes a row of an index that no longer exists. */
+  remove(rows: RowWriter, row: Uint8Array): void;
+}
+
+export interface ValueToStore {
+  readonly value: Uint8Array;
+  readonly contentType: string;
+}
+
+export interface Version {
+  readonly revision: Revision;
+  /** The record (lsm/record.ts) is `bytes[recordStart .. recordStart + recordLength)`. */
+  readonly bytes: Uint8Array;
+  readonly recordStart: number;
+  readonly recordLength: number;
+}
+
+/**
+ * Stands for a version that is not in memory. `evaluate` then returns 'needs-fetch'.
+ */
+export const NOT_HERE: Version = { revision: -1, bytes: new Uint8Array(0), recordStart: 0, recordLength: 0 };
+
+/** Returns the record without its header, as a view that is valid as long as the version. */
+export function payloadOf({ bytes, recordStart, recordLength }: Version): Uint8Array {
+  return bytes.subarray(recordPayloadStart(bytes, recordStart, recordLength), recordStart + recordLength);
+}
+
+/** The caller must read keys from disk and evaluate the command again. */
+export type NeedsFetch = 'needs-fetch';

@@ -1,0 +1,113 @@
+import { CairnError } from '../../base/errors.js';
+import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
+import type { Answer } from './command.js';
+import { COMPARE, OPERATORS, type Compare, type CompareFields } from './compare.js';
+import { patchOf } from './patch.js';
+import { putOf } from './put.js';
+import { operationSpecOf, type OperationFields, type TxnOperation } from './txn-operation.js';
+import type { Txn } from './txn.js';
+import { hashKey, type Key } from './key.js';
+import type { StoredVersion } from '../../encoding/codec/versions.js';
+
+// Transactions and their answers as messages of proto/client.proto.
+
+export type TxnFields = NonNullable<RequestFields['txn']>;
+export type TxnAnswerFields = NonNullable<ResponseFields['txn']>;
+type ResultFields = NonNullable<TxnAnswerFields['results']>[number];
+
+const NO_BYTES = new Uint8Array(0);
+
+export function txnFields({ compares, success, failure }: Txn): TxnFields {
+  const encode = (each: TxnOperation): OperationFields => operationSpecOf(each).encode(each);
+  return {
+    compare: compares.map((each) => COMPARE.encode(each)),
+    success: success.map(encode),
+    failure: failure.map(encode),
+  };
+}
+
+/** Throws `invalid_request` for what this version can't read. Byte fields are views. */
+export function txnOf({ compare, success, failure }: TxnFields, partitionCount: number): Txn {
+  return {
+    kind: 'txn',
+    compares: (compare ?? []).map((fields, i) => compareOf(keyOf(fields.key, partitionCount), fields, i)),
+    success: (success ?? []).map((fields, i) => operationOf(fields, partitionCount, 'success', i)),
+    failure: (failure ?? []).map((fields, i) => operationOf(fields, partitionCount, 'failure', i)),
+  };
+}
+
+function keyOf(bytes: Uint8Array | null | undefined, partitionCount: number): Key {
+  return hashKey(bytes ?? NO_BYTES, partitionCount);
+}
+
+function compareOf(key: Key, { operator: number, revision, exists, value, path }: CompareFields, i: number): Compare {
+  const operator = OPERATORS[number ?? 0];
+  if (operator === undefined) throw unknown(`compare[${i}]: expected an operator from 0 to 5, found ${number}`);
+  if (typeof revision === 'number') return { target: 'revision', key, operator, revision };
+  if (value) return { target: 'value', key, operator, value, path: path ?? '' };
+  if (typeof exists === 'boolean' && operator === '=') return { target: 'exists', key, exists };
+  throw unknown(`compare[${i}]: expected a revision, a value, or exists with the operator EQUAL; found none of them`);
+}
+
+function operationOf(fields: OperationFields, partitionCount: number, list: string, i: number): TxnOperation {
+  const { put, delete: deletion, get, patch, increment } = fields;
+  if (put?.condition || deletion?.condition || patch?.condition) {
+    throw unknown(`${list}[${i}]: expected no condition, found one: conditions belong into compare`);
+  }
+  const key = keyOf((put ?? deletion ?? patch ?? increment ?? get)?.key, partitionCount);
+  // Without a condition, as checked above.
+  if (put) return putOf(key, put) as TxnOperation;
+  if (patch) return patchOf(key, patch) as TxnOperation;
+  if (deletion) return { kind: 'delete', key, condition: null };
+  if (increment) return { kind: 'increment', key, path: increment.path ?? '', by: increment.by ?? 0 };
+  if (get && !get.at && !get.consistency) return { kind: 'get', key };
+  const expected = 'expected a put, delete, patch, increment, or a get of a key alone';
+  throw unknown(`${list}[${i}]: ${expected}; found none of them`);
+}
+
+function unknown(message: string): CairnError {
+  return new CairnError('invalid_request', message);
+}
+
+export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): TxnAnswerFields {
+  return {
+    revision,
+    succeeded: succeeded === true,
+    results: results.map((result): ResultFields => {
+      // Only a batch has errors among its results.
+      if (result instanceof CairnError) throw result;
+      const { deleted, found } = result;
+      return { revision: result.revision, deleted: deleted === true, found: found ?? null };
+    }),
+  };
+}
+
+/** Returns null if the answer does not belong to this transaction. */
+export function txnAnswerOf(txn: Txn, { revision, succeeded, results }: TxnAnswerFields): Answer | null {
+  const operations = succeeded ? txn.success : txn.failure;
+  if ((results ?? []).length !== operations.length) return null;
+  return {
+    revision: revision ?? 0,
+    succeeded: succeeded ?? false,
+    results: operations.map((operation, i) => resultOf(operation, results![i]!)),
+  };
+}
+
+function resultOf({ kind }: TxnOperation, { revision, deleted, found }: ResultFields): Answer {
+  const answer = { revision: revision ?? 0 };
+  if (kind === 'delete') return { ...answer, deleted: deleted ?? false };
+  return kind === 'get' || kind === 'increment' ? { ...answer, found: found ? versionOf(found) : null } : answer;
+}
+
+/** The value is a view of the message, unless `keep` copies it. */
+export function versionOf(
+  fields: NonNullable<ResponseFields['get']>,
+  keep = (view: Uint8Array) => view,
+): StoredVersion {
+  return {
+    value: keep(fields.value ?? NO_BYTES),
+    revision: fields.revision ?? 0,
+    expiresAtMs: fields.expiresAtMs ?? 0,
+    contentType: fields.contentType ?? '',
+  };
+}

@@ -1,0 +1,60 @@
+import { CairnError } from '../../base/errors.js';
+import type { Compare } from './compare.js';
+import type { TxnOperation } from './txn-operation.js';
+import type { Txn } from './txn.js';
+
+/** What a transaction does in one partition. */
+export interface TxnPart {
+  readonly partition: number;
+  readonly txn: Txn;
+  /** The positions of the part's operations in the lists of the whole transaction. */
+  readonly positions: { readonly success: readonly number[]; readonly failure: readonly number[] };
+}
+
+interface GrowingPart extends TxnPart {
+  readonly txn: Txn & { readonly compares: Compare[] } & Record<List, TxnOperation[]>;
+  readonly positions: Record<List, number[]>;
+}
+
+type List = 'success' | 'failure';
+
+/** Splits a transaction by partition. The first part is that of the primary partition. */
+export function partsOf(whole: Txn, primary: number): readonly TxnPart[] {
+  const parts = [emptyPart(primary)];
+  for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
+  addOperations(parts, 'success', whole.success);
+  addOperations(parts, 'failure', whole.failure);
+  return parts;
+}
+
+function addOperations(parts: GrowingPart[], list: List, operations: readonly TxnOperation[]): void {
+  for (let i = 0; i < operations.length; i++) {
+    const operation = operations[i]!;
+    const { txn, positions } = partIn(parts, operation.key.partition);
+    txn[list].push(operation);
+    positions[list].push(i);
+  }
+}
+
+/** Adds the part if it is the first key of its partition. */
+function partIn(parts: GrowingPart[], partition: number): GrowingPart {
+  for (const part of parts) if (part.partition === partition) return part;
+  const part = emptyPart(partition);
+  parts.push(part);
+  return part;
+}
+
+function emptyPart(partition: number): GrowingPart {
+  const txn: GrowingPart['txn'] = { kind: 'txn', compares: [], success: [], failure: [] };
+  return { partition, txn, positions: { success: [], failure: [] } };
+}
+
+/** Gives an error of a part the position that the operation has in the whole transaction. */
+export function inWhole(error: CairnError, { positions }: Pick<TxnPart, 'positions'>): CairnError {
+  const { code, message, extra = {}, cause } = error;
+  const { place: own } = extra;
+  const [place = '', list, position] = /^(success|failure)\[(\d+)\]$/.exec(typeof own === 'string' ? own : '') ?? [];
+  if (list !== 'success' && list !== 'failure') return error;
+  const whole = `${list}[${positions[list][Number(position)]}]`;
+  return new CairnError(code, whole + message.slice(place.length), { extra: { ...extra, place: whole }, cause });
+}

@@ -1,0 +1,225 @@
+import type { CairnError } from '../../base/errors.js';
+import { copyBytes } from '../../base/bytes.js';
+import { SmallMap } from '../../base/small-map.js';
+import type { Revision } from '../../base/times.js';
+import { LATEST } from '../../storage/lsm/row-key.js';
+import { revisionToMs } from '../../replication/groups/revision-clock.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import { isNever, type Answer } from './command.js';
+import type { Compare } from './compare.js';
+import type { TxnOperation } from './txn-operation.js';
+import { contentOf, expiryOf, patchedContent, type Content } from './content.js';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
+import { tooLarge, type WriteLimits } from './write-limits.js';
+import type { State } from './state.js';
+import { KEY_BYTES, type Key } from './key.js';
+import { holds } from './compare.js';
+import { Effort } from './effort.js';
+import { incremented } from './increment.js';
+
+export interface FoundContent extends Content {
+  /** The revision of the value, or 0 if the transaction itself has written it. */
+  readonly revision: Revision;
+}
+
+/** What a transaction leaves under a key. */
+export interface Change {
+  readonly key: Key;
+  /** Null deletes the key. */
+  readonly content: Content | null;
+}
+
+/** The result of an operation. The transaction's own revision may not be known yet. */
+export type OperationResult =
+  | { readonly kind: 'written' }
+  | { readonly kind: 'deleted'; readonly deleted: boolean }
+  | { readonly kind: 'found'; readonly found: FoundContent | null };
+
+/** A change, and whether it brings a new value, which has to fit its schema. */
+interface ViewChange extends Change {
+  readonly isNew: boolean;
+}
+
+/** The keys of a partition before a transaction. */
+export interface Stored {
+  /** The value is valid until the next call. */
+  find(key: Key): FoundContent | null;
+  readonly violation: State['violation'];
+}
+
+function foundIn(state: State, key: Key): FoundContent | null {
+  const version = state.read(key);
+  if (version === null) return null;
+  const { value, contentType, expiry, expiresAt } = contentOf(version);
+  return { value, contentType, expiry, expiresAt, revision: version.revision };
+}
+
+export const WRITTEN: OperationResult = { kind: 'written' };
+
+/** One partition as a transaction sees it: the stored state with its own writes on top. */
+export class TxnView {
+  /** The earliest expiry among the values that were read. Until then the reads stay valid. */
+  ends: Revision = LATEST;
+  readonly #stored: Stored;
+  readonly #maxValueBytes: number;
+  readonly #effort: Effort;
+  readonly #changes = new SmallMap<Uint8Array, ViewChange>(KEY_BYTES);
+
+  constructor(stored: Stored, maxValueBytes: number, effort: Effort = new Effort()) {
+    this.#stored = stored;
+    this.#maxValueBytes = maxValueBytes;
+    this.#effort = effort;
+  }
+
+  /** Creates a view of a partition's state. All keys that it reads must be in memory. */
+  static over(state: State, { maxValueBytes }: WriteLimits, effort?: Effort): TxnView {
+    const stored: Stored = {
+      find: (key) => foundIn(state, key),
+      violation: (key, value) => state.violation(key, value),
+    };
+    return new TxnView(stored, maxValueBytes, effort);
+  }
+
+  get changes(): readonly Change[] {
+    return this.#changes.values;
+  }
+
+  /** Returns a copy, or null for an absent key. Throws `too_large`. */
+  find(key: Key): FoundContent | null {
+    const found = this.peek(key);
+    if (found === null) return null;
+    this.#effort.read(found.value.length);
+    return { ...found, value: copyBytes(found.value) };
+  }
+
+  /**
+   * Finds a key for callers that do not look at the value. The value is a view, valid until the
+   * next call, and does not count towards the limit.
+   */
+  peek(key: Key): FoundContent | null {
+    const change = this.#changes.get(key.bytes);
+    if (change !== undefined) return change.content === null ? null : { ...change.content, revision: 0 };
+    const found = this.#stored.find(key);
+    if (found !== null && found.expiresAt !== 0 && found.expiresAt < this.ends) this.ends = found.expiresAt;
+    return found;
+  }
+
+  /** Whether all comparisons hold. */
+  meets(compares: readonly Compare[]): boolean {
+    for (const compare of compares) {
+      if (!holds(compare, compare.target === 'value' ? this.find(compare.key) : this.peek(compare.key))) return false;
+    }
+    return true;
+  }
+
+  /** Throws the error for which the whole transaction must be refused. */
+  run(operation: TxnOperation): OperationResult {
+    const { key } = operation;
+    switch (operation.kind) {
+      case 'get':
+        return { kind: 'found', found: this.find(key) };
+      case 'put': {
+        const { value, contentType, expiry } = operation;
+        this.#store(key, { value, contentType, expiry, expiresAt: 0 });
+        return WRITTEN;
+      }
+      case 'delete': {
+        const deleted = this.peek(key) !== null;
+        if (deleted) this.#change(key, null);
+        return { kind: 'deleted', deleted };
+      }
+      case 'patch': {
+        const before = this.find(key);
+        this.#effort.patch(before?.value.length ?? 0);
+        const patched = patchedContent(operation, before, this.#maxValueBytes, (bytes) => this.#effort.patch(bytes));
+        const after = withExpiryOf(before, patched);
+        // A patch that only renews the expiry leaves the value as it is.
+        if (after.value === before?.value) this.#change(key, after);
+        else this.#store(key, after);
+        return WRITTEN;
+      }
+      case 'increment': {
+        const before = this.find(key);
+        this.#effort.patch(before?.value.length ?? 0);
+        const { content, sum } = incremented(operation, before, this.#maxValueBytes);
+        const after = withExpiryOf(before, content);
+        this.#store(key, after);
+        return { kind: 'found', found: { ...after, value: Buffer.from(String(sum)), revision: 0 } };
+      }
+    }
+  }
+
+  /** The value is checked when all operations have run. */
+  #store(key: Key, content: Content): void {
+    this.#changes.set(key.bytes, { key, content, isNew: true });
+  }
+
+  /** The first value that the transaction leaves, and that does not fit its schema. */
+  violation(): { readonly key: Key; readonly error: CairnError } | null {
+    for (const { key, content, isNew } of this.#changes.values) {
+      const error = content === null || !isNew ? null : this.#stored.violation(key, content);
+      if (error !== null) return { key, error };
+    }
+    return null;
+  }
+
+  #change(key: Key, content: Content | null): void {
+    const isNew = this.#changes.get(key.bytes)?.isNew === true;
+    this.#changes.set(key.bytes, { key, content, isNew });
+  }
+}
+
+/**
+ * What has no expiry of its own keeps that of the content before it. If a put of this transaction
+ * has written that, it is a ttl that has not begun yet.
+ */
+function withExpiryOf(before: Content | null, content: Content): Content {
+  return content.expiry === null && before !== null ? { ...content, expiry: before.expiry } : content;
+}
+
+/**
+ * Writes one version of each key, as an entry can't hold two. `state` has the versions that they
+ * replace. `own` is described at `applyChange`. Throws `too_large`.
+ */
+export function writeChanges(
+  changes: readonly Change[],
+  state: State,
+  revision: Revision,
+  rows: RowWriter,
+  maxEntryBytes: number,
+  own: Revision = 0,
+): void {
+  const bytes = changesBytes(changes);
+  if (bytes > maxEntryBytes) throw tooLarge(bytes, maxEntryBytes);
+  rows.reserve(bytes);
+  for (const { key, content } of changes) {
+    const expiresAt = content === null ? 0 : expiryOf(content, revision, state.clockLag);
+    const stale = content === null || expiresAt !== 0 ? staleRowsOf(key, state.read(key)) : null;
+    applyChange(rows, state.indexes, key, content, expiresAt, stale, revision, own);
+  }
+  const problem = dropIfTooLarge(rows, state.indexes, maxEntryBytes);
+  if (problem !== null) throw problem;
+}
+
+/** The most bytes that the rows of these changes take, beside their index rows. */
+export function changesBytes(changes: readonly Change[]): number {
+  let sum = 0;
+  for (const { key, content } of changes) {
+    const expires = content !== null && (content.expiry === null ? content.expiresAt !== 0 : !isNever(content.expiry));
+    sum += maxChangeBytes(key, content, expires);
+  }
+  return sum;
+}
+
+/** Completes the result of an operation, once the transaction's `revision` is known. */
+export function answerOf(result: OperationResult, revision: Revision): Answer {
+  if (result.kind === 'written') return { revision };
+  if (result.kind === 'deleted') return { revision, deleted: result.deleted };
+  const { found } = result;
+  if (found === null) return { revision: 0, found: null };
+  const foundAt = found.revision || revision;
+  const expiresAt = expiryOf(found, foundAt, 0);
+  const { value, contentType } = found;
+  const expiresAtMs = expiresAt === 0 ? 0 : revisionToMs(expiresAt);
+  return { revision: foundAt, found: { value, contentType, revision: foundAt, expiresAtMs } };
+}

@@ -1,0 +1,148 @@
+import { CairnError } from '../../base/errors.js';
+import type { CommandSpec } from './command-spec.js';
+import type { Idempotent } from './command.js';
+import { COMPARE, type Compare } from './compare.js';
+import { evaluateTxn, inList } from './evaluate-txn.js';
+import { KEY_BYTES, type Key } from './key.js';
+import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
+import { operationSpecOf, type TxnOperation } from './txn-operation.js';
+import { firstProblem } from './write-limits.js';
+
+/**
+ * Compares keys, then carries out one of two lists of operations. All its changes have one revision
+ * and take effect together, or none does. Operations run in order, and each sees those before it.
+ */
+export interface Txn extends Idempotent {
+  readonly kind: 'txn';
+  readonly compares: readonly Compare[];
+  /** These run if all comparisons hold. */
+  readonly success: readonly TxnOperation[];
+  /** These run if one does not. */
+  readonly failure: readonly TxnOperation[];
+  /** Its bytes are copies already. */
+  readonly isOwn?: true;
+}
+
+/** The limit of each list. It bounds how long a transaction blocks the event loop. */
+const MAX_TXN_OPERATIONS = 1_000;
+/** The limit of all keys, values and patches together. */
+const MAX_TXN_BYTES = 4 << 20;
+
+export const TXN: CommandSpec<Txn> = {
+  isLong: true,
+  keys: keysOf,
+  evaluate: evaluateTxn,
+
+  /** Its leader coordinates the transaction, or hands it over to the leader of a busy key. */
+  partition(txn) {
+    // A repeated request must meet its idempotency record, also if it names its keys in another
+    // order.
+    if (txn.retry?.by === 'key') return Math.min(...keysOf(txn).map(({ partition }) => partition));
+    return (txn.compares[0] ?? txn.success[0] ?? txn.failure[0])!.key.partition;
+  },
+
+  submit(txn, route, done) {
+    const partition = TXN.partition(txn);
+    // An idempotent request is never read-only, because its answer is recorded.
+    const isReadOnly = txn.retry === undefined && txn.success.every(isGet) && txn.failure.every(isGet);
+    if (isReadOnly && !isWithin(txn, partition)) route.read(txn, done);
+    else route.write(partition, txn, done);
+  },
+
+  rights({ compares, success, failure }, user) {
+    const refusal = (each: TxnOperation): CairnError | null => operationSpecOf(each).rights(each, user);
+    const compared = firstProblem(compares, (each) => COMPARE.rights(each, user));
+    return compared ?? firstProblem(success, refusal) ?? firstProblem(failure, refusal);
+  },
+
+  bytes({ compares, success, failure }) {
+    let sum = 0;
+    for (const each of compares) sum += COMPARE.bytes(each);
+    for (const each of success) sum += operationSpecOf(each).bytes(each);
+    for (const each of failure) sum += operationSpecOf(each).bytes(each);
+    return sum;
+  },
+
+  own(txn) {
+    if (txn.isOwn === true) return txn;
+    const { retry, user } = txn;
+    const own = (each: TxnOperation): TxnOperation => operationSpecOf(each).own(each);
+    const compares = txn.compares.map((each) => COMPARE.own(each));
+    const [success, failure] = [txn.success.map(own), txn.failure.map(own)];
+    const copy: Txn = { kind: 'txn', compares, success, failure, isOwn: true };
+    if (retry === undefined) return user === undefined ? copy : { user, ...copy };
+    return user === undefined ? { retry, ...copy } : { retry, user, ...copy };
+  },
+
+  validate(txn, limits) {
+    const { compares, success, failure } = txn;
+    const problem = lengthProblem(compares.length, success.length, failure.length);
+    if (problem !== null) return problem;
+    const bytes = TXN.bytes(txn);
+    if (bytes > MAX_TXN_BYTES) {
+      return new CairnError('too_large', `expected a transaction of at most ${MAX_TXN_BYTES} bytes, found ${bytes}`);
+    }
+    const validate = (each: TxnOperation): CairnError | null => operationSpecOf(each).validate(each, limits);
+    const compared = listProblem('compare', compares, (each) => COMPARE.validate(each, limits));
+    return compared ?? listProblem('success', success, validate) ?? listProblem('failure', failure, validate);
+  },
+
+  readsValue({ compares, success, failure }, key) {
+    const isKey = (each: Compare | TxnOperation): boolean => KEY_BYTES.isSame(each.key.bytes, key.bytes);
+    const reads = (each: TxnOperation): boolean => operationSpecOf(each).readsValue(each, key) && isKey(each);
+    const isCompared = compares.some((each) => COMPARE.readsValue(each, key) && isKey(each));
+    return isCompared || success.some(reads) || failure.some(reads);
+  },
+
+  encode: (txn) => ({ txn: txnFields(txn) }),
+  encodeAnswer: (answer, id) => ({ id, txn: txnAnswerFields(answer) }),
+  decodeAnswer: (command, { txn }) => (txn ? txnAnswerOf(command, txn) : null),
+  plainAnswer: (_, revision) => ({ revision }),
+  isPlainAnswer: () => false,
+};
+
+export function keysOf({ compares, success, failure }: Txn): Key[] {
+  const keys: Key[] = [];
+  for (const { key } of compares) keys.push(key);
+  for (const { key } of success) keys.push(key);
+  for (const { key } of failure) keys.push(key);
+  return keys;
+}
+
+/** Whether all keys of a transaction are in this partition. */
+export function isWithin({ compares, success, failure }: Txn, partition: number): boolean {
+  for (const { key } of compares) if (key.partition !== partition) return false;
+  for (const { key } of success) if (key.partition !== partition) return false;
+  for (const { key } of failure) if (key.partition !== partition) return false;
+  return true;
+}
+
+export function isGet({ kind }: TxnOperation): boolean {
+  return kind === 'get';
+}
+
+/**
+ * Returns what is wrong with the lengths of a transaction's lists, or null. The protocols ask this
+ * before they decode the lists.
+ */
+export function lengthProblem(...lengths: readonly number[]): CairnError | null {
+  const longest = Math.max(...lengths);
+  if (longest === 0) {
+    return new CairnError('invalid_request', 'expected a transaction that names a key, found an empty one');
+  }
+  if (longest <= MAX_TXN_OPERATIONS) return null;
+  const expected = `expected at most ${MAX_TXN_OPERATIONS} entries in each list of a transaction`;
+  return new CairnError('too_large', `${expected}, found ${longest}`);
+}
+
+function listProblem<T>(
+  name: string,
+  list: readonly T[],
+  problemOf: (each: T) => CairnError | null,
+): CairnError | null {
+  for (let i = 0; i < list.length; i++) {
+    const problem = problemOf(list[i]!);
+    if (problem !== null) return inList(problem, name, i);
+  }
+  return null;
+}

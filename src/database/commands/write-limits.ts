@@ -1,0 +1,75 @@
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { parsePointer } from '../../encoding/json/pointer.js';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
+import type { Key } from './key.js';
+
+export interface WriteLimits {
+  readonly maxValueBytes: number;
+  readonly maxEntryBytes: number;
+}
+
+/** Bounds how long one request can hold the event loop. */
+export const MAX_BATCH_KEYS = 10_000;
+
+/** The limit for one write in one partition. It counts new rows and deleted ones. */
+export const MAX_INDEX_ROWS = 20_000;
+
+export function sizeProblem(what: string, { length }: Uint8Array, { maxValueBytes }: WriteLimits): CairnError | null {
+  return valueProblem(length, maxValueBytes, what);
+}
+
+/** HTTP clients know the limit as `limitBytes`, and clients of the binary protocol as `maxValueBytes`. */
+export function valueProblem(length: number, maxValueBytes: number, what = 'value'): CairnError | null {
+  if (length <= maxValueBytes) return null;
+  return new CairnError('too_large', `expected a ${what} of at most ${maxValueBytes} bytes, found ${length}`, {
+    extra: { limitBytes: maxValueBytes, maxValueBytes },
+  });
+}
+
+export function keyProblem({ bytes }: Key): CairnError | null {
+  return keyLengthProblem(bytes.length);
+}
+
+export function keyLengthProblem(length: number): CairnError | null {
+  if (length > 0 && length <= MAX_USER_KEY_BYTES) return null;
+  return new CairnError('invalid_key', `expected a key of 1 to ${MAX_USER_KEY_BYTES} bytes, found ${length}`);
+}
+
+/** As with values, each protocol has its own name for the limit. */
+export function tooManyKeys(found: number | 'more', maxKeys = MAX_BATCH_KEYS): CairnError {
+  return new CairnError('too_large', `expected at most ${maxKeys} keys in a batch, found ${found}`, {
+    extra: { limitKeys: maxKeys, maxKeys },
+  });
+}
+
+export function pathProblem(path: string): CairnError | null {
+  try {
+    parsePointer(path);
+    return null;
+  } catch (error) {
+    return errorOrThrow(error);
+  }
+}
+
+export function firstProblem<T>(list: readonly T[], problemOf: (each: T) => CairnError | null): CairnError | null {
+  for (const each of list) {
+    const problem = problemOf(each);
+    if (problem !== null) return problem;
+  }
+  return null;
+}
+
+/** Returns why an entry of this size can't be written, or null. */
+export function entryProblem(bytes: number, indexRows: number, maxEntryBytes: number): CairnError | null {
+  if (indexRows <= MAX_INDEX_ROWS) return bytes <= maxEntryBytes ? null : tooLarge(bytes, maxEntryBytes);
+  const expected = `expected a write that changes at most ${MAX_INDEX_ROWS} index rows in one partition`;
+  return new CairnError('too_large', `${expected}, found more; write fewer keys at once`, {
+    extra: { maxIndexRows: MAX_INDEX_ROWS },
+  });
+}
+
+export function tooLarge(found: number, maxEntryBytes: number): CairnError {
+  return new CairnError('too_large', `expected at most ${maxEntryBytes} bytes for one partition, found ${found}`, {
+    extra: { maxEntryBytes },
+  });
+}

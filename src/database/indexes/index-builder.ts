@@ -1,0 +1,116 @@
+import { AssertionFailure } from '../../base/assert.js';
+import { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { SchemaCache } from '../schemas/schema-cache.js';
+import { Pacer } from './pacer.js';
+import { PartitionWork, type PartitionWorkOptions, type WorkCounts } from './partition-work.js';
+
+export interface IndexBuilderOptions extends Omit<PartitionWorkOptions, 'pacer' | 'counts' | 'known'> {
+  readonly known: SchemaCache;
+  readonly logger: Logger;
+}
+
+export interface BuilderStats extends WorkCounts {
+  /** How many builds and removals the partitions that this node leads have yet to finish. */
+  readonly building: number;
+  readonly removing: number;
+}
+
+const FIRST_PAUSE_MS = 20;
+const LAST_PAUSE_MS = 2000;
+/** So many failures in a row take some seconds, which a change of leaders does not explain. */
+const LOGGED_FAILURE = 8;
+
+/**
+ * Builds and removes indexes in the partitions that this node leads. It looks for work when the set
+ * of indexes changes and when a partition gets a new leader. Before the cluster's first index it
+ * does nothing at all.
+ */
+export class IndexBuilder {
+  readonly #options: IndexBuilderOptions;
+  readonly #pacer: Pacer;
+  readonly #counts: WorkCounts = { stepsAppended: 0, waitsForOlderLocks: 0, buildsResumed: 0 };
+  /** The work that is under way, by partition. */
+  readonly #running = new Map<number, PartitionWork>();
+  #isWatching = false;
+  #isClosed = false;
+
+  constructor(options: IndexBuilderOptions) {
+    this.#options = options;
+    this.#pacer = new Pacer(options.clock);
+  }
+
+  get stats(): BuilderStats {
+    const stats = { ...this.#counts, building: 0, removing: 0 };
+    for (const work of this.#running.values()) {
+      stats.building += work.buildCount;
+      stats.removing += work.removalCount;
+    }
+    return stats;
+  }
+
+  start(): void {
+    this.#options.known.onChanged = () => this.#wakeAll();
+    this.#wakeAll();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const work of this.#running.values()) work.stop();
+    this.#pacer.close();
+  }
+
+  #wakeAll(): void {
+    const { known, host } = this.#options;
+    if (!known.hasHadIndexes) return;
+    if (!this.#isWatching) for (const group of host.groups) this.#watch(group);
+    this.#isWatching = true;
+    for (const group of host.groups) this.#wake(group);
+  }
+
+  /** A leader serves when it has applied the first entry of its term. */
+  #watch(group: Group): void {
+    let term = group.appliedTerm;
+    group.onApplied({
+      entry: (entry) => {
+        if (entry.term === term) return;
+        term = entry.term;
+        this.#wake(group);
+      },
+      gap: () => undefined,
+    });
+  }
+
+  #wake(group: Group): void {
+    if (!this.#running.has(group.partition)) void this.#run(group);
+  }
+
+  /** Work that is no longer current ends by itself. Then this begins that of the new term or set. */
+  async #run(group: Group): Promise<void> {
+    while (group.isServing && !this.#isClosed) {
+      const work = new PartitionWork({ ...this.#options, pacer: this.#pacer, counts: this.#counts }, group);
+      this.#running.set(group.partition, work);
+      await this.#finish(group, work);
+      if (work.isCurrent) break;
+    }
+    this.#running.delete(group.partition);
+  }
+
+  /** A full disk or a damaged table may last long, so there is no last attempt. */
+  async #finish({ partition }: Group, work: PartitionWork): Promise<void> {
+    for (let failures = 1; work.isCurrent; failures++) {
+      try {
+        return await work.run();
+      } catch (error) {
+        if (error instanceof AssertionFailure) throw error;
+        if (!work.isCurrent) return;
+        if (failures === (error instanceof CairnError ? LOGGED_FAILURE : 1)) {
+          const text = 'cannot build or remove an index in a partition; trying again';
+          this.#options.logger.warn({ partition, error: (error as Error).message }, text);
+        }
+        await this.#pacer.sleep(Math.min(LAST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (failures - 1)));
+      }
+    }
+  }
+}

@@ -1,0 +1,175 @@
+import { errorOrThrow } from '../../base/errors.js';
+import type { IndexJson } from '../../base/query-json.js';
+import type { Revision } from '../../base/times.js';
+import { requireFeature } from '../../base/versions.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
+import type { Setting, Settings } from '../../replication/cluster/settings.js';
+import type { Index, IndexDefinition } from '../commands/index-rows.js';
+import type { Group } from '../../replication/groups/group.js';
+import { indexNotFound, parseIndexDefinition } from '../schemas/index-definitions.js';
+import type { SchemaCache } from '../schemas/schema-cache.js';
+import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
+import type { LeaderLocks } from '../transactions/leader-locks.js';
+import type { OpenRecords } from '../transactions/open-records.js';
+import type { Writer } from '../writes/writer.js';
+import { IndexBuilder, type BuilderStats } from './index-builder.js';
+import { ReplicaIndexes } from './replica-indexes.js';
+import { INDEX_PROGRESS, type ProgressRequest, type ProgressResponse } from './requests.js';
+
+export interface IndexTuning {
+  /** The most keys or rows that one step of a build or removal takes. */
+  readonly stepKeys?: number;
+}
+
+export interface IndexesOptions extends ClusterContext, IndexTuning {
+  readonly setting: Setting<SchemaSet>;
+  readonly known: SchemaCache;
+  readonly writer: Writer;
+  readonly records: OpenRecords;
+  readonly locks: LeaderLocks;
+  readonly settings: Pick<Settings, 'role'>;
+}
+
+export interface IndexStats extends BuilderStats {
+  /** The index rows that the leaders of this node have appended, deletions included. */
+  readonly rowsWritten: number;
+}
+
+const STEP_KEYS = 256;
+/** A node that takes longer to tell its progress is left out. */
+const ASK_MS = 1_000;
+
+/** The secondary indexes of the cluster ([how they work](README.md)). It checks no rights. */
+export class Indexes {
+  readonly #options: IndexesOptions;
+  readonly #replicas: ReplicaIndexes;
+  readonly #builder: IndexBuilder;
+  readonly #endpoint: RpcEndpoint<ProgressRequest, ProgressResponse>;
+
+  constructor(options: IndexesOptions) {
+    this.#options = options;
+    this.#replicas = new ReplicaIndexes(options.engine, options.known);
+    this.#builder = new IndexBuilder({ ...options, replicas: this.#replicas, stepKeys: options.stepKeys ?? STEP_KEYS });
+    this.#endpoint = new RpcEndpoint(options, INDEX_PROGRESS, ASK_MS, ({ ids }) => this.#progressHere(ids));
+  }
+
+  /** Goes on with the builds and removals of the partitions that this node leads. */
+  start(): void {
+    this.#builder.start();
+  }
+
+  close(): void {
+    this.#builder.close();
+  }
+
+  /** Whether the cluster version allows indexes. */
+  get isAvailable(): boolean {
+    return this.#options.features.has('indexes');
+  }
+
+  get stats(): IndexStats {
+    return { ...this.#builder.stats, rowsWritten: this.#options.writer.indexRowsWritten };
+  }
+
+  /** The newest indexes that this node has heard of, by name. */
+  get known(): readonly Index[] {
+    return this.#options.known.indexes.all;
+  }
+
+  /** Does what `known` does, as a linearizable read. */
+  async latest(): Promise<readonly Index[]> {
+    await this.#options.setting.read();
+    return this.known;
+  }
+
+  /** Whether a query may read the index in this replica at `at`: see `ReplicaIndexes.isWhole`. */
+  isWhole(group: Group, id: number, at: Revision): boolean | Promise<boolean> {
+    return this.#replicas.isWhole(group, id, at);
+  }
+
+  /**
+   * Stores a definition, and leaves the build to the background. `definition` is what the user has
+   * sent. It is safe to repeat. Rejects with `invalid_query`, `index_refused` and `too_large`.
+   */
+  async create(name: string, definition: unknown): Promise<IndexJson> {
+    const { features, setting } = this.#options;
+    setting.refuseOnMirror();
+    const wanted = parseIndexDefinition(name, definition);
+    // A node may hear of the cluster version later than the one that has raised it.
+    if (!this.isAvailable) await setting.read();
+    requireFeature(features, 'indexes', 'an index');
+    let stored: IndexDefinition | undefined;
+    await setting.update((current) => {
+      const next = withIndex(current, wanted);
+      stored = indexNamed(next ?? current, name);
+      return next;
+    });
+    const [index] = await this.#withProgress([stored!]);
+    return index!;
+  }
+
+  /** Rejects with `index_not_found`. */
+  async get(name: string): Promise<IndexJson> {
+    const definition = indexNamed(await this.#options.setting.read(), name);
+    if (definition === undefined) throw indexNotFound(name);
+    const [index] = await this.#withProgress([definition]);
+    return index!;
+  }
+
+  /** All indexes, by name. */
+  async list(): Promise<IndexJson[]> {
+    return this.#withProgress((await this.#options.setting.read())?.indexes ?? []);
+  }
+
+  /** Deletes a definition, and leaves its rows to the background. */
+  async remove(name: string): Promise<{ readonly name: string; readonly deleted: boolean }> {
+    const { setting } = this.#options;
+    setting.refuseOnMirror();
+    const id = indexNamed(await setting.read(), name)?.id;
+    // A repeated attempt goes by the id, so it spares a later index of this name.
+    if (id !== undefined) await setting.update((current) => withoutIndex(current, id));
+    return { name, deleted: id !== undefined };
+  }
+
+  /**
+   * A partition is ready if any of its replicas says so, because only committed entries are applied.
+   * So other nodes are asked only about what is not ready here, and only until all is known.
+   */
+  async #withProgress(definitions: readonly IndexDefinition[]): Promise<IndexJson[]> {
+    const { host, others } = this.#options;
+    const partitions = host.groups.length;
+    const ready = new Map(definitions.map(({ id }) => [id, new Set<number>()]));
+    const unready = (): number[] => [...ready].flatMap(([id, { size }]) => (size < partitions ? [id] : []));
+    const ask = async (nodeId: string): Promise<void> => {
+      const ids = unready();
+      const response = await this.#endpoint.call(nodeId, { kind: 'progress', ids });
+      ids.forEach((id, i) => response.ready[i]?.forEach((partition) => ready.get(id)!.add(partition)));
+    };
+    await ask(this.#options.nodeId);
+    if (unready().length > 0) {
+      await new Promise<void>((resolve, reject) => {
+        const answers = others().map(async (nodeId) => {
+          await ask(nodeId).catch(errorOrThrow);
+          if (unready().length === 0) resolve();
+        });
+        Promise.all(answers).then(() => resolve(), reject);
+      });
+    }
+    return definitions.map(({ id, name, prefix, fields }) => {
+      const readyPartitions = ready.get(id)!.size;
+      const state = readyPartitions === partitions ? 'ready' : 'building';
+      return { name, prefix, fields, state, readyPartitions, partitions };
+    });
+  }
+
+  async #progressHere(ids: readonly number[]): Promise<ProgressResponse> {
+    const groups = this.#options.host.groups.filter(({ isPresent }) => isPresent);
+    const ready: number[][] = [];
+    for (const id of ids) {
+      const revisions = await Promise.all(groups.map(async (group) => this.#replicas.readyAt(group, id)));
+      ready.push(groups.flatMap(({ partition }, i) => (revisions[i] === Infinity ? [] : [partition])));
+    }
+    return { ready };
+  }
+}

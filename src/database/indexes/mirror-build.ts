@@ -1,0 +1,123 @@
+// On a mirror, values have the source's revisions, and entries have the mirror's own, which may be
+// a day off. An index row at the entry's revision could lie above the source's next change of its
+// key, and a version below the newest one of its row ends the process. So a build on a mirror
+// writes the rows of a value at the revision of that value, and leaves out each row that has a
+// version there or later: a change since the adoption has written or deleted it.
+//
+// Those versions may be on disk, and the follower may append faster than the disk answers. So the
+// rows are looked up before the step, which then has to look only at what is in memory.
+
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { Index } from '../commands/index-rows.js';
+import { systemKey, type Key } from '../commands/key.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+import { INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
+import { readyFrom } from '../schemas/index-progress.js';
+import type { Evaluation } from '../writes/step.js';
+import { sizeOf, StoredRows } from '../writes/stored-rows.js';
+import { IndexStep, MAX_STEP_BYTES, type StepOwner } from './index-steps.js';
+
+interface ListedValue {
+  readonly key: Uint8Array;
+  readonly revision: Revision;
+  readonly expiresAt: Revision;
+  readonly bytes: number;
+  /** The rows that the index may lack. */
+  readonly rows: Set<Key>;
+}
+
+const CONCURRENT_READS = 32;
+
+/** Scratch, used within one call. */
+const stored = new StoredRows();
+
+/** The next values of a build on a mirror. Make it before the scan that lists them. */
+export class MirrorPage {
+  readonly index: Index;
+  readonly values: ListedValue[] = [];
+  readonly #engine: Pick<Engine, 'read' | 'activeMemtable' | 'oldestMemtable'>;
+  readonly #memtable: number;
+  #bytes = 0;
+
+  constructor(engine: Pick<Engine, 'read' | 'activeMemtable' | 'oldestMemtable'>, index: Index) {
+    this.index = index;
+    this.#engine = engine;
+    this.#memtable = engine.activeMemtable;
+  }
+
+  get isFull(): boolean {
+    return this.#bytes >= MAX_STEP_BYTES;
+  }
+
+  /** Whether all that was written since the page was begun is still in memory. */
+  get isValid(): boolean {
+    return this.#memtable >= this.#engine.oldestMemtable;
+  }
+
+  add({ key: keys, keyStart, keyLength, value, valueStart, valueLength, revision }: Cursor): void {
+    const key = systemKey(copyBytes(keys, keyStart, keyLength));
+    stored.read([this.index], key, value, valueStart, valueLength, revision);
+    const { rows: all, expiresAt } = stored;
+    const rows = new Set<Key>();
+    for (let i = 0; i < all.count; i++)
+      rows.add(systemKey(copyBytes(all.bytes, all.start(i), all.end(i) - all.start(i))));
+    const { bytes } = sizeOf(all, key);
+    this.#bytes += bytes;
+    this.values.push({ key: key.bytes, revision, expiresAt, bytes, rows });
+  }
+
+  /** Leaves out the rows that have a version at the revision of their value, or later. */
+  async leaveOutStored({ replicaId }: Group): Promise<void> {
+    const space = spaceOf(replicaId, INDEXES);
+    let next = 0;
+    const readOn = async (): Promise<void> => {
+      while (next < this.values.length) {
+        const { rows, revision } = this.values[next++]!;
+        for (const row of rows) {
+          const found = await this.#engine.read(space, row.bytes, row.hash, LATEST);
+          if (found !== null && found.revision >= revision) rows.delete(row);
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENT_READS }, readOn));
+  }
+}
+
+/** Writes the rows that a page lacks. It waits for no lock, as a resolve lies above the value that it replaces. */
+export class MirrorBuildStep extends IndexStep {
+  readonly #page: MirrorPage;
+  readonly #wholeFrom: Revision | null;
+
+  /** With `wholeFrom` no key follows the page, and the index is ready for reads from that source revision on. */
+  constructor(owner: StepOwner, page: MirrorPage, wholeFrom: Revision | null) {
+    super(owner, page.index.id);
+    this.#page = page;
+    this.#wholeFrom = wholeFrom;
+  }
+
+  override refusal(): CairnError | null {
+    if (!this.#page.isValid) return new CairnError('not_ready', 'a flush has overtaken the build of an index');
+    return super.refusal();
+  }
+
+  protected take({ state, rows }: Evaluation, maxBytes: number): void {
+    const { values } = this.#page;
+    let count = 0;
+    for (const { key, revision, expiresAt, bytes, rows: lacking } of values) {
+      if (rows.count > 0 && rows.length + bytes > maxBytes) break;
+      for (const row of lacking) {
+        // A row that is not in memory has not changed since it was looked up.
+        state.read(row, INDEXES);
+        if (state.lastChange < revision) state.indexes.buildRow(rows, row.bytes, key, expiresAt, revision);
+      }
+      count++;
+    }
+    this.takenCount = count;
+    const wholeFrom = count === values.length ? this.#wholeFrom : null;
+    this.progress = wholeFrom === null ? { phase: 'building', last: values[count - 1]!.key } : readyFrom(wholeFrom);
+  }
+}

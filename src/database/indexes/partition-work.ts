@@ -1,0 +1,326 @@
+// An index is built while clients write. From the entry that adopts its definition on, every write
+// keeps the rows of its own keys. What remains are the keys that existed before, and two kinds of
+// intents:
+//
+// - An intent from before the adoption is resolved without rows, and may create a key that no scan
+//   has seen. So the build begins only when all of those are gone.
+// - A later intent is resolved with rows, but at the revision of its commit, which may lie in the
+//   past. So a step waits for the locks of its keys.
+//
+// A scan only lists keys. The step reads their values when it is evaluated, so no write can come
+// between (rule rows-with-their-value). A mirror builds in another way: see mirror-build.ts.
+
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Settings } from '../../replication/cluster/settings.js';
+import { indexStart, type Index } from '../commands/index-rows.js';
+import { hashKey, type Key } from '../commands/key.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+import { FLAG_CONTENT_TYPE } from '../../storage/lsm/record.js';
+import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Clock } from '../../ports/clock.js';
+import { Slice } from '../../ports/slice.js';
+import { AdoptStep } from '../schemas/adopt-step.js';
+import { idOfProgress, readProgress, type IndexProgress } from '../schemas/index-progress.js';
+import type { SchemaCache } from '../schemas/schema-cache.js';
+import type { LeaderLocks } from '../transactions/leader-locks.js';
+import type { OpenRecords } from '../transactions/open-records.js';
+import type { Step } from '../writes/step.js';
+import type { Writer } from '../writes/writer.js';
+import { BuildStep, RemovalStep, type IndexStep, type StepOwner } from './index-steps.js';
+import { MirrorBuildStep, MirrorPage } from './mirror-build.js';
+import type { Pacer } from './pacer.js';
+import type { ReplicaIndexes } from './replica-indexes.js';
+
+/** A page ends with the value that passes this size. */
+const MAX_PAGE_BYTES = 256 << 10;
+/** The pause while older intents are open, or while the engine is behind. */
+const POLL_MS = 50;
+const MAX_LOCK_WAIT_MS = 1000;
+
+export interface WorkCounts {
+  stepsAppended: number;
+  /** Builds that found an intent from before their index. */
+  waitsForOlderLocks: number;
+  /** Builds that went on from a progress row. */
+  buildsResumed: number;
+}
+
+export interface PartitionWorkOptions {
+  readonly host: Pick<GroupHost, 'groups' | 'whenApplied'>;
+  readonly engine: Pick<Engine, 'scan' | 'pressure' | 'read' | 'activeMemtable' | 'oldestMemtable'>;
+  readonly clock: Clock;
+  readonly known: Pick<SchemaCache, 'epoch' | 'indexes'>;
+  readonly writer: Pick<Writer, 'execute'>;
+  readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
+  readonly locks: Pick<LeaderLocks, 'isKeyLocked'>;
+  readonly replicas: ReplicaIndexes;
+  readonly settings: Pick<Settings, 'role'>;
+  readonly pacer: Pacer;
+  readonly counts: WorkCounts;
+  /** The most keys or rows of one step. */
+  readonly stepKeys: number;
+}
+
+/** The build or the removal of one index. */
+interface Task {
+  readonly id: number;
+  /** Null for a removal. */
+  readonly index: Index | null;
+  /** The revision of the progress row when it was read. Before the first step, that of the adoption. */
+  readonly revision: Revision;
+  progress: IndexProgress | null;
+  /** What a scan has listed and no step has handled yet: users' keys, or index rows. */
+  listed: Uint8Array[];
+  /** Nothing follows what is listed. */
+  isListedAll: boolean;
+  hasWaited: boolean;
+}
+
+/** Before its first step, a removal still has the progress of the build, which may say "ready". */
+function isFinished({ index, progress }: Task): boolean {
+  return progress === null || (index !== null && progress.phase === 'ready');
+}
+
+/** The builds and removals of one partition, for one term of its leader, one set of indexes and one role. */
+export class PartitionWork implements StepOwner {
+  readonly #options: PartitionWorkOptions;
+  readonly #group: Group;
+  readonly #term: number;
+  readonly #epoch: number;
+  readonly #isMirror: boolean;
+  #tasks: Task[] = [];
+  #isStopped = false;
+
+  constructor(options: PartitionWorkOptions, group: Group) {
+    this.#options = options;
+    this.#group = group;
+    this.#term = group.raft.term;
+    this.#epoch = options.known.epoch;
+    this.#isMirror = options.settings.role.isMirror;
+  }
+
+  get isCurrent(): boolean {
+    const { isServing, raft } = this.#group;
+    const { known, settings } = this.#options;
+    const isSameWork = known.epoch === this.#epoch && settings.role.isMirror === this.#isMirror;
+    return !this.#isStopped && isServing && raft.term === this.#term && isSameWork;
+  }
+
+  get buildCount(): number {
+    return this.#tasks.filter(({ index }) => index !== null).length;
+  }
+
+  get removalCount(): number {
+    return this.#tasks.length - this.buildCount;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  refusal(): CairnError | null {
+    return this.isCurrent ? null : new CairnError('not_ready', 'the leader or the indexes have changed');
+  }
+
+  timed(evaluate: () => void): void {
+    this.#options.pacer.timed(evaluate);
+  }
+
+  /** Resolves when nothing is left to do with this set. After a rejection it may be called again. */
+  async run(): Promise<void> {
+    const { host, replicas, engine, pacer, settings } = this.#options;
+    // A step whose outcome is unknown may still be in the log.
+    await host.whenApplied(this.#group);
+    const adopted = await replicas.adoptedEpoch(this.#group);
+    // This node will hear of the newer set. Until then it would take a new index for a removed one.
+    if (adopted > this.#epoch) return;
+    if (adopted < this.#epoch) await this.#execute(new AdoptStep());
+    this.#tasks = await this.#readTasks();
+    // An earlier leader may have written under a role that this node has not heard of.
+    const confirming = this.buildCount > 0 ? settings.role.confirm() : null;
+    if (confirming !== null) await confirming;
+    while (this.#tasks.length > 0) {
+      this.#checkCurrent();
+      const task = engine.pressure === 'none' ? this.#tasks.find((each) => this.#mayGoOn(each)) : undefined;
+      if (task === undefined) await pacer.sleep(POLL_MS);
+      else if (this.#isMirror && task.index !== null) await this.#advanceOnMirror(task, task.index);
+      else await this.#advance(task);
+      this.#tasks = this.#tasks.filter((each) => !isFinished(each));
+    }
+  }
+
+  /** Builds come first, as somebody waits for them. */
+  async #readTasks(): Promise<Task[]> {
+    const { known, counts } = this.#options;
+    const tasks: Task[] = [];
+    await this.#scan(INDEXES, new Uint8Array(0), indexStart(1), (row) => {
+      const id = idOfProgress(row.key, row.keyStart);
+      const index = known.indexes.find(id) ?? null;
+      const progress = readProgress(row.value, row.valueStart, row.valueLength);
+      if (index !== null && progress.phase !== 'building') return true;
+      if (index !== null && progress.last.length > 0) counts.buildsResumed++;
+      tasks.push({ id, index, revision: row.revision, progress, listed: [], isListedAll: false, hasWaited: false });
+      return true;
+    });
+    return tasks.sort((a, b) => Number(a.index === null) - Number(b.index === null));
+  }
+
+  #mayGoOn(task: Task): boolean {
+    const { records, counts } = this.#options;
+    const { partition } = this.#group;
+    if (task.index === null || task.progress!.last.length > 0) return true;
+    if (!records.isRead(partition)) return false;
+    const hasOlder = records.of(partition).intents.values.some(({ revision }) => revision < task.revision);
+    if (!hasOlder || bugPlanted('index-build-before-older-locks')) return true;
+    if (!task.hasWaited) counts.waitsForOlderLocks++;
+    task.hasWaited = true;
+    return false;
+  }
+
+  /** Appends one step of the task, and waits until it is applied. */
+  async #advance(task: Task): Promise<void> {
+    const isDone = await this.#options.pacer.run(async () => {
+      if (task.listed.length === 0) await this.#list(task);
+      const step = this.#stepOf(task);
+      if (step !== null) await this.#take(task, step);
+      return step !== null;
+    });
+    if (isDone) return;
+    // One key gets its turn among the transactions. Many might never be free at the same time.
+    const isLast = task.isListedAll && task.listed.length === 1;
+    await this.#take(task, new BuildStep(this, task.index!, [this.#keyOf(task.listed[0]!)], isLast, MAX_LOCK_WAIT_MS));
+  }
+
+  /** Does what `advance` does for a build on a mirror. Each step has a page of its own. */
+  async #advanceOnMirror(task: Task, index: Index): Promise<void> {
+    const { engine, settings, pacer, stepKeys } = this.#options;
+    const hasStep = await pacer.run(async () => {
+      const page = new MirrorPage(engine, index);
+      let bytes = 0;
+      const visit = (row: Cursor): boolean => {
+        if (page.values.length === stepKeys || page.isFull || bytes >= MAX_PAGE_BYTES) return false;
+        pacer.timed(() => page.add(row));
+        bytes += row.keyLength + row.valueLength;
+        return true;
+      };
+      // A value that has expired by this cluster's clock may be alive at the mark.
+      const isLast = await this.#scan(USER_DATA, startOf(task), endOfText(index.prefix), visit, 0);
+      await page.leaveOutStored(this.#group);
+      // Versions that were replaced before the scan came to them have no rows, and none is visible from here on.
+      const wholeFrom = isLast ? await settings.role.highestRevision(this.#group) : null;
+      if (wholeFrom === null && page.values.length === 0) return false;
+      await this.#take(task, new MirrorBuildStep(this, page, wholeFrom));
+      return true;
+    });
+    if (!hasStep) await pacer.sleep(POLL_MS);
+  }
+
+  /** Returns null if the next key is locked. */
+  #stepOf({ id, index, listed, isListedAll }: Task): IndexStep | null {
+    if (index === null) return new RemovalStep(this, id, listed, isListedAll);
+    const { locks } = this.#options;
+    const isLocked = (key: Uint8Array): boolean => locks.isKeyLocked(this.#group, key);
+    const locked = bugPlanted('index-build-ignores-locks') ? -1 : listed.findIndex(isLocked);
+    if (locked === 0) return null;
+    const keys = (locked < 0 ? listed : listed.slice(0, locked)).map((key) => this.#keyOf(key));
+    return new BuildStep(this, index, keys, isListedAll && locked < 0, 0);
+  }
+
+  #keyOf(bytes: Uint8Array): Key {
+    return hashKey(bytes, this.#options.host.groups.length);
+  }
+
+  async #take(task: Task, step: IndexStep): Promise<void> {
+    const outcome = await this.#options.writer.execute(this.#group.partition, step);
+    if (outcome instanceof CairnError) {
+      // Nothing was written, and the next step avoids the key or waits for it.
+      if (outcome.code === 'key_locked') return;
+      throw outcome;
+    }
+    this.#options.counts.stepsAppended++;
+    task.listed = task.listed.slice(step.takenCount);
+    task.progress = step.progress;
+  }
+
+  async #execute(step: Step): Promise<void> {
+    const outcome = await this.#options.writer.execute(this.#group.partition, step);
+    if (outcome instanceof CairnError) throw outcome;
+  }
+
+  /** Lists the next page of keys or rows. */
+  async #list(task: Task): Promise<void> {
+    const { id, index } = task;
+    const end = index === null ? indexStart(id + 1) : endOfText(index.prefix);
+    const listed: Uint8Array[] = [];
+    let bytes = 0;
+    task.isListedAll = await this.#scan(index === null ? INDEXES : USER_DATA, startOf(task), end, (row) => {
+      if (listed.length === this.#options.stepKeys || bytes >= MAX_PAGE_BYTES) return false;
+      // A raw value has no rows.
+      if ((row.value[row.valueStart]! & FLAG_CONTENT_TYPE) !== 0) return true;
+      listed.push(copyBytes(row.key, row.keyStart, row.keyLength));
+      bytes += row.keyLength + row.valueLength;
+      return true;
+    });
+    task.listed = listed;
+  }
+
+  /**
+   * Shows the newest rows of a range until `visit` returns false. Resolves with whether it has shown
+   * all. What has expired by the applied revision is absent for every later entry, too, so that is
+   * the default of `expiryAt`.
+   */
+  async #scan(
+    namespace: number,
+    startKey: Uint8Array,
+    endKey: Uint8Array | null,
+    visit: (row: Cursor) => boolean,
+    expiryAt: Revision = this.#group.appliedRevision,
+  ): Promise<boolean> {
+    this.#checkCurrent();
+    const { engine, clock } = this.#options;
+    const spaces = [spaceOf(this.#group.replicaId, namespace)];
+    const cursor = engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt });
+    const slice = new Slice(clock);
+    const load = async (): Promise<void> => {
+      await cursor.load();
+      if (slice.isOver) await slice.turn();
+      this.#checkCurrent();
+    };
+    try {
+      while (!cursor.seekToFirst()) await load();
+      while (cursor.valid && visit(cursor)) {
+        if (slice.step()) await slice.turn();
+        while (!cursor.next()) await load();
+      }
+      return !cursor.valid;
+    } finally {
+      cursor.close();
+    }
+  }
+
+  #checkCurrent(): void {
+    const refusal = this.refusal();
+    if (refusal !== null) throw refusal;
+  }
+}
+
+/** Where the next page of a task begins. */
+function startOf({ id, index, progress }: Task): Uint8Array {
+  const { phase, last } = progress!;
+  const hasBegun = last.length > 0 && (phase === 'removing') === (index === null);
+  return hasBegun ? Buffer.concat([last, Uint8Array.of(0)]) : (index?.prefix ?? indexStart(id));
+}
+
+/** The first key behind all that begin with this UTF-8 text, which has no byte 255. */
+function endOfText(prefix: Uint8Array): Uint8Array | null {
+  if (prefix.length === 0) return null;
+  const end = copyBytes(prefix);
+  end[end.length - 1]!++;
+  return end;
+}

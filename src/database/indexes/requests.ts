@@ -1,0 +1,25 @@
+import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
+import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import type { Rpc } from '../../replication/peers/rpc.js';
+
+/** Asks a node which of its replicas have these indexes ready. */
+export interface ProgressRequest {
+  readonly kind: 'progress';
+  readonly ids: readonly number[];
+}
+
+export interface ProgressResponse {
+  /** The partitions for each id of the request. */
+  readonly ready: readonly (readonly number[])[];
+}
+
+export const INDEX_PROGRESS: Rpc<ProgressRequest, ProgressResponse> = jsonRpc(
+  peerWire.Rpc.INDEX_PROGRESS,
+  'indexes',
+  { progress: ({ ids }) => isNumbers(ids) },
+  ({ ready }) => Array.isArray(ready) && ready.every(isNumbers),
+);
+
+function isNumbers(list: unknown): boolean {
+  return Array.isArray(list) && list.every((each) => Number.isSafeInteger(each));
+}

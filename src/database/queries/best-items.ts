@@ -1,0 +1,267 @@
+// A page is the longest run of the best items that has at most `limit` items and MAX_PAGE_BYTES.
+// Items come in any order, so this keeps the best ones so far (top-k), and drops the worst while
+// they are too many or too large. Whatever ranks behind a dropped item can't be on the page either.
+// So a page takes the same memory for any amount of data, and pages of parts merge to that of all.
+//
+// The items lie in one buffer as finished JSON, because an object for each would cost more than
+// matching it. An entry is: slot u32 (only for `#compact`), lengths of fields u16, key u16 and item
+// u32, and then these three. A partial result has the entries in order without their slots, and
+// ends with the bound, if there is one, as an entry without an item.
+
+import { readUint32, writeUint32 } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
+import { writeListItem } from '../../encoding/codec/items/list-item.js';
+import type { ItemView } from '../../encoding/codec/versions.js';
+import { RankView, type Rank } from './rank.js';
+
+/** A page has more only if its first item has. */
+export const MAX_PAGE_BYTES = 4 << 20;
+
+const SLOT_BYTES = 4;
+const LENGTHS_BYTES = 8;
+const DROPPED = 0xffff_ffff;
+/** Less garbage is not worth a compaction. */
+const MIN_GARBAGE_BYTES = 64 << 10;
+/** Small enough for the pool of `Buffer`. */
+const FIRST_BYTES = 2 << 10;
+/** A page that outgrows its first buffer gets room for `limit` items at once, but no more than this. */
+const MAX_EXPECTED_BYTES = 64 << 10;
+const COMMA = 0x2c;
+
+export class BestItems {
+  count = 0;
+  readonly #limit: number;
+  readonly #keyDirection: 1 | -1;
+  readonly #entries = new ByteWriter(FIRST_BYTES);
+  /** Where the lengths of each entry begin, best first. */
+  #places = new Int32Array(16);
+  /** The items as JSON, each with a comma. */
+  #pageBytes = 0;
+  #garbageBytes = 0;
+  /** Nothing from this rank on gets in, although the page may have room. */
+  #ceiling: RankView | null = null;
+  /** A copy of the bound, kept until that changes. */
+  #bound: Rank | null = null;
+  readonly #entry = new RankView();
+  readonly #merged = new RankView();
+
+  /** `bound` is that of the page into which this one will be merged. */
+  constructor(limit: number, keyDirection: 1 | -1, bound: Rank | null) {
+    this.#limit = limit;
+    this.#keyDirection = keyDirection;
+    if (bound !== null) this.#ceiling = RankView.of(bound);
+  }
+
+  /** About the size of the partial result. */
+  get bytes(): number {
+    return this.#entries.length - this.#garbageBytes;
+  }
+
+  /** Null until the page is full. Then only ranks before this one get in. */
+  get bound(): Rank | null {
+    return (this.#bound ??= this.#boundView()?.copy() ?? null);
+  }
+
+  /** The page must have an item. */
+  get lastRank(): Rank {
+    return this.#rankAt(this.count - 1).copy();
+  }
+
+  admits(rank: RankView): boolean {
+    const bound = this.#boundView();
+    return bound === null || rank.compare(bound, this.#keyDirection) < 0;
+  }
+
+  /** Ask `admits` first. */
+  add(rank: RankView, item: ItemView, keysOnly: boolean): void {
+    const place = this.#begin(rank);
+    writeListItem(this.#entries, item, keysOnly);
+    this.#insert(rank, place);
+  }
+
+  partial(): Uint8Array {
+    const partial = new ByteWriter(this.bytes + FIRST_BYTES);
+    const entries = this.#entries.room(0);
+    for (const place of this.#places.subarray(0, this.count)) partial.bytes(entries, place, sizeAt(entries, place));
+    const bound = this.#boundView();
+    if (bound !== null) writeRank(partial, bound);
+    // A pooled buffer would take the whole pool to another thread.
+    return new Uint8Array(partial.view());
+  }
+
+  /** Takes the entry of a partial result at `at`, and returns where the next one begins. */
+  merge(partial: Uint8Array, at: number): number {
+    const end = at + LENGTHS_BYTES > partial.length ? Infinity : at + sizeAt(partial, at);
+    if (end > partial.length) throw new CairnError('protocol_error', 'expected whole items of a query, found a part');
+    const rank = showRank(this.#merged, partial, at);
+    // The rest ranks behind it.
+    if (!this.admits(rank)) return partial.length;
+    const itemBytes = itemBytesAt(partial, at);
+    if (itemBytes === 0) this.#cutBehind(rank);
+    else {
+      const place = this.#begin(rank);
+      this.#entries.bytes(partial, end - itemBytes, itemBytes);
+      this.#insert(rank, place);
+    }
+    return end;
+  }
+
+  /** The items with commas between them, and ASCII before and UTF-8 behind them. It can't be used after that. */
+  json(before: string, behind: string): Uint8Array {
+    const entries = this.#entries.room(0);
+    // An entry has more bytes before its item than the answer, so items that lie in order only move down.
+    const isInPlace = before.length <= SLOT_BYTES + LENGTHS_BYTES && this.#liesInOrder();
+    const writer = isInPlace ? this.#entries : new ByteWriter(before.length + this.#pageBytes + 3 * behind.length);
+    const answer = writer.room(0);
+    let length = before.length;
+    for (let i = 0; i < this.count; i++) {
+      const place = this.#places[i]!;
+      const end = place + sizeAt(entries, place);
+      const itemBytes = itemBytesAt(entries, place);
+      if (i > 0) answer[length++] = COMMA;
+      if (isInPlace) answer.copyWithin(length, end - itemBytes, end);
+      else {
+        writer.length = length;
+        writer.bytes(entries, end - itemBytes, itemBytes);
+      }
+      length += itemBytes;
+    }
+    writer.length = 0;
+    writer.ascii(before);
+    writer.length = length;
+    writer.utf8(behind);
+    return writer.view();
+  }
+
+  #liesInOrder(): boolean {
+    for (let i = 1; i < this.count; i++) if (this.#places[i]! < this.#places[i - 1]!) return false;
+    return true;
+  }
+
+  #boundView(): RankView | null {
+    return this.count === this.#limit ? this.#rankAt(this.count - 1) : this.#ceiling;
+  }
+
+  /** Valid until the next call. */
+  #rankAt(index: number): RankView {
+    return showRank(this.#entry, this.#entries.room(0), this.#places[index]!);
+  }
+
+  /** Writes an entry up to its item, and returns its place. */
+  #begin(rank: RankView): number {
+    const entries = this.#entries;
+    if (this.#garbageBytes > MIN_GARBAGE_BYTES && 3 * this.#garbageBytes > entries.length) this.#compact();
+    if (this.count > 0 && entries.room(0).length === FIRST_BYTES) this.#expectFullPage();
+    entries.room(SLOT_BYTES);
+    const place = (entries.length += SLOT_BYTES);
+    writeRank(entries, rank);
+    return place;
+  }
+
+  /** Each larger buffer is memory outside of the heap, which costs a copy and brings the next full collection nearer. */
+  #expectFullPage(): void {
+    const { length } = this.#entries;
+    const entryBytes = Math.ceil((1.125 * this.bytes) / this.count);
+    if (length + entryBytes <= FIRST_BYTES) return;
+    this.#entries.room(Math.min(MAX_EXPECTED_BYTES, (this.#limit - this.count) * entryBytes));
+  }
+
+  /** Completes the entry that was written last, and drops what has no room any more. */
+  #insert(rank: RankView, place: number): void {
+    const itemBytes = this.#entries.length - place - LENGTHS_BYTES - rank.fieldsLength - rank.keyLength;
+    const entries = this.#entries.room(0);
+    writeUint32(entries, place - SLOT_BYTES, 0);
+    writeUint32(entries, place + 4, itemBytes);
+    if (this.count === this.#limit) this.#dropLast();
+    if (this.count === this.#places.length) {
+      const grown = new Int32Array(4 * this.count);
+      grown.set(this.#places);
+      this.#places = grown;
+    }
+    const index = this.#indexFor(rank);
+    if (index < this.count) this.#places.copyWithin(index + 1, index, this.count);
+    this.#places[index] = place;
+    this.count++;
+    this.#pageBytes += itemBytes + 1;
+    this.#bound = null;
+    while (this.#pageBytes > MAX_PAGE_BYTES && this.count > 1) {
+      if (!bugPlanted('query-dropped-item-forgotten')) this.#ceiling = RankView.of(this.lastRank);
+      this.#dropLast();
+    }
+  }
+
+  /** How many entries come before this rank. Items often come in order, so it tries the end first. */
+  #indexFor(rank: RankView): number {
+    let low = 0;
+    let high = this.count;
+    for (let middle = high - 1; low < high; middle = (low + high) >>> 1) {
+      if (rank.compare(this.#rankAt(middle), this.#keyDirection) > 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #cutBehind(rank: RankView): void {
+    while (this.count > 0 && this.#rankAt(this.count - 1).compare(rank, this.#keyDirection) > 0) this.#dropLast();
+    this.#ceiling = RankView.of(rank.copy());
+    this.#bound = null;
+  }
+
+  #dropLast(): void {
+    const entries = this.#entries.room(0);
+    const place = this.#places[--this.count]!;
+    this.#pageBytes -= itemBytesAt(entries, place) + 1;
+    this.#garbageBytes += SLOT_BYTES + sizeAt(entries, place);
+    writeUint32(entries, place - SLOT_BYTES, DROPPED);
+  }
+
+  /** Moves the entries together within their buffer. */
+  #compact(): void {
+    const entries = this.#entries.room(0);
+    for (let i = 0; i < this.count; i++) writeUint32(entries, this.#places[i]! - SLOT_BYTES, i);
+    let to = 0;
+    for (let from = 0; from < this.#entries.length;) {
+      const slot = readUint32(entries, from);
+      const end = from + SLOT_BYTES + sizeAt(entries, from + SLOT_BYTES);
+      if (slot !== DROPPED) {
+        entries.copyWithin(to, from, end);
+        this.#places[slot] = to + SLOT_BYTES;
+        to += end - from;
+      }
+      from = end;
+    }
+    this.#entries.length = to;
+    this.#garbageBytes = 0;
+  }
+}
+
+/** Writes an entry without a slot and without an item. */
+function writeRank(writer: ByteWriter, rank: RankView): void {
+  const bytes = writer.room(LENGTHS_BYTES);
+  writeUint32(bytes, writer.length, rank.fieldsLength | (rank.keyLength << 16));
+  writeUint32(bytes, writer.length + 4, 0);
+  writer.length += LENGTHS_BYTES;
+  writer.bytes(rank.fields, rank.fieldsStart, rank.fieldsLength);
+  writer.bytes(rank.key, rank.keyStart, rank.keyLength);
+}
+
+function showRank(view: RankView, entries: Uint8Array, place: number): RankView {
+  view.fields = view.key = entries;
+  view.fieldsStart = place + LENGTHS_BYTES;
+  view.fieldsLength = entries[place]! | (entries[place + 1]! << 8);
+  view.keyStart = view.fieldsStart + view.fieldsLength;
+  view.keyLength = entries[place + 2]! | (entries[place + 3]! << 8);
+  return view;
+}
+
+function itemBytesAt(entries: Uint8Array, place: number): number {
+  return readUint32(entries, place + 4);
+}
+
+/** The size of an entry without its slot. */
+function sizeAt(entries: Uint8Array, place: number): number {
+  const lengths = readUint32(entries, place);
+  return LENGTHS_BYTES + (lengths & 0xffff) + (lengths >>> 16) + itemBytesAt(entries, place);
+}

@@ -1,0 +1,194 @@
+// What becomes of the candidates of a plan: a page of items, or groups. The asked node, the other
+// nodes and the workers all run the same collectors, and the asked node merges their results.
+
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
+import type { ItemView } from '../../encoding/codec/versions.js';
+import { Matcher, withKey } from '../../encoding/json/filter/matcher.js';
+import { MAX_ORDER_KEY_BYTES, writeSortKey } from '../../encoding/json/filter/order-key.js';
+import { PathReader } from '../../encoding/json/filter/path-reader.js';
+import type { PathValues } from '../../encoding/json/filter/path-values.js';
+import { Accumulator } from '../../encoding/json/query/accumulator.js';
+import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
+import type { TimeSlice } from '../../ports/slice.js';
+import { BestItems } from './best-items.js';
+import type { Plan, Sink } from './plan.js';
+import { keyDirectionOf, RankView, type Order, type Rank } from './rank.js';
+
+/** One page of a request by one plan, as plain data. */
+export interface Task {
+  readonly request: AnyRequest;
+  readonly plan: Plan;
+  /** The last rank of the page before. */
+  readonly after: Rank | null;
+}
+
+interface Collects extends Sink {
+  /** About the size of the partial result. */
+  readonly bytes: number;
+  /** All that it has, for `merge` of another collector of the task. It can't be used after that. */
+  partial(): Uint8Array;
+  /** Takes a little of a partial result from `at` on, and returns where the rest begins. */
+  merge(partial: Uint8Array, at: number): number;
+}
+
+/** Groups of this size take about 0.1 ms. */
+const GROUPS_AT_ONCE_BYTES = 1024;
+
+export type Collector = PageCollector | GroupCollector;
+
+/** `bound` is that of the collector into which this one will be merged. */
+export function collectorOf({ request, plan, after }: Task, bound: Rank | null = null): Collector {
+  return request.kind === 'query' ? new PageCollector(request, plan.order, after, bound) : new GroupCollector(request);
+}
+
+export async function mergePartial(collector: Collector, partial: Uint8Array, slice: TimeSlice): Promise<void> {
+  for (let at = 0; at < partial.length;) {
+    if (slice.step()) await slice.turn();
+    at = collector.merge(partial, at);
+  }
+}
+
+export class PageCollector implements Collects {
+  examined = 0;
+  readonly items: BestItems;
+  readonly #request: QueryRequest;
+  readonly #matcher: Matcher;
+  readonly #order: readonly { readonly values: PathValues; readonly isDescending: boolean }[];
+  readonly #keyDirection: 1 | -1;
+  readonly #after: RankView | null;
+  readonly #rank = new RankView();
+
+  constructor(request: QueryRequest, order: Order, after: Rank | null, bound: Rank | null) {
+    const reader = new PathReader();
+    this.#request = request;
+    this.#order = order.map(({ path, isDescending }) => ({ values: reader.add(path), isDescending }));
+    this.#matcher = new Matcher(request.filter, reader);
+    this.#keyDirection = keyDirectionOf(order);
+    this.#after = after === null ? null : RankView.of(after);
+    if (order.length > 0) this.#rank.fields = Buffer.allocUnsafe(order.length * MAX_ORDER_KEY_BYTES);
+    this.items = new BestItems(request.limit, this.#keyDirection, bound);
+  }
+
+  get bound(): Rank | null {
+    return this.items.bound;
+  }
+
+  get room(): number {
+    return this.#request.limit - this.items.count;
+  }
+
+  get bytes(): number {
+    return this.items.bytes;
+  }
+
+  offer(item: ItemView): boolean {
+    const { items } = this;
+    const rank = this.#rank;
+    rank.key = item.key;
+    rank.keyStart = item.keyStart;
+    rank.keyLength = item.keyLength;
+    // In the order of keys, the rank is known without a look at the value.
+    if (this.#order.length === 0 && !items.admits(rank)) return false;
+    this.examined++;
+    if (!matches(this.#matcher, item)) return true;
+    let length = 0;
+    for (const { values, isDescending } of this.#order)
+      length = writeSortKey(values, isDescending, rank.fields, length);
+    rank.fieldsLength = length;
+    return this.#keep(item, rank);
+  }
+
+  offerMatch(item: ItemView, rank: RankView): boolean {
+    if (this.#order.length === 0 && !this.items.admits(rank)) return false;
+    this.examined++;
+    return this.#keep(item, rank);
+  }
+
+  partial(): Uint8Array {
+    return this.items.partial();
+  }
+
+  merge(partial: Uint8Array, at: number): number {
+    return this.items.merge(partial, at);
+  }
+
+  #keep(item: ItemView, rank: RankView): boolean {
+    const { items } = this;
+    if (this.#after !== null && rank.compare(this.#after, this.#keyDirection) <= 0) return true;
+    if (!items.admits(rank)) return false;
+    items.add(rank, item, this.#request.keysOnly);
+    return items.admits(rank);
+  }
+}
+
+export class GroupCollector implements Collects {
+  examined = 0;
+  readonly bound = null;
+  readonly room = Infinity;
+  readonly #groups: Accumulator;
+  readonly #matcher: Matcher;
+
+  constructor(request: AggregateRequest) {
+    const reader = new PathReader();
+    this.#groups = new Accumulator(request, reader);
+    this.#matcher = new Matcher(request.filter, reader);
+  }
+
+  get bytes(): number {
+    return this.#groups.bytes;
+  }
+
+  offer(item: ItemView): boolean {
+    this.examined++;
+    if (matches(this.#matcher, item)) this.#groups.add();
+    return true;
+  }
+
+  /** The groups need the pass over the value that matching makes. */
+  offerMatch(item: ItemView): boolean {
+    return this.offer(item);
+  }
+
+  partial(): Uint8Array {
+    return this.#groups.takePartial();
+  }
+
+  merge(partial: Uint8Array, at: number): number {
+    return this.#groups.merge(partial, at, GROUPS_AT_ONCE_BYTES);
+  }
+
+  /** As `partial`, for the main thread. */
+  async slicedPartial(slice: TimeSlice): Promise<Uint8Array> {
+    const writer = new ByteWriter(this.bytes);
+    for (let next: number | null = 0; next !== null;) {
+      if (slice.step()) await slice.turn();
+      next = this.#groups.writePartial(writer, next, GROUPS_AT_ONCE_BYTES);
+    }
+    return writer.view();
+  }
+
+  /** The groups with commas between them, and text before and behind them. */
+  async json(before: string, behind: string, slice: TimeSlice): Promise<Uint8Array> {
+    const writer = new ByteWriter(before.length + this.bytes + behind.length);
+    writer.utf8(before);
+    let separator = '';
+    for (const text of this.#groups.groupTexts()) {
+      if (text !== null) {
+        writer.utf8(separator + text);
+        separator = ',';
+      }
+      if (slice.step()) await slice.turn();
+    }
+    writer.utf8(behind);
+    return writer.view();
+  }
+}
+
+/** Raw values never match. */
+function matches(matcher: Matcher, item: ItemView): boolean {
+  try {
+    return item.contentType === '' && matcher.matches(item.bytes, item.start, item.start + item.length);
+  } catch (error) {
+    throw withKey(error, item.key.subarray(item.keyStart, item.keyStart + item.keyLength), item.revision);
+  }
+}

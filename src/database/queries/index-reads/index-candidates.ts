@@ -1,0 +1,310 @@
+// Reads some replicas of this node by an index: range by range, and for each row the value of its key.
+//
+// A row only says where to look. It may have outlived its value, and a value with an array has
+// several. So a key is offered only at the first of the rows that its value has at the read timestamp
+// and that the access path admits (rule rows-are-hints). That needs no memory of the keys that were
+// seen, so it holds across steps, replicas and pages.
+
+import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { xxHash32 } from '../../../base/hash.js';
+import { keyBehind } from '../../../base/key-ranges.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { partitionOf } from '../../../base/placement.js';
+import type { ItemView } from '../../../encoding/codec/versions.js';
+import { IndexRows, keyOfIndexRow, type Index } from '../../commands/index-rows.js';
+import { BLOCKED, FOUND } from '../../../storage/engine/engine.js';
+import type { Indexes } from '../../indexes/indexes.js';
+import type { Cursor } from '../../../storage/lsm/cursor.js';
+import { isAbsentAt } from '../../../storage/lsm/record.js';
+import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
+import { InvisibleRun } from '../../reads/invisible-run.js';
+import { RecordView } from '../../reads/record-view.js';
+import { passLocks, readableSpaces } from '../../reads/replica-checks.js';
+import { LastKey } from '../../reads/scan-items.js';
+import { indexUnreadable, type Candidates, type IndexPlan, type PlanRead } from '../plan.js';
+import { AccessPath, joined, wantedOf } from '../planner/access-path.js';
+import { RowCursor } from './row-cursor.js';
+import { rankOf, rowsProve } from './row-proof.js';
+import { WaitingRows, type RecordPlace, type RowPlace } from './waiting-rows.js';
+
+/** So many values that are not in memory are read from disk at the same time. */
+const MAX_VALUES_UNDER_WAY = 16;
+/** So many rows may wait for them while the page has room. Behind a full page most rows are read in vain. */
+const MAX_WAITING_ROWS = 64;
+/** Fewer do if they would have more than this, to judge by the largest value so far. */
+const MAX_BYTES_UNDER_WAY = 1 << 20;
+/** A cursor keeps memtables and tables, so a long read opens a new one after so many rows. */
+const MAX_ROWS_OF_CURSOR = 65_536;
+
+export interface IndexCandidatesOptions {
+  readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole'>;
+  /** All groups of the node, by partition. */
+  readonly groups: readonly { readonly replicaId: number }[];
+}
+
+class Item extends RecordView implements ItemView {
+  key: Uint8Array = new Uint8Array(0);
+  readonly keyStart = 0;
+  keyLength = 0;
+}
+
+/** Scratch, used within one call. */
+const ownRows = new IndexRows();
+
+/** The position is the number of a range as one byte, and then the last row that was read in it. */
+export class IndexCandidates implements Candidates {
+  done = false;
+  readonly #options: IndexCandidatesOptions;
+  readonly #plan: IndexPlan;
+  readonly #read: PlanRead;
+  readonly #item = new Item();
+  readonly #lastRow = new LastKey();
+  readonly #waiting = new WaitingRows();
+  #path: AccessPath | null;
+  /** The spaces INDEXES of the replicas that were found readable. Null before that. */
+  #spaces: readonly number[] | null = null;
+  #rowsProve = false;
+  #range: number;
+  #rows: RowCursor | null = null;
+  #rowsOfCursor = 0;
+  #largestValueBytes = 0;
+  #isClosed = false;
+
+  /** `path` is the access path of the plan, if this node has derived it already. */
+  constructor(options: IndexCandidatesOptions, plan: IndexPlan, read: PlanRead, path: AccessPath | null) {
+    const { position } = read;
+    this.#options = options;
+    this.#plan = plan;
+    this.#read = read;
+    this.#path = path;
+    this.#range = position[0] ?? 0;
+    if (position.length > 1) this.#lastRow.keep({ key: position, keyStart: 1, keyLength: position.length - 1 });
+  }
+
+  get position(): Uint8Array {
+    return joined([Uint8Array.of(this.#range), this.#lastRow.bytes]);
+  }
+
+  async read(maxKeys: number): Promise<void> {
+    const { sink, slice } = this.#read;
+    if (this.#spaces === null) await this.#begin();
+    else this.#mustHaveSameReplicas();
+    for (let count = 0; count < maxKeys && !this.#isClosed;) {
+      const rows = (this.#rows ??= this.#openRange());
+      if (rows === null) return;
+      const { cursor } = rows;
+      const isOver = rows.hasReached(sink.bound);
+      let run: InvisibleRun | undefined;
+      // False: the cursor needs a block, or has passed many invisible rows.
+      while (!isOver && !rows.step()) {
+        const passed = (run ??= new InvisibleRun()).stopsBehind(cursor, slice.startedMs);
+        if (passed !== null) return this.#stopBehind(passed);
+        await cursor.load();
+        if (slice.step()) await slice.turn();
+        if (this.#isClosed) return;
+        this.#mustHaveSameReplicas();
+      }
+      if (isOver || !cursor.valid || rows.hasReached(sink.bound)) {
+        if (this.#waiting.rows.length > 0) await this.#offerWaiting();
+        this.#leaveRange();
+        continue;
+      }
+      this.#take(cursor);
+      count++;
+      if (this.#waiting.rows.length > 0 && this.#waitsForEnough()) await this.#offerWaiting();
+      if (slice.step()) {
+        await slice.turn();
+        break;
+      }
+    }
+    if (this.#waiting.rows.length > 0) await this.#offerWaiting();
+    if (this.#rowsOfCursor >= MAX_ROWS_OF_CURSOR) this.#closeCursor();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#closeCursor();
+  }
+
+  /**
+   * A transaction that is resolved after the index was removed writes no rows, at a revision below
+   * the read timestamp. So the index is checked after the locks (rule only-whole-indexes).
+   */
+  async #begin(): Promise<void> {
+    const read = this.#read;
+    const { name } = this.#plan;
+    const { request, revision } = read;
+    this.#spaces = readableSpaces(read).map((space) => space - USER_DATA + INDEXES);
+    const passing = passLocks(read, read.range);
+    if (passing !== null) await passing;
+    let index = await this.#wholeIndex();
+    if (index === null && request.index !== null) {
+      // A demanded index must not be refused only because this node's set of indexes lags.
+      await this.#options.indexes.latest();
+      index = await this.#wholeIndex();
+    }
+    this.#mustHaveSameReplicas();
+    if (index === null) throw indexUnreadable(name, `it is not ready in all partitions at revision ${revision}`);
+    this.#path ??= new AccessPath(index, wantedOf(read.range.startKey, request.filter, read.order));
+    this.#rowsProve = request.kind === 'query' && rowsProve(this.#path, request.filter);
+  }
+
+  async #wholeIndex(): Promise<Index | null> {
+    const { indexes } = this.#options;
+    const { groups, revision } = this.#read;
+    const { id } = this.#plan;
+    for (const group of bugPlanted('query-index-unchecked') ? [] : groups) {
+      const answer = indexes.isWhole(group, id, revision);
+      if (answer !== true && !(await answer)) return null;
+    }
+    return indexes.known.find((index) => index.id === id) ?? null;
+  }
+
+  /** A look-up, unlike a cursor, finds nothing in a replica that was dropped. Ask after each wait. */
+  #mustHaveSameReplicas(): void {
+    const spaces = this.#spaces!;
+    if (readableSpaces(this.#read).every((space, i) => space - USER_DATA + INDEXES === spaces[i])) return;
+    throw new CairnError('not_leader', 'a replica of this node was replaced while it was read');
+  }
+
+  /** Null when no range is left. */
+  #openRange(): RowCursor | null {
+    const { engine, revision, after, sink } = this.#read;
+    const path = this.#path!;
+    const source = { engine, spaces: this.#spaces!, at: revision };
+    for (; this.#range < path.ranges.length; this.#leaveRange()) {
+      const last = this.#lastRow.bytes;
+      const from = last.length === 0 ? null : path.isBackward ? copyBytes(last) : keyBehind(last);
+      const rows = RowCursor.open(source, path, path.ranges[this.#range]!, { from, after, bound: sink.bound });
+      if (rows !== null) return rows;
+    }
+    this.done = true;
+    return null;
+  }
+
+  async #stopBehind(row: Uint8Array): Promise<void> {
+    if (this.#waiting.rows.length > 0) await this.#offerWaiting();
+    this.#lastRow.keep({ key: row, keyStart: 0, keyLength: row.length });
+    this.#closeCursor();
+  }
+
+  #leaveRange(): void {
+    this.#closeCursor();
+    this.#range++;
+    this.#lastRow.clear();
+  }
+
+  #closeCursor(): void {
+    this.#rows?.cursor.close();
+    this.#rows = null;
+    this.#rowsOfCursor = 0;
+  }
+
+  /** Offers the key of the current row, or has it wait. Keys are offered in the order of their rows. */
+  #take(cursor: Cursor): void {
+    const { engine, revision } = this.#read;
+    const key = keyOfIndexRow(cursor);
+    this.#rowsOfCursor++;
+    let record: RecordPlace | null = null;
+    if (this.#isWanted(cursor, key)) {
+      const { groups } = this.#options;
+      const hash = xxHash32(key, 0, key.length);
+      const space = spaceOf(groups[partitionOf(key, 0, key.length, hash, groups.length)]!.replicaId, USER_DATA);
+      const found = engine.lookup(space, key, 0, key.length, hash, revision);
+      if (found === BLOCKED) return this.#waiting.addReading(cursor, key, engine.read(space, key, hash, revision));
+      if (found === FOUND) record = engine.hit;
+    }
+    if (this.#waiting.rows.length > 0) {
+      this.#largestValueBytes = Math.max(this.#largestValueBytes, record?.length ?? 0);
+      this.#waiting.add(cursor, key, record);
+      return;
+    }
+    if (record !== null) this.#offer(cursor, key, record);
+    this.#lastRow.keep(cursor);
+  }
+
+  /** The keys of other prefixes are not looked at, so no count tells of them. */
+  #isWanted(cursor: Cursor, key: Uint8Array): boolean {
+    const path = this.#path!;
+    const { sink } = this.#read;
+    if (this.#rows!.skipScan?.visit(cursor, sink.bound) === false) {
+      // Under a wider index, the number of steps before a seek depends on the rows of other prefixes.
+      if (!path.meetsOtherKeys) sink.examined++;
+      return false;
+    }
+    if (path.meetsOtherKeys && !bugPlanted('query-foreign-keys-shown')) {
+      const prefix = this.#read.range.startKey;
+      if (key.length < prefix.length || !equalRanges(key, 0, prefix, 0, prefix.length)) return false;
+    }
+    return true;
+  }
+
+  #readsRegularRows(): boolean {
+    return this.#path!.ranges[this.#range]!.constants.length > 0;
+  }
+
+  /** The first value comes alone, and shows how large they are. */
+  #waitsForEnough(): boolean {
+    const { rows, readCount } = this.#waiting;
+    const { room } = this.#read.sink;
+    const largest = this.#largestValueBytes;
+    return (
+      largest === 0 ||
+      readCount >= MAX_VALUES_UNDER_WAY ||
+      rows.length >= (room === 0 ? MAX_VALUES_UNDER_WAY : Math.min(room, MAX_WAITING_ROWS)) ||
+      rows.length * largest >= MAX_BYTES_UNDER_WAY
+    );
+  }
+
+  async #offerWaiting(): Promise<void> {
+    const rows = await this.#waiting.take();
+    if (this.#isClosed) return;
+    this.#mustHaveSameReplicas();
+    const { sink, slice } = this.#read;
+    for (const row of rows) {
+      // How far the read is ahead of a full page depends on the rows of other prefixes, so it must not count.
+      const isLate = this.#rows!.hasReached(sink.bound, row) || this.#rows!.skipScan?.wants(row, sink.bound) === false;
+      if (row.record !== null && !isLate) this.#offer(row, row.userKey, row.record);
+      this.#lastRow.keep(row);
+      if (!slice.step()) continue;
+      await slice.turn();
+      if (this.#isClosed) return;
+      this.#mustHaveSameReplicas();
+    }
+  }
+
+  #offer(row: RowPlace, key: Uint8Array, { bytes, start, length, revision }: RecordPlace): void {
+    if (length > this.#largestValueBytes) this.#largestValueBytes = length;
+    if (isAbsentAt(bytes, start, this.#read.revision)) return;
+    const item = this.#item;
+    item.set(bytes, start, length, revision);
+    item.key = key;
+    item.keyLength = key.length;
+    if (item.contentType !== '' || !this.#countsAt(row, item)) return;
+    const { sink } = this.#read;
+    if (!this.#rowsProve || !this.#readsRegularRows()) sink.offer(item);
+    else sink.offerMatch(item, rankOf(this.#path!, row.key, row.keyStart, row.keyStart + row.keyLength));
+  }
+
+  /** Whether this is the first of the value's own rows that the access path admits. */
+  #countsAt({ key, keyStart, keyLength, revision }: RowPlace, item: Item): boolean {
+    if (bugPlanted('query-stale-row-counts')) return true;
+    const path = this.#path!;
+    // A row that is not older than the value was written for it (rule rows-with-their-value).
+    if (path.index.arrayField < 0 && revision >= item.revision) return true;
+    const { bytes, count, isIrregular } = ownRows.fill(
+      path.index,
+      item.key,
+      item.bytes,
+      item.start,
+      item.start + item.length,
+    );
+    for (let i = 0; i < count; i++) {
+      const start = ownRows.start(i);
+      if (compareRanges(bytes, start, ownRows.end(i) - start, key, keyStart, keyLength) === 0) return true;
+      if (!isIrregular && path.admits(bytes, start) && !bugPlanted('query-key-at-each-row')) return false;
+    }
+    return false;
+  }
+}

@@ -1,0 +1,97 @@
+// A cursor and the last item of a full page are ranks, and an index is read by rows. This finds the
+// place of a rank among the rows of a range. Where the index has only a part of the order, some rows
+// tie with the rank. They are always read, because only their values can tell.
+
+import { compareBytes } from '../../../base/bytes.js';
+import { keyBehind } from '../../../base/key-ranges.js';
+import { MAX_INDEXED_KEY_BYTES } from '../../commands/index-rows.js';
+import { MAX_ORDER_KEY_BYTES, orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
+import { joined, withKey, type AccessPath, type RowRange } from '../planner/access-path.js';
+import { behind } from '../planner/allowed-keys.js';
+import { keyDirectionOf, type Rank } from '../rank.js';
+
+/** The rows in [start, end), and where they rank. Those on either side rank as they are read. */
+interface Zone {
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+  readonly side: 'before' | 'behind' | 'unknown' | 'same';
+}
+
+export interface Progress {
+  /** An edge up to which the range is read already. */
+  readonly from: Uint8Array | null;
+  readonly after: Rank | null;
+  readonly bound: Rank | null;
+}
+
+/** The part of a range that can still give an item of the page. Its end may lie before its start. */
+export function rowsLeft(
+  path: AccessPath,
+  range: RowRange,
+  { from, after, bound }: Progress,
+): { startKey: Uint8Array; endKey: Uint8Array } {
+  const firsts = [from, after === null ? null : edgeBehind(path, range, after)];
+  const lasts = [bound === null ? null : edgeBefore(path, range, bound)];
+  let { start: startKey, end: endKey } = range;
+  for (const edge of path.isBackward ? lasts : firsts)
+    if (edge !== null && compareBytes(edge, startKey) > 0) startKey = edge;
+  for (const edge of path.isBackward ? firsts : lasts)
+    if (edge !== null && compareBytes(edge, endKey) < 0) endKey = edge;
+  return { startKey, endKey };
+}
+
+/** The rows that are read before this edge have no item behind the rank. */
+function edgeBehind(path: AccessPath, range: RowRange, rank: Rank): Uint8Array {
+  const { start, end, side } = zoneOf(path, range, rank);
+  return (side === 'before' || side === 'same') === path.isBackward ? start : end;
+}
+
+/** The rows that are read after this edge have no item before the rank. */
+export function edgeBefore(path: AccessPath, range: RowRange, rank: Rank): Uint8Array {
+  const { start, end, side } = zoneOf(path, range, rank);
+  return (side === 'behind' || side === 'same') === path.isBackward ? end : start;
+}
+
+function zoneOf(
+  { order, orderFields, isBackward }: AccessPath,
+  { head, fixed, constants }: RowRange,
+  rank: Rank,
+): Zone {
+  const parts = [head];
+  let next = fixed;
+  const passConstants = (): void => {
+    for (; next < constants.length && constants[next] !== null; next++) parts.push(constants[next]!);
+  };
+  passConstants();
+  let at = 0;
+  for (const [i, { isDescending }] of order.entries()) {
+    const field = orderFields[i]!;
+    const key = ascendingKey(rank.fields, at, isDescending);
+    const constant = constants[field] ?? null;
+    at += key.length;
+    if (constant !== null) {
+      const difference = compareBytes(constant, key);
+      if (difference !== 0) return zoneUnder(joined(parts), difference < 0 === isDescending ? 'behind' : 'before');
+    } else if (field === next && next < constants.length && isDescending === isBackward) {
+      parts.push(key);
+      next++;
+      passConstants();
+    } else return zoneUnder(joined(parts), 'unknown');
+  }
+  if (next < constants.length || keyDirectionOf(order) < 0 !== isBackward) return zoneUnder(joined(parts), 'unknown');
+  const row = withKey(joined(parts), rank.key);
+  if (rank.key.length > MAX_INDEXED_KEY_BYTES) return zoneUnder(row, 'unknown');
+  return { start: row, end: keyBehind(row), side: 'same' };
+}
+
+function zoneUnder(stem: Uint8Array, side: Zone['side']): Zone {
+  return { start: stem, end: behind(stem), side };
+}
+
+/** The order key at `at`. The bytes of a cursor come from a client, so there may be none. */
+function ascendingKey(fields: Uint8Array, at: number, isDescending: boolean): Uint8Array {
+  const bytes = new Uint8Array(Math.min(fields.length - at, MAX_ORDER_KEY_BYTES));
+  for (let i = 0; i < bytes.length; i++) bytes[i] = isDescending ? fields[at + i]! ^ 0xff : fields[at + i]!;
+  const end = orderKeyEnd(bytes, 0);
+  return end >= bytes.length ? bytes : bytes.slice(0, end);
+}

@@ -1,0 +1,76 @@
+// A regular row has the order keys of its value's fields. If these decide the whole filter and give the
+// whole order, the value need not be parsed: it matches because the access path admits its row, and its
+// rank is in that row. This holds only for a row that is known to be the value's own (rule rows-are-hints).
+
+import { conjuncts, operandText, type FilterNode, type Operand } from '../../../encoding/json/filter/filter.js';
+import { MAX_ORDER_KEY_BYTES, MAX_ORDERED_LENGTH, orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
+import type { Path } from '../../../encoding/json/filter/path.js';
+import type { AccessPath } from '../planner/access-path.js';
+import { RankView } from '../rank.js';
+
+/** A character has at most 3 bytes. So no other value has the order key of an operand with a shorter text. */
+const MAX_EXACT_CHARACTERS = MAX_ORDERED_LENGTH / 3;
+
+/** Scratch, valid until the next call of `rankOf`. */
+const rank = new RankView();
+const fieldStarts: number[] = [];
+
+/** Whether each value with a regular row that the access path admits matches, and ranks by that row. */
+export function rowsProve({ index, orderFields }: AccessPath, filter: FilterNode): boolean {
+  if (index.arrayField >= 0 || orderFields.includes(-1)) return false;
+  return conjuncts(filter).every((condition) => isDecidedBy(index.paths, condition));
+}
+
+/** The rank of the value whose regular row is `row[start .. end)`. It is valid until the next call. */
+export function rankOf(
+  { index, order, orderFields }: AccessPath,
+  row: Uint8Array,
+  start: number,
+  end: number,
+): RankView {
+  let at = start + index.regularStart.length;
+  for (let field = 0; field < index.paths.length; field++) {
+    fieldStarts[field] = at;
+    at = orderKeyEnd(row, at);
+  }
+  fieldStarts[index.paths.length] = at;
+  const maxBytes = order.length * MAX_ORDER_KEY_BYTES;
+  if (rank.fields.length < maxBytes) rank.fields = new Uint8Array(maxBytes);
+  const { fields } = rank;
+  let length = 0;
+  for (let i = 0; i < order.length; i++) {
+    const field = orderFields[i]!;
+    const inversion = order[i]!.isDescending ? 0xff : 0;
+    for (let from = fieldStarts[field]!, to = fieldStarts[field + 1]!; from < to; from++)
+      fields[length++] = row[from]! ^ inversion;
+  }
+  rank.fieldsLength = length;
+  rank.key = row;
+  rank.keyStart = at;
+  rank.keyLength = end - at;
+  return rank;
+}
+
+/** `"$exists":false` is not among these, as a missing field has the order key of null. */
+function isDecidedBy(fields: readonly Path[], condition: FilterNode): boolean {
+  switch (condition.op) {
+    case '$eq':
+    case '$gt':
+    case '$gte':
+    case '$lt':
+    case '$lte':
+      return isAmong(fields, condition.path) && isExact(condition.operand);
+    case '$in':
+      return isAmong(fields, condition.path) && condition.operands.every(isExact);
+    default:
+      return false;
+  }
+}
+
+function isAmong(fields: readonly Path[], { canonical }: Path): boolean {
+  return fields.some((field) => field.canonical === canonical);
+}
+
+function isExact(operand: Operand): boolean {
+  return operandText(operand).length < MAX_EXACT_CHARACTERS;
+}

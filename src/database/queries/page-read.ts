@@ -1,0 +1,161 @@
+// One page by one plan. Each partition is read on a node that has it, and all results go into one
+// collector. A position and the results up to it are taken together or not at all: here with each
+// candidate, from another node with each step. So when a node fails, another replica goes on at the
+// position, and no key counts twice or is left out (rule steps-count-once).
+
+import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Principal } from '../../base/principal.js';
+import { featureMissing, type Features } from '../../base/versions.js';
+import type { PeerCall } from '../../replication/peers/rpc.js';
+import type { TimeSlice } from '../../ports/slice.js';
+import { indexesOf, type Failures, type PartReads, type PartTimestamp } from '../reads/parts/part-reads.js';
+import { collectorOf, mergePartial, type Collector, type Task } from './collector.js';
+import type { Candidates } from './plan.js';
+import type { QueryStats } from './query-options.js';
+import { KEYS_AT_ONCE, openCandidates, type Part, type ReplicaReadsOptions } from './replica-reads.js';
+import { QUERY_STEP } from './step-rpc.js';
+
+export interface PageReadOptions extends ReplicaReadsOptions {
+  readonly nodeId: string;
+  /** Chooses the nodes. */
+  readonly parts: PartReads;
+  readonly features: Features;
+  readonly ask: PeerCall;
+  readonly stats: QueryStats;
+}
+
+/** The query that a page belongs to. */
+export interface PageReader {
+  readonly user: Principal | undefined;
+  readonly slice: TimeSlice;
+  /** Throws the reason if the query has to end. */
+  check(): void;
+}
+
+/** How far some partitions are read. */
+interface Progress {
+  position: Uint8Array;
+  /** A replica must be found by then. Each advance gives new time. */
+  deadlineMs: number;
+}
+
+/** These errors are about the query, so another replica would give them too. */
+const OF_THE_QUERY: ReadonlySet<ErrorCode> = new Set(['query_too_slow', 'too_large', 'index_refused'] as const);
+const START = new Uint8Array(0);
+
+export class PageRead {
+  readonly collector: Collector;
+  readonly #options: PageReadOptions;
+  readonly #reader: PageReader;
+  readonly #task: Task;
+  readonly #timestamp: PartTimestamp;
+  readonly #failures: Failures = new Map();
+  readonly #open = new Set<Candidates>();
+  #examinedElsewhere = 0;
+  #isClosed = false;
+
+  constructor(options: PageReadOptions, reader: PageReader, task: Task, timestamp: PartTimestamp) {
+    this.collector = collectorOf(task);
+    this.#options = options;
+    this.#reader = reader;
+    this.#task = task;
+    this.#timestamp = timestamp;
+  }
+
+  get examined(): number {
+    return this.collector.examined + this.#examinedElsewhere;
+  }
+
+  /** Resolves when the collector has all that it needs of these partitions, or this is closed. */
+  read(partitions: readonly number[]): Promise<void> {
+    return this.#readFrom(partitions, { position: START, deadlineMs: this.#options.parts.deadlineMs() });
+  }
+
+  /** Ends the reads that are still under way. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#options.stats.examined += this.collector.examined;
+    for (const candidates of this.#open) candidates.close();
+  }
+
+  async #readFrom(partitions: readonly number[], from: Progress): Promise<void> {
+    const byNode = await this.#options.parts.chooseNodes(this.#timestamp, partitions, this.#failures, from.deadlineMs);
+    const reads: Promise<void>[] = [];
+    for (const [nodeId, own] of byNode) reads.push(this.#readOn(nodeId, own, { ...from }));
+    await (reads.length === 1 ? reads[0] : Promise.all(reads));
+  }
+
+  async #readOn(nodeId: string, partitions: readonly number[], progress: Progress): Promise<void> {
+    const { nodeId: self, parts } = this.#options;
+    if (!this.#goesOn()) return;
+    const timestamp = this.#timestamp;
+    const indexes = indexesOf(timestamp, partitions);
+    const part = { task: this.#task, revision: timestamp.revision, partitions, indexes, position: progress.position };
+    if (nodeId !== self) this.#mustNotNeedUpgrade(partitions);
+    try {
+      await (nodeId === self ? this.#readHere(part, progress) : this.#readThere(nodeId, part, progress));
+    } catch (error) {
+      if (!(error instanceof CairnError) || OF_THE_QUERY.has(error.code)) throw error;
+      if (!this.#goesOn()) return;
+      parts.failed(nodeId, error, this.#failures);
+      if (bugPlanted('query-step-counted-twice')) progress.position = START;
+      if (!bugPlanted('query-rest-lost')) await this.#readFrom(partitions, progress);
+    }
+  }
+
+  async #readHere(part: Part, progress: Progress): Promise<void> {
+    const candidates = openCandidates(this.#options, part, this.collector, this.#reader.slice, false);
+    this.#open.add(candidates);
+    try {
+      while (!candidates.done && this.#goesOn()) {
+        await candidates.read(KEYS_AT_ONCE);
+        progress.deadlineMs = this.#options.parts.deadlineMs();
+      }
+    } catch (error) {
+      progress.position = candidates.position;
+      throw error;
+    } finally {
+      this.#open.delete(candidates);
+      candidates.close();
+    }
+  }
+
+  async #readThere(nodeId: string, part: Part, progress: Progress): Promise<void> {
+    const { parts, features, ask } = this.#options;
+    const { collector } = this;
+    const { user, slice } = this.#reader;
+    // The partitions have replicas here, which are chosen again when they have caught up.
+    if (!features.has('queries')) throw new CairnError('not_ready', 'the replica on this node is behind');
+    while (this.#goesOn()) {
+      const step = { ...part, position: progress.position, bound: collector.bound, user };
+      const { partial, examined, position } = await ask(QUERY_STEP, nodeId, step, parts.responseMs);
+      if (!this.#goesOn()) return;
+      this.#examinedElsewhere += examined;
+      await mergePartial(collector, partial, slice).catch(unmerged);
+      if (position === null) return;
+      progress.position = position;
+      progress.deadlineMs = parts.deadlineMs();
+    }
+  }
+
+  #mustNotNeedUpgrade(partitions: readonly number[]): void {
+    const { features, host } = this.#options;
+    if (features.has('queries') || partitions.every((partition) => host.groups[partition]!.isPresent)) return;
+    throw featureMissing('queries', 'a query of keys that other nodes have');
+  }
+
+  #goesOn(): boolean {
+    this.#reader.check();
+    return !this.#isClosed;
+  }
+}
+
+/** Some of the partial result may count already, so no other replica may repeat its step. */
+function unmerged(error: unknown): never {
+  if (!(error instanceof CairnError) || OF_THE_QUERY.has(error.code)) throw error;
+  throw new CairnError('protocol_error', `a node has sent a damaged partial result: ${error.message}`, {
+    cause: error,
+  });
+}

@@ -1,0 +1,61 @@
+import { compareBytes, copyBytes } from '../../base/bytes.js';
+import type { SharedScan } from '../../storage/engine/shared-scan.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+import type { SyncDisk } from '../../ports/disk.js';
+import { CursorItem } from '../reads/cursor-item.js';
+import type { Reducer, Summary } from '../reads/pool/reductions.js';
+import { reducePiece, type ReduceScanOutput } from '../reads/pool/scan-job.js';
+import { LastKey } from '../reads/scan-items.js';
+import { collectorOf, type Collector, type Task } from './collector.js';
+import type { Rank } from './rank.js';
+
+export interface QueryPieceInput {
+  readonly scan: SharedScan;
+  readonly task: Task;
+  /** The bound of the page when the piece began. */
+  readonly bound: Rank | null;
+  /** Shared memory. It is not 0 once nobody waits for the result. */
+  readonly dropped: Int32Array;
+}
+
+/** What a worker does for a query or an aggregate. */
+export type QueryJobs = { queryPiece: { input: QueryPieceInput; output: ReduceScanOutput } };
+
+/** Reduces a piece of a scan to one partial result. */
+export function queryPiece(disk: SyncDisk, input: QueryPieceInput): ReduceScanOutput {
+  if (input.dropped[0] !== 0) return { summaries: [], left: null };
+  return reducePiece(disk, input.scan, new PieceCollector(input));
+}
+
+/** A collector takes candidates in any order, so the partitions need no merge. */
+class PieceCollector implements Reducer {
+  readonly needsOrder = false;
+  readonly #collector: Collector;
+  readonly #isByKey: boolean;
+  readonly #dropped: Int32Array;
+  readonly #item = new CursorItem();
+  readonly #last = new LastKey();
+  #lastKey: Uint8Array = new Uint8Array(0);
+
+  constructor({ task, bound, dropped }: QueryPieceInput) {
+    this.#collector = collectorOf(task, bound);
+    this.#isByKey = task.plan.order.length === 0;
+    this.#dropped = dropped;
+  }
+
+  take(cursor: Cursor): void {
+    const item = this.#item;
+    for (; cursor.valid && Atomics.load(this.#dropped, 0) === 0; cursor.next()) {
+      item.show(cursor, false);
+      this.#last.keep(item);
+      if (!this.#collector.offer(item) && this.#isByKey) break;
+    }
+    if (compareBytes(this.#last.bytes, this.#lastKey) > 0) this.#lastKey = copyBytes(this.#last.bytes);
+  }
+
+  finish(): Summary[] {
+    if (this.#lastKey.length === 0) return [];
+    const collector = this.#collector;
+    return [{ lastKey: this.#lastKey, count: collector.examined, start: 0, length: 0, bytes: collector.partial() }];
+  }
+}

@@ -1,0 +1,106 @@
+// The contract between the planner and the execution of queries.
+//
+// Every page is the best `limit` items behind the cursor's rank, in the order of the query. A plan
+// only supplies candidates: in any order, and each key at most once. The sink matches and ranks
+// them. So a plan can change how much is read, but not the answer (rule index-changes-no-answer).
+
+import { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import type { ExplanationJson, IndexDefinitionJson } from '../../base/query-json.js';
+import type { Revision } from '../../base/times.js';
+import type { ItemView } from '../../encoding/codec/versions.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { AnyRequest } from '../../encoding/json/query/request.js';
+import type { TimeSlice } from '../../ports/slice.js';
+import type { ReadReplicas } from '../reads/replica-checks.js';
+import type { Order, Rank, RankView } from './rank.js';
+
+/** How an index is read. It goes to other nodes as JSON. */
+export interface IndexPlan {
+  readonly name: string;
+  readonly id: number;
+}
+
+export interface Plan {
+  /** Null for a scan of the prefix. */
+  readonly index: IndexPlan | null;
+  readonly order: Order;
+  readonly sortsInMemory: boolean;
+}
+
+export interface Planning {
+  readonly request: AnyRequest;
+  /** Null on the first page of a query without `sort`: the plan chooses, and the cursor keeps it. */
+  readonly order: Order | null;
+  /** The read timestamp, which is pinned. */
+  readonly revision: Revision;
+  /** The partitions that may have keys of the prefix. */
+  readonly partitions: readonly number[];
+  /** The replicas of these partitions that are here, and have applied all that the timestamp shows. */
+  readonly groups: readonly Group[];
+  /** As in `QueryOptions`. */
+  readonly maySee?: ((prefix: Uint8Array) => boolean) | undefined;
+  /** The indexes that a replica has refused for this page. */
+  readonly unreadable: ReadonlySet<string>;
+  readonly slice: TimeSlice;
+}
+
+export interface Planner {
+  /** Throws `index_not_found` or `index_refused` if the request demands an index in vain. */
+  choose(planning: Planning): Plan | Promise<Plan>;
+  explain(planning: Planning): ExplanationJson | Promise<ExplanationJson>;
+  /** An index that would make the request faster. */
+  suggest(planning: Planning): Promise<IndexDefinitionJson | null>;
+  /** Reads replicas of this node by an index. */
+  open(index: IndexPlan, read: PlanRead): Candidates;
+}
+
+/** A read of some replicas of this node for one page. */
+export interface PlanRead extends ReadReplicas {
+  readonly engine: Engine;
+  readonly request: AnyRequest;
+  /** The keys of the prefix. */
+  readonly range: KeyRange;
+  readonly order: Order;
+  /** The last rank of the page before. It comes from a client, so it may have any bytes. */
+  readonly after: Rank | null;
+  /** Empty at the start. Otherwise the `position` that a read of these partitions has reached. */
+  readonly position: Uint8Array;
+  readonly slice: TimeSlice;
+  readonly sink: Sink;
+}
+
+export interface Sink {
+  /** The keys that this node has looked at: those that were offered, and index rows that were stepped over. */
+  examined: number;
+  /**
+   * Takes a key with its value at the read timestamp. False: the page is full, and no item behind
+   * this one in the order gets in. Throws `query_too_slow` or `too_large`.
+   */
+  offer(item: ItemView): boolean;
+  /** The same for an item that is known to match, and to have this rank. */
+  offerMatch(item: ItemView, rank: RankView): boolean;
+  /** Null until the page is full. Then only ranks before this one get in. */
+  readonly bound: Rank | null;
+  /** How many items the page lacks. Infinity for an aggregate. */
+  readonly room: number;
+}
+
+export interface Candidates {
+  /**
+   * Offers up to about `maxKeys` candidates, and perhaps none. It uses at most one time slice.
+   * Rejects with `indexUnreadable`, or with the reason why another replica should go on.
+   */
+  read(maxKeys: number): Promise<void>;
+  readonly done: boolean;
+  /** Exactly behind all that was offered, also after an error. It is the same on every replica. */
+  readonly position: Uint8Array;
+  /** May be called while a read is under way. */
+  close(): void;
+}
+
+/** Has the page planned again without this index (rule only-whole-indexes). */
+export function indexUnreadable(name: string, why: string): CairnError {
+  return new CairnError('index_refused', `index "${name}" can't be read: ${why}`, { extra: { index: name } });
+}

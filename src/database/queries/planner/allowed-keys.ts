@@ -1,0 +1,112 @@
+// What a filter says about one field of an index, as a set of order keys. A set may have keys of
+// values that do not match, but it lacks none of a value that does.
+
+import { compareBytes, compareRanges } from '../../../base/bytes.js';
+import { successorOfPrefix } from '../../../base/key-ranges.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { conjuncts, type Comparison, type FilterNode, type Operand } from '../../../encoding/json/filter/filter.js';
+import { isCut, NULL_KEY, NUMBER_KEYS, operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.js';
+import type { Path } from '../../../encoding/json/filter/path.js';
+
+/** The order keys in [start, end). With `points` only those, which are distinct and ascending. */
+export interface AllowedKeys {
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+  readonly points: readonly Uint8Array[] | null;
+}
+
+/** A condition outside of `$or` that an index can use. */
+export interface Restriction {
+  readonly path: Path;
+  readonly keys: AllowedKeys;
+  /** It is `$eq`, `$in` or a part of `$all`, so it names an element if the value is an array. */
+  readonly isEquality: boolean;
+}
+
+const NO_KEYS: AllowedKeys = { start: NULL_KEY, end: NULL_KEY, points: [] };
+
+export function restrictionsOf(filter: FilterNode): Restriction[] {
+  return conjuncts(filter)
+    .map(restrictionOf)
+    .filter((each) => each !== null);
+}
+
+function restrictionOf(node: FilterNode): Restriction | null {
+  switch (node.op) {
+    case '$eq':
+      return { path: node.path, keys: pointKeys([operandKey(node.operand)]), isEquality: true };
+    case '$in':
+      return { path: node.path, keys: pointKeys(distinct(node.operands.map(operandKey))), isEquality: true };
+    case '$gt':
+    case '$gte':
+    case '$lt':
+    case '$lte':
+      return { path: node.path, keys: comparedKeys(node.op, node.operand), isEquality: false };
+    case '$not':
+      if (node.child.op !== '$exists') return null;
+      return { path: node.child.path, keys: pointKeys([NULL_KEY]), isEquality: false };
+    default:
+      return null;
+  }
+}
+
+/** The least bytes behind all that begin with these. An order key and a row never begin with 0xff. */
+export function behind(start: Uint8Array): Uint8Array {
+  return successorOfPrefix(start)!;
+}
+
+function distinct(keys: Uint8Array[]): Uint8Array[] {
+  return keys.sort(compareBytes).filter((key, i) => i === 0 || compareBytes(keys[i - 1]!, key) !== 0);
+}
+
+function pointKeys(points: readonly Uint8Array[]): AllowedKeys {
+  return points.length === 0 ? NO_KEYS : { start: points[0]!, end: behind(points.at(-1)!), points };
+}
+
+function comparedKeys(op: Exclude<Comparison, '$eq'>, operand: Operand): AllowedKeys {
+  const key = operandKey(operand);
+  const { start, end } = typeof operand === 'string' ? STRING_KEYS : NUMBER_KEYS;
+  // Values on both sides of a long operand share its key.
+  const isIncluded = op === '$gte' || op === '$lte' || (isCut(key) && !bugPlanted('query-cut-bound-exclusive'));
+  if (op === '$gt' || op === '$gte') return { start: isIncluded ? key : behind(key), end, points: null };
+  return { start, end: isIncluded ? behind(key) : key, points: null };
+}
+
+/** Only for a field with one value: each condition may hold for another element of an array. */
+export function intersection(a: AllowedKeys, b: AllowedKeys): AllowedKeys {
+  if (a.points !== null) return pointKeys(a.points.filter((point) => allows(b, point, 0, point.length)));
+  if (b.points !== null) return intersection(b, a);
+  const start = compareBytes(a.start, b.start) < 0 ? b.start : a.start;
+  const end = compareBytes(a.end, b.end) < 0 ? a.end : b.end;
+  return compareBytes(start, end) < 0 ? { start, end, points: null } : NO_KEYS;
+}
+
+/** Whether the set has the order key `bytes[at .. at + length)`. */
+export function allows({ start, end, points }: AllowedKeys, bytes: Uint8Array, at: number, length: number): boolean {
+  if (points === null) {
+    return (
+      compareRanges(bytes, at, length, start, 0, start.length) >= 0 &&
+      compareRanges(bytes, at, length, end, 0, end.length) < 0
+    );
+  }
+  const point = points[countBelow(points, bytes, at, length)];
+  return point !== undefined && compareRanges(bytes, at, length, point, 0, point.length) === 0;
+}
+
+/** Where the gap of the set ends in which this order key lies. Null if no allowed key follows in that direction. */
+export function endOfGap({ start, end, points }: AllowedKeys, key: Uint8Array, isBackward: boolean): Uint8Array | null {
+  if (compareBytes(key, start) < 0) return isBackward ? null : start;
+  if (points === null || compareBytes(key, end) >= 0) return isBackward ? end : null;
+  const next = countBelow(points, key, 0, key.length);
+  return isBackward ? behind(points[next - 1]!) : points[next]!;
+}
+
+function countBelow(points: readonly Uint8Array[], bytes: Uint8Array, at: number, length: number): number {
+  let low = 0;
+  for (let high = points.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (compareRanges(bytes, at, length, points[middle]!, 0, points[middle]!.length) <= 0) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}

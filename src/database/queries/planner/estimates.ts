@@ -1,0 +1,191 @@
+// Finds the cheapest plan with as little counting as it can:
+//
+// 1. An index that has both the order and the whole filter reads only the page. Nothing is counted.
+// 2. The rows of each index are counted in the sample up to a limit, and the keys as far as a scan
+//    could still win. A count that ends early gives a lower bound. If the cheapest plan was counted
+//    to its end, it wins.
+// 3. Otherwise some values tell which share of the keys each plan reads. If the query is expensive
+//    even so, more counting is cheap beside it, and 2 is repeated with a higher limit.
+
+import { errorOrThrow } from '../../../base/errors.js';
+import { IndexRows } from '../../commands/index-rows.js';
+import type { FilterNode } from '../../../encoding/json/filter/filter.js';
+import { Matcher } from '../../../encoding/json/filter/matcher.js';
+import type { TimeSlice } from '../../../ports/slice.js';
+import type { AccessPath } from './access-path.js';
+import { byPromise, FEW_ROWS, priced, rowsCost, type Counts, type Demand, type PricedPlan } from './costs.js';
+import type { RowCount, Sample, SampledValue, SampledValues } from './sample.js';
+
+const FIRST_MAX_ROWS = 200;
+const MAX_ROWS_GROWTH = 8;
+const LAST_MAX_ROWS = 12_800;
+/** Counting goes on while the query costs so many times the next limit. */
+const COST_PER_COUNTED_ROW = 4;
+/** An only index with no row among so many keys is better than a scan. */
+const KEYS_WITHOUT_ROW = 8;
+/** A partition with fewer keys of the prefix says too little. */
+const MIN_SAMPLE_KEYS = 64;
+/** A partition can't tell which of two indexes with fewer rows in it is better. */
+const MIN_SAMPLE_ROWS = 4;
+const VALUES_AT_EACH_END = 32;
+
+export interface Contest extends Demand {
+  readonly paths: readonly AccessPath[];
+  readonly filter: FilterNode;
+  /** Whether the query has a `sort`, or a cursor with one. */
+  readonly isSorted: boolean;
+  /** Counts the rows of an access path. They may be those of an index that does not exist yet. */
+  readonly countRows: (sample: Sample, path: AccessPath, max: number) => Promise<RowCount>;
+}
+
+/** The index that reads nothing but the page, if there is one. */
+export function idealPath({ paths, isSorted }: Pick<Contest, 'paths' | 'isSorted'>): AccessPath | undefined {
+  if (!isSorted) return undefined;
+  return paths.filter((path) => path.isTight && path.ordering === 'whole' && !path.meetsOtherKeys).sort(byPromise)[0];
+}
+
+/**
+ * Whether an only index has so few rows in all partitions that `rankPlans` would choose it, whatever
+ * the keys are. The engine keeps the merged rows, so the read that follows does not seek them again.
+ */
+export async function hasFewRows(narrow: Sample, path: AccessPath): Promise<boolean> {
+  const sample = narrow.wide ?? narrow;
+  const isOneRange = path.ranges.length === 2 && path.ranges[1]!.fixed === path.allowed.length;
+  if (!isOneRange || path.ordering !== 'whole' || path.meetsOtherKeys || sample.scale > 1) return false;
+  const { irregular, isExact } = await sample.countRows(path, FEW_ROWS + 1);
+  return isExact && irregular === 0;
+}
+
+/** All plans, the cheapest first. */
+export async function rankPlans(narrow: Sample, contest: Contest): Promise<PricedPlan[]> {
+  const { paths } = contest;
+  let sample = narrow;
+  let maxRows = FIRST_MAX_ROWS;
+  let counts = await count(sample, contest, maxRows);
+  const isSmall = counts.areKeysExact && counts.keys < MIN_SAMPLE_KEYS;
+  const wide = isSmall || hasRareRivals(paths, counts) ? narrow.wide : null;
+  if (wide !== null) {
+    sample = wide;
+    if (isSmall) maxRows *= MAX_ROWS_GROWTH;
+    counts = await count(sample, contest, maxRows);
+  }
+  for (let shares: Shares | null = null; ; counts = await count(sample, contest, maxRows)) {
+    const bounded = priced(paths, counts, contest);
+    if (bounded[0]!.isExact) return bounded;
+    shares ??= await sharesOf(await sample.values(VALUES_AT_EACH_END), contest, sample.slice);
+    const plans = priced(paths, extrapolated(counts, shares), contest);
+    maxRows *= MAX_ROWS_GROWTH;
+    const { path, cost } = plans[0]!;
+    if (maxRows > LAST_MAX_ROWS || cost < COST_PER_COUNTED_ROW * maxRows || path?.meetsOtherKeys === true) return plans;
+  }
+}
+
+async function count(sample: Sample, { paths, countRows }: Contest, maxRows: number): Promise<Counts> {
+  const rows: RowCount[] = [];
+  for (const path of paths) rows.push(path.meetsOtherKeys ? noRows(false) : await countRows(sample, path, maxRows));
+  const leastCost = Math.min(...rows.map((each, i) => (paths[i]!.meetsOtherKeys ? maxRows : rowsCost(each))));
+  const isClear = paths.length === 1 && leastCost === 0;
+  const maxKeys = isClear ? KEYS_WITHOUT_ROW : Math.max(MIN_SAMPLE_KEYS, Math.floor(leastCost) + 1);
+  const keys = await sample.countKeys(maxKeys);
+  const areKeysExact = keys < maxKeys;
+  return { scale: sample.scale, keys, areKeysExact, rows, matches: areKeysExact ? keys : Infinity };
+}
+
+function hasRareRivals(paths: readonly AccessPath[], { rows }: Counts): boolean {
+  const rare = paths.filter((_, i) => rows[i]!.isExact && rows[i]!.irregular + rows[i]!.regular < MIN_SAMPLE_ROWS);
+  return rare.some(({ index }) => index.paths[0]!.canonical !== rare[0]!.index.paths[0]!.canonical);
+}
+
+function noRows(isExact: boolean): RowCount {
+  return { irregular: 0, regular: 0, admitted: 0, isExact };
+}
+
+/** Scratch, used within one call. */
+const ownRows = new IndexRows();
+
+/** The rows that an access path would read for these values. */
+export async function rowsOfValues(
+  path: AccessPath,
+  values: readonly SampledValue[],
+  slice: TimeSlice,
+): Promise<RowCount> {
+  const count = noRows(true);
+  for (const { key, json } of values) {
+    if (slice.step()) await slice.turn();
+    if (json === null) continue;
+    const { bytes, count: rows, isIrregular } = ownRows.fill(path.index, key, json, 0, json.length);
+    if (isIrregular) count.irregular++;
+    for (let i = 0; i < rows && !isIrregular; i++) {
+      const start = ownRows.start(i);
+      if (!path.reaches(bytes, start)) continue;
+      count.regular++;
+      if (path.admits(bytes, start)) count.admitted++;
+    }
+  }
+  return count;
+}
+
+/** What was found among `values` values. */
+interface Shares {
+  readonly values: number;
+  readonly isAll: boolean;
+  readonly rows: readonly RowCount[];
+  readonly matches: number;
+}
+
+/**
+ * Values often grow with their keys, so one end of the prefix may have all matches. The end with
+ * fewer counts: a wrong index costs three times a scan, and a wrong scan can cost any multiple.
+ */
+async function sharesOf({ first, last }: SampledValues, { paths, filter }: Contest, slice: TimeSlice): Promise<Shares> {
+  const isAll = last.length === 0;
+  const values = isAll ? first.length : Math.min(first.length, last.length);
+  const ends = isAll ? [first] : [first.slice(0, values), last.slice(0, values)];
+  const rows: RowCount[] = [];
+  for (const path of paths) {
+    const counts: RowCount[] = [];
+    for (const end of ends) counts.push(await rowsOfValues(path, end, slice));
+    rows.push(counts.reduce((a, b) => (rowsCost(b) < rowsCost(a) ? b : a)));
+  }
+  const matcher = new Matcher(filter);
+  let matches = Infinity;
+  for (const end of ends) matches = Math.min(matches, await countMatches(matcher, end, slice));
+  return { values, isAll, rows, matches };
+}
+
+async function countMatches(matcher: Matcher, values: readonly SampledValue[], slice: TimeSlice): Promise<number> {
+  let matches = 0;
+  for (const { json } of values) {
+    if (slice.step()) await slice.turn();
+    try {
+      if (json !== null && matcher.matches(json, 0, json.length)) matches++;
+    } catch (error) {
+      // A `$regex` was too slow for this value, which the query itself may never read.
+      errorOrThrow(error);
+    }
+  }
+  return matches;
+}
+
+/** Replaces the lower bounds by estimates. */
+function extrapolated(counts: Counts, { values, isAll, rows: found, matches }: Shares): Counts {
+  if (isAll) return { ...counts, keys: values, areKeysExact: true, rows: found, matches };
+  // An index with many rows and a small share of the values shows that there are many keys.
+  const implied = counts.rows.map(
+    (count, i) => ((count.irregular + count.regular) * values) / (found[i]!.irregular + found[i]!.regular + 1),
+  );
+  const keys = counts.areKeysExact ? counts.keys : Math.max(counts.keys, ...implied);
+  const rows = counts.rows.map((count, i): RowCount => {
+    if (count.isExact) return count;
+    const estimate = (kind: 'irregular' | 'regular' | 'admitted'): number =>
+      Math.max(count[kind], (found[i]![kind] * keys) / values);
+    return {
+      irregular: estimate('irregular'),
+      regular: estimate('regular'),
+      admitted: estimate('admitted'),
+      isExact: true,
+    };
+  });
+  // What none of the values has may still be there.
+  return { ...counts, keys, rows, matches: ((matches + 0.5) * keys) / values };
+}

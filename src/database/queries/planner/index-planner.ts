@@ -1,0 +1,209 @@
+// Chooses between a scan and the indexes that fit a query, and says why (README.md has the steps).
+// It only ever names indexes whose prefix overlaps that of the query, which the user may read.
+
+import { equalRanges } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import type { ExplanationJson, IndexDefinitionJson } from '../../../base/query-json.js';
+import type { Index } from '../../commands/index-rows.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { Indexes } from '../../indexes/indexes.js';
+import { indexNotFound } from '../../schemas/index-definitions.js';
+import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.js';
+import type { Candidates, IndexPlan, Plan, Planner, Planning, PlanRead } from '../plan.js';
+import { rangeOf } from '../replica-reads.js';
+import { AccessPath, wantedOf, type Wanted } from './access-path.js';
+import type { PricedPlan } from './costs.js';
+import { hasFewRows, idealPath, rankPlans, type Contest } from './estimates.js';
+import { Sample } from './sample.js';
+import { suggestIndex } from './suggestion.js';
+
+export interface IndexPlannerOptions extends IndexCandidatesOptions {
+  readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole' | 'list'>;
+  readonly engine: Pick<Engine, 'scan'>;
+}
+
+interface Choice {
+  /** Null for a scan. */
+  readonly path: AccessPath | null;
+  /** Why each other index over these keys was not chosen. Only `explain` and errors need the words. */
+  readonly rejected: ReadonlyMap<Index, () => string>;
+}
+
+export class IndexPlanner implements Planner {
+  readonly #options: IndexPlannerOptions;
+  /** Saves the read on this node from deriving the access path again. */
+  readonly #paths = new WeakMap<IndexPlan, AccessPath>();
+
+  constructor(options: IndexPlannerOptions) {
+    this.#options = options;
+  }
+
+  async choose(planning: Planning): Promise<Plan> {
+    const { path } = await this.#chooseOrRefuse(planning);
+    const plan = planOf(path, planning);
+    if (path !== null) this.#paths.set(plan.index!, path);
+    return plan;
+  }
+
+  async explain(planning: Planning): Promise<ExplanationJson> {
+    const { indexes } = this.#options;
+    // Nothing is read, so no replica will refuse an index that only looks ready from here.
+    const building = (await indexes.list()).filter(({ state }) => state === 'building').map(({ name }) => name);
+    const hasAll = planning.groups.length === planning.partitions.length;
+    const { path, rejected } = await this.#chooseOrRefuse(
+      hasAll ? planning : { ...planning, unreadable: new Set(building) },
+    );
+    const { sortsInMemory } = planOf(path, planning);
+    const suggestedIndex = await this.suggest(planning);
+    return {
+      plan: { index: path?.index.name ?? null, ...(planning.request.kind === 'query' && { sortsInMemory }) },
+      rejected: Array.from(rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
+        a.index < b.index ? -1 : 1,
+      ),
+      ...(suggestedIndex !== null && { suggestedIndex }),
+    };
+  }
+
+  /** An index that is still being built counts as if it were ready, and one that is demanded as any other. */
+  async suggest(planning: Planning): Promise<IndexDefinitionJson | null> {
+    const wanted = wantedBy(planning);
+    const paths = this.#options.indexes.known
+      .filter(({ prefix }) => beginsWith(wanted.prefix, prefix))
+      .map((index) => new AccessPath(index, wanted))
+      .filter(({ misfit }) => misfit === null);
+    const unready: AccessPath[] = [];
+    for (const path of paths) if (!(await this.#isReady(path.index, planning))) unready.push(path);
+    const contest = contestOf(paths, planning, true);
+    return suggestIndex({
+      prefix: planning.request.prefix,
+      wanted,
+      contest,
+      unready,
+      sample: this.#sampleOf(planning),
+    });
+  }
+
+  open(index: IndexPlan, read: PlanRead): Candidates {
+    return new IndexCandidates(this.#options, index, read, this.#paths.get(index) ?? null);
+  }
+
+  async #chooseOrRefuse(planning: Planning): Promise<Choice> {
+    const demand = planning.request.index;
+    let choice = await this.#choose(planning);
+    if (choice.path !== null || demand === null || demand === false) return choice;
+    // This node may not have heard of an index that the client has seen ready.
+    const known = await this.#options.indexes.latest();
+    choice = await this.#choose(planning);
+    if (choice.path !== null) return choice;
+    throw demand === true ? noneFits(choice) : refusal(demand, known, choice, planning);
+  }
+
+  async #choose(planning: Planning): Promise<Choice> {
+    const { known } = this.#options.indexes;
+    const demand = planning.request.index;
+    const rejected = new Map<Index, () => string>();
+    const paths: AccessPath[] = [];
+    if (known.length === 0) return { path: null, rejected };
+    const wanted = wantedBy(planning);
+    for (const index of known) {
+      if (!beginsWith(wanted.prefix, index.prefix) && !beginsWith(index.prefix, wanted.prefix)) continue;
+      const path = accessOrReason(index, wanted, demand);
+      if (typeof path === 'string') rejected.set(index, () => path);
+      else if (await this.#isReady(index, planning)) paths.push(path);
+      else rejected.set(index, () => `it is not ready in all partitions at revision ${planning.revision}`);
+    }
+    if (paths.length === 0 || (paths.length === 1 && demand !== null)) return { path: paths[0] ?? null, rejected };
+    const contest = contestOf(paths, planning, demand === null);
+    const ideal = idealPath(contest);
+    if (ideal !== undefined) {
+      const reason = (): string => `index "${ideal.index.name}" has the order, and reads only keys that match`;
+      for (const path of paths) if (path !== ideal) rejected.set(path.index, reason);
+      return { path: ideal, rejected };
+    }
+    const sample = this.#sampleOf(planning);
+    if (paths.length === 1 && (await hasFewRows(sample, paths[0]!))) return { path: paths[0]!, rejected };
+    const [winner, ...losers] = await rankPlans(sample, contest);
+    for (const loser of losers)
+      if (loser.path !== null) rejected.set(loser.path.index, () => whyDearer(loser, winner!));
+    return { path: winner!.path, rejected };
+  }
+
+  /** As far as this node can tell. Each replica checks it again before it is read. */
+  async #isReady({ id, name }: Index, { groups, revision, unreadable }: Planning): Promise<boolean> {
+    if (unreadable.has(name)) return false;
+    for (const group of groups) {
+      const answer = this.#options.indexes.isWhole(group, id, revision);
+      if (answer !== true && !(await answer)) return false;
+    }
+    return true;
+  }
+
+  #sampleOf({ request, groups, partitions, revision, slice }: Planning): Sample {
+    const { engine } = this.#options;
+    return new Sample({ engine, groups, partitions: partitions.length, revision, range: rangeOf(request), slice });
+  }
+}
+
+function wantedBy({ request, order }: Planning): Wanted {
+  return wantedOf(Buffer.from(request.prefix), request.filter, order);
+}
+
+function beginsWith(bytes: Uint8Array, start: Uint8Array): boolean {
+  return bytes.length >= start.length && equalRanges(bytes, 0, start, 0, start.length);
+}
+
+function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean | null): AccessPath | string {
+  if (demand === false) return 'the request demands a scan';
+  if (typeof demand === 'string' && demand !== index.name) return `the request demands index "${demand}"`;
+  if (!beginsWith(wanted.prefix, index.prefix)) return hasOtherKeys(index);
+  const path = new AccessPath(index, wanted);
+  return path.misfit ?? path;
+}
+
+function hasOtherKeys({ definition }: Index): string {
+  return `it has only the keys that begin with ${JSON.stringify(definition.prefix)}, and the query has others`;
+}
+
+function contestOf(paths: readonly AccessPath[], { request, order }: Planning, mayScan: boolean): Contest {
+  const isSorted = order !== null && order.length > 0;
+  return {
+    paths,
+    filter: request.filter,
+    isSorted,
+    limit: request.kind === 'query' ? request.limit : Infinity,
+    scanIsInOrder: mayScan ? !isSorted : null,
+    countRows: (sample, path, max) => sample.countRows(path, max),
+  };
+}
+
+function planOf(path: AccessPath | null, { order }: Planning): Plan {
+  if (path === null) return { index: null, order: order ?? [], sortsInMemory: order !== null && order.length > 0 };
+  const { name, id } = path.index;
+  return { index: { name, id }, order: path.order, sortsInMemory: path.ordering !== 'whole' };
+}
+
+function whyDearer(loser: PricedPlan, winner: PricedPlan): string {
+  const other = winner.path === null ? 'a scan' : `index "${winner.path.index.name}"`;
+  if (loser.cost === winner.cost) return `${other} costs no more, and fits the query at least as well`;
+  const costs = `${loser.isExact ? 'about' : 'at least'} ${Math.ceil(loser.cost)} against ${Math.floor(winner.cost)}`;
+  return `it would read too many keys: ${other} is cheaper (a cost of ${costs}, where a scanned key is 1 and a key by an index 3)`;
+}
+
+function refusal(name: string, known: readonly Index[], { rejected }: Choice, { maySee }: Planning): CairnError {
+  const index = known.find((each) => each.name === name);
+  const reason = Array.from(rejected).find(([each]) => each.name === name)?.[1]();
+  if (index === undefined || (reason === undefined && maySee?.(index.prefix) === false)) return indexNotFound(name);
+  const text = `index "${name}" can't serve this request: ${reason ?? hasOtherKeys(index)}`;
+  return new CairnError('index_refused', `${text}. Leave out "index" to let the planner choose`, {
+    extra: { index: name },
+  });
+}
+
+function noneFits({ rejected }: Choice): CairnError {
+  const reasons = Array.from(rejected, ([{ name }, reason]) => `"${name}": ${reason()}`);
+  const why = reasons.length === 0 ? 'no index has the keys of its prefix' : reasons.join('; ');
+  return new CairnError(
+    'index_refused',
+    `no index can serve this request: ${why}. "explain" without "index" may suggest one`,
+  );
+}

@@ -1,0 +1,76 @@
+import { CairnError } from '../../base/errors.js';
+import type { AnyRequest } from '../../encoding/json/query/request.js';
+import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
+import { CursorSeats } from './cursor-seats.js';
+import type { PageReadOptions } from './page-read.js';
+import type { QueryOptions, QueryStats } from './query-options.js';
+import { QueryRun, type QueryRunOptions } from './query-run.js';
+import { QueryTurns } from './query-turns.js';
+import { StepServer, type StepLimits } from './step-server.js';
+
+export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'seats' | 'host'>, TimestampPinsOptions {
+  readonly tuning?: { readonly queries?: Partial<StepLimits> };
+}
+
+/** Each may hold a page or its groups. */
+export const MAX_RUNNING_QUERIES = 64;
+const DRAIN_MS = 1000;
+
+/** Runs the queries and aggregates of this node's clients, and steps of those of other nodes. */
+export class Queries {
+  readonly stats: QueryStats = { running: 0, byScan: 0, byIndex: 0, examined: 0, timeouts: 0, replans: 0 };
+  /** The caller serves QUERY_STEP with it, after a check of the reader's rights. */
+  readonly steps: StepServer;
+  readonly #options: QueryRunOptions;
+  readonly #running = new Set<QueryRun>();
+  #isClosed = false;
+
+  constructor(options: QueriesOptions) {
+    this.#options = {
+      ...options,
+      stats: this.stats,
+      timestamps: new TimestampPins(options),
+      seats: new CursorSeats(),
+      turns: new QueryTurns(options.clock),
+      allPartitions: options.host.groups.map(({ partition }) => partition),
+    };
+    this.steps = new StepServer({ ...this.#options, limits: options.tuning?.queries });
+  }
+
+  /** See `Service.query`. */
+  async run(request: AnyRequest, client: QueryOptions): Promise<Uint8Array> {
+    if (this.#isClosed) throw shuttingDown();
+    if (this.#running.size >= MAX_RUNNING_QUERIES) {
+      throw new CairnError('overloaded', `${MAX_RUNNING_QUERIES} queries already run on this node; retry`);
+    }
+    const run = new QueryRun(this.#options, request, client);
+    const timer = this.#options.clock.setTimer(request.timeoutMs, () => void run.timeOut());
+    this.stats.running = this.#running.add(run).size;
+    try {
+      return await run.answer();
+    } finally {
+      timer.cancel();
+      this.#running.delete(run);
+      this.stats.running = this.#running.size;
+    }
+  }
+
+  /**
+   * The node stops within `timeoutMs`. Long queries end before that with an error, so that their
+   * clients can ask another node.
+   */
+  drain(timeoutMs: number): void {
+    this.#options.clock.setTimer(Math.min(DRAIN_MS, timeoutMs / 2), () => this.close());
+  }
+
+  /** Ends all queries. */
+  close(): void {
+    this.#isClosed = true;
+    this.steps.close();
+    for (const run of this.#running) run.end(shuttingDown());
+  }
+}
+
+function shuttingDown(): CairnError {
+  return new CairnError('shutting_down', 'this node is shutting down; send the query to another one');
+}

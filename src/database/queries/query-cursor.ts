@@ -1,0 +1,97 @@
+// A cursor has all that the next page needs, so it works on any node and after a restart. It names
+// no index: each page is planned anew, in the order that the cursor keeps.
+//
+// It is base64url of: version u8, checksum u32, revision u64, length of the order u32, the order as
+// the JSON of a `sort` (only if the request has none), length of the fields u32, fields, key. The
+// checksum covers the request too. It finds mistakes and is no signature: a cursor that a client
+// makes itself only chooses a timestamp, an order and a rank among the keys of its request.
+
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { xxHash32 } from '../../base/hash.js';
+import type { Revision } from '../../base/times.js';
+import { MAX_ORDER_KEY_BYTES } from '../../encoding/json/filter/order-key.js';
+import { parsePath } from '../../encoding/json/filter/path.js';
+import { MAX_SORT_PATHS, type QueryRequest } from '../../encoding/json/query/request.js';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
+import type { Order, Rank } from './rank.js';
+
+export interface QueryCursor {
+  /** The read timestamp of all pages. */
+  readonly revision: Revision;
+  readonly order: Order;
+  /** The last rank of the page before. */
+  readonly after: Rank;
+}
+
+/** The cursors of ranges have 1. */
+const VERSION = 2;
+const REVISION_AT = 5;
+const ORDER_AT = 17;
+
+export function encodeQueryCursor({ revision, order, after }: QueryCursor, request: QueryRequest): string {
+  const paths = request.sort.length > 0 || order.length === 0 ? '' : JSON.stringify(order.map(signedPath));
+  const fieldsAt = ORDER_AT + Buffer.byteLength(paths) + 4;
+  const token = Buffer.allocUnsafe(fieldsAt + after.fields.length + after.key.length);
+  token[0] = VERSION;
+  writeUint53(token, REVISION_AT, revision);
+  writeUint32(token, ORDER_AT - 4, token.write(paths, ORDER_AT));
+  writeUint32(token, fieldsAt - 4, after.fields.length);
+  token.set(after.fields, fieldsAt);
+  token.set(after.key, fieldsAt + after.fields.length);
+  writeUint32(token, 1, checksumOf(token, request));
+  return token.toString('base64url');
+}
+
+/** Throws `invalid_cursor` for a token that was altered or made for another request. */
+export function decodeQueryCursor(text: string, request: QueryRequest): QueryCursor {
+  const token = Buffer.from(text, 'base64url');
+  if (token.length < ORDER_AT || token[0] !== VERSION || token.toString('base64url') !== text) throw notACursor();
+  if (readUint32(token, 1) !== checksumOf(token, request)) {
+    throw invalidCursor('expected the prefix, filter and sort of the page before, found others');
+  }
+  const revision = readUint53(token, REVISION_AT);
+  const fieldsAt = ORDER_AT + readUint32(token, ORDER_AT - 4) + 4;
+  const keyAt = fieldsAt + readUint32(token, fieldsAt - 4);
+  const keyLength = token.length - keyAt;
+  if (revision === 0 || !Number.isSafeInteger(revision)) throw notACursor();
+  if (keyLength < 1 || keyLength > MAX_USER_KEY_BYTES) throw notACursor();
+  const order = request.sort.length > 0 ? request.sort : orderOf(token.toString('utf8', ORDER_AT, fieldsAt - 4));
+  if (keyAt - fieldsAt > order.length * MAX_ORDER_KEY_BYTES) throw notACursor();
+  if (request.at !== null && request.at !== revision) {
+    throw invalidCursor(`expected no "at", or the revision ${revision} of the page before, found ${request.at}`);
+  }
+  const after = { fields: new Uint8Array(token.subarray(fieldsAt, keyAt)), key: new Uint8Array(token.subarray(keyAt)) };
+  return { revision, order, after };
+}
+
+function signedPath({ path, isDescending }: Order[number]): string {
+  return `${isDescending ? '-' : '+'}${path.text}`;
+}
+
+function orderOf(json: string): Order {
+  if (json === '') return [];
+  try {
+    const paths: unknown = JSON.parse(json);
+    if (Array.isArray(paths) && paths.length <= MAX_SORT_PATHS && paths.every((path) => typeof path === 'string')) {
+      return paths.map((path) => ({ path: parsePath(path.slice(1), '/cursor'), isDescending: path.startsWith('-') }));
+    }
+  } catch (error) {
+    if (!(error instanceof SyntaxError || error instanceof CairnError)) throw error;
+  }
+  throw notACursor();
+}
+
+/** `limit`, `keysOnly`, `index` and `timeout` may change from page to page. */
+function checksumOf(token: Buffer, { prefix, filter, sort }: QueryRequest): number {
+  const bytes = Buffer.concat([token, Buffer.from(JSON.stringify([prefix, filter, sort.map(signedPath)]))]);
+  return xxHash32(bytes, REVISION_AT, bytes.length - REVISION_AT);
+}
+
+function notACursor(): CairnError {
+  return invalidCursor('expected one of an earlier page of a query, found other text');
+}
+
+function invalidCursor(why: string): CairnError {
+  return new CairnError('invalid_cursor', `cursor: ${why}`);
+}

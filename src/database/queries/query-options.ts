@@ -1,0 +1,32 @@
+// What the service and the layers above it share with the execution of queries.
+import type { CairnError } from '../../base/errors.js';
+import type { Principal } from '../../base/principal.js';
+import type { Revision } from '../../base/times.js';
+import type { Caller, ReadOptions } from '../reads/scan.js';
+
+export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevision' | 'onStaleness'> {
+  /** The read timestamp of a request that names none. A mirror chooses it. */
+  readonly instant?: Revision;
+  /** The query ends when the caller is gone. */
+  readonly caller?: Caller;
+  /** The user for whom it is done. A node that is asked for a step checks the rights again. */
+  readonly user?: Principal;
+  /** Why the query may not go on, or null. It may take long, and the rights may change meanwhile. */
+  readonly refusal?: () => CairnError | null;
+  /** Whether the user may know of an index with this prefix. Without it, all may be known. */
+  readonly maySee?: (prefix: Uint8Array) => boolean;
+}
+
+/** Counts since the start of the node. */
+export interface QueryStats {
+  /** The queries and aggregates of this node's clients that are under way. */
+  running: number;
+  /** Those that were answered, by their plan. `explain` does not count. */
+  byScan: number;
+  byIndex: number;
+  /** The keys that were read from the replicas here, also for other nodes. */
+  examined: number;
+  timeouts: number;
+  /** Pages that were planned again, because a replica could not read their index. */
+  replans: number;
+}

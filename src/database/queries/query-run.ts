@@ -1,0 +1,219 @@
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { partitionOfRange } from '../../base/placement.js';
+import type { Principal } from '../../base/principal.js';
+import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
+import type { Revision } from '../../base/times.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
+import { DiskError } from '../../ports/disk.js';
+import type { TimeSlice } from '../../ports/slice.js';
+import { readAt } from '../reads/read-at.js';
+import type { TimestampPins } from '../reads/timestamp-pins.js';
+import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
+import type { BestItems } from './best-items.js';
+import { GroupCollector } from './collector.js';
+import { PageRead, type PageReader, type PageReadOptions } from './page-read.js';
+import type { Plan, Planning } from './plan.js';
+import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
+import type { QueryOptions } from './query-options.js';
+import { EndingSlice, type QueryTurns } from './query-turns.js';
+import type { Order } from './rank.js';
+import { rangeOf } from './replica-reads.js';
+
+export interface QueryRunOptions extends PageReadOptions {
+  readonly timestamps: TimestampPins;
+  readonly turns: QueryTurns;
+  readonly allPartitions: readonly number[];
+}
+
+/** A query that has timed out waits so long for a suggested index. */
+const SUGGESTION_MS = 500;
+
+/** One request of a client: it pins a read timestamp, has the page planned and read, and answers. */
+export class QueryRun implements PageReader {
+  readonly user: Principal | undefined;
+  readonly slice: TimeSlice;
+  readonly #options: QueryRunOptions;
+  readonly #request: AnyRequest;
+  readonly #client: QueryOptions;
+  readonly #cursor: QueryCursor | null;
+  readonly #partitions: readonly number[];
+  #planning: Planning | null = null;
+  #page: PageRead | null = null;
+  #ending: CairnError | null = null;
+  #isAnswered = false;
+  #reject: ((error: CairnError) => void) | null = null;
+
+  /** Throws `invalid_cursor`. */
+  constructor(options: QueryRunOptions, request: AnyRequest, client: QueryOptions) {
+    this.user = client.user;
+    this.slice = options.turns.slice();
+    this.#options = options;
+    this.#request = request;
+    this.#client = client;
+    this.#cursor =
+      request.kind === 'query' && request.cursor !== null ? decodeQueryCursor(request.cursor, request) : null;
+    const { startKey, endKey } = rangeOf(request);
+    const only = partitionOfRange(startKey, endKey, options.allPartitions.length);
+    this.#partitions = only < 0 ? options.allPartitions : [only];
+  }
+
+  /** The JSON of the answer. */
+  answer(): Promise<Uint8Array> {
+    const cursor = bugPlanted('query-page-at-another-instant') ? null : this.#cursor;
+    const at = cursor?.revision ?? this.#request.at ?? this.#client.instant ?? 0;
+    return new Promise((resolve, reject) => {
+      this.#reject = reject;
+      readAt(this.#options, at, this.#partitions, async (timestamp) => {
+        const answer = await this.#answerAt(timestamp);
+        timestamp.release();
+        return answer;
+      }).then(resolve, (error: Error) => {
+        // Whatever has ended the query answers it.
+        if (error !== this.#ending) reject(error);
+      });
+    });
+  }
+
+  /** Rejects the answer at once, whatever the query waits for. */
+  end(reason: CairnError): void {
+    this.#stop(reason);
+    this.#isAnswered = true;
+    this.#reject?.(reason);
+  }
+
+  /** Stops the query, and rejects the answer as soon as the planner has looked briefly for a remedy. */
+  async timeOut(): Promise<void> {
+    const { timeoutMs } = this.#request;
+    const { clock, stats } = this.#options;
+    stats.timeouts++;
+    const suggesting = this.#suggestion();
+    const plain = tooSlow(timeoutMs, null);
+    this.#stop(plain);
+    const timer = clock.setTimer(SUGGESTION_MS, () => this.end(plain));
+    this.end(tooSlow(timeoutMs, await suggesting));
+    timer.cancel();
+  }
+
+  check(): void {
+    if (this.#ending !== null) throw this.#ending;
+    if (this.#client.caller?.isOpen === false) throw new CairnError('unavailable', 'the client is gone');
+    const refusal = this.#client.refusal?.() ?? null;
+    if (refusal !== null) throw refusal;
+  }
+
+  #stop(reason: CairnError): void {
+    this.#ending ??= reason;
+    this.#page?.close();
+  }
+
+  /**
+   * It has a pin of its own, as that of the query ends meanwhile. Many queries may time out at once,
+   * so the cursors of its sample need a seat.
+   */
+  async #suggestion(): Promise<IndexDefinitionJson | null> {
+    const { engine, planner, seats } = this.#options;
+    const planning = this.#planning;
+    if (planning === null || planning.revision < engine.historyFloor) return null;
+    const pin = engine.pinRevision(planning.revision);
+    const seat = seats.seat();
+    try {
+      await seat.take();
+      return await planner.suggest(planning);
+    } catch (error) {
+      if (error instanceof CairnError || error instanceof DiskError) return null;
+      throw error;
+    } finally {
+      seat.leave();
+      pin.release();
+    }
+  }
+
+  async #answerAt(timestamp: PinnedTimestamp): Promise<Uint8Array> {
+    const { planner, stats } = this.#options;
+    const request = this.#request;
+    const unreadable = new Set<string>();
+    const planning = (this.#planning = this.#planningAt(timestamp, unreadable));
+    this.check();
+    if (request.explain) return Buffer.from(JSON.stringify(await planner.explain(planning)));
+    for (;;) {
+      const plan = await planner.choose(planning);
+      try {
+        return await this.#answerBy(plan, timestamp);
+      } catch (error) {
+        const isUnreadable = error instanceof CairnError && error.code === 'index_refused';
+        if (!isUnreadable || plan.index === null || unreadable.has(plan.index.name)) throw error;
+        unreadable.add(plan.index.name);
+        stats.replans++;
+      }
+    }
+  }
+
+  #planningAt({ revision, indexes }: PinnedTimestamp, unreadable: ReadonlySet<string>): Planning {
+    const partitions = this.#partitions;
+    const groups: Group[] = [];
+    for (const partition of partitions) {
+      const group = this.#options.host.groups[partition]!;
+      if (group.isPresent && group.appliedIndex >= indexes.get(partition)!) groups.push(group);
+    }
+    const { maySee } = this.#client;
+    return {
+      request: this.#request,
+      order: this.#order(),
+      revision,
+      partitions,
+      groups,
+      maySee,
+      unreadable,
+      slice: new EndingSlice(this.slice, () => (this.#isAnswered ? this.#ending : null)),
+    };
+  }
+
+  /** Null if the plan may choose it. */
+  #order(): Order | null {
+    const request = this.#request;
+    if (request.kind === 'aggregate') return [];
+    return this.#cursor?.order ?? (request.sort.length > 0 ? request.sort : null);
+  }
+
+  async #answerBy(plan: Plan, timestamp: PinnedTimestamp): Promise<Uint8Array> {
+    const { stats } = this.#options;
+    const task = { request: this.#request, plan, after: this.#cursor?.after ?? null };
+    const page = (this.#page = new PageRead(this.#options, this, task, timestamp));
+    try {
+      await page.read(this.#partitions);
+    } finally {
+      page.close();
+    }
+    this.check();
+    if (plan.index === null) stats.byScan++;
+    else stats.byIndex++;
+    const { collector, examined } = page;
+    const { revision } = timestamp;
+    const index = plan.index?.name ?? null;
+    if (collector instanceof GroupCollector) {
+      return collector.json('{"groups":[', endOf(revision, null, { index, examined }), this.slice);
+    }
+    const cursor = this.#cursorBehind(collector.items, plan.order, revision);
+    const end = endOf(revision, cursor, { index, sortsInMemory: plan.sortsInMemory, examined });
+    return collector.items.json('{"items":[', end);
+  }
+
+  /** A full page has a cursor. To learn whether an item follows, it might have to read all keys. */
+  #cursorBehind(items: BestItems, order: Order, revision: Revision): string | null {
+    if (items.bound === null) return null;
+    return encodeQueryCursor({ revision, order, after: items.lastRank }, this.#request as QueryRequest);
+  }
+}
+
+function tooSlow(timeoutMs: number, suggestedIndex: IndexDefinitionJson | null): CairnError {
+  const remedy = suggestedIndex === null ? 'choose a longer prefix' : 'create the suggested index';
+  const text = `the query took longer than its timeout of ${timeoutMs / 1000} s; ${remedy}, or raise "timeout"`;
+  return new CairnError('query_too_slow', text, suggestedIndex === null ? {} : { extra: { suggestedIndex } });
+}
+
+/** The rest of an answer behind its last item or group. */
+function endOf(revision: Revision, cursor: string | null, plan: PlanJson): string {
+  return `],"revision":${revision}${cursor === null ? '' : `,"cursor":"${cursor}"`},"plan":${JSON.stringify(plan)}}`;
+}

@@ -1,0 +1,71 @@
+import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { AnyRequest } from '../../encoding/json/query/request.js';
+import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import type { TimeSlice } from '../../ports/slice.js';
+import type { Gate } from '../transactions/lock-gate.js';
+import type { Collector, Task } from './collector.js';
+import type { Candidates, Planner } from './plan.js';
+import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.js';
+
+export interface ReplicaReadsOptions extends ScanCandidatesOptions {
+  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
+  readonly engine: Engine;
+  readonly roundTrips: RoundTrips;
+  /** Makes a read wait for the intents of transactions. */
+  readonly gate: Gate;
+  readonly planner: Planner;
+}
+
+/** What is left to read of some partitions. Any replicas of them can go on with it. */
+export interface Part {
+  readonly task: Task;
+  readonly revision: Revision;
+  readonly partitions: readonly number[];
+  /** For each partition the log index up to which a replica must have applied. */
+  readonly indexes: readonly number[];
+  /** Empty at the start. Only the plan knows what it means. */
+  readonly position: Uint8Array;
+}
+
+/** Between two reads of candidates, a query looks whether it has to end. */
+export const KEYS_AT_ONCE = 1024;
+
+export function rangeOf({ prefix }: AnyRequest): KeyRange {
+  const startKey = Buffer.from(prefix);
+  return { startKey, endKey: successorOfPrefix(startKey) };
+}
+
+/** Reads a part from the replicas here, by the plan of its task. The caller pins the timestamp. */
+export function openCandidates(
+  options: ReplicaReadsOptions,
+  { task, revision, partitions, indexes, position }: Part,
+  sink: Collector,
+  slice: TimeSlice,
+  isLaterStep: boolean,
+): Candidates {
+  const { host, engine, gate, planner } = options;
+  const { request, plan, after } = task;
+  const groups = partitions.map((partition) => host.groups[partition]!);
+  const range = rangeOf(request);
+  const { order } = plan;
+  const read = {
+    engine,
+    groups,
+    indexes,
+    revision,
+    gate,
+    request,
+    range,
+    order,
+    after,
+    position,
+    slice,
+    sink,
+    task,
+    isLaterStep,
+  };
+  return plan.index === null ? new ScanCandidates(options, read) : planner.open(plan.index, read);
+}

@@ -1,0 +1,78 @@
+import { CairnError } from '../../base/errors.js';
+import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
+import { checkIndexes } from '../../encoding/codec/part-protocol.js';
+import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
+import { jsonCodec, type Rpc } from '../../replication/peers/rpc.js';
+import type { Task } from './collector.js';
+import type { Rank } from './rank.js';
+import type { Part } from './replica-reads.js';
+
+/** Asks a node to go on with a part for a bounded time. */
+export interface StepRequest extends Part {
+  /** The bound that the page has so far. */
+  readonly bound: Rank | null;
+  readonly user?: Principal | undefined;
+}
+
+export interface StepResponse {
+  /** What the candidates between the two positions have given. */
+  readonly partial: Uint8Array;
+  readonly examined: number;
+  /** Null: nothing is left that the page needs. */
+  readonly position: Uint8Array | null;
+}
+
+const NO_BYTES = new Uint8Array(0);
+
+const TASK = jsonCodec<Omit<Task, 'after'>>(
+  'a query and its plan',
+  ({ request, plan }) => typeof request.prefix === 'string' && Array.isArray(plan.order) && plan.index !== undefined,
+);
+
+export const QUERY_STEP: Rpc<StepRequest, StepResponse> = {
+  number: peerWire.Rpc.QUERY_STEP,
+  request: {
+    encode: ({ task: { request, plan, after }, revision, partitions, indexes, position, bound, user }) =>
+      peerWire.QueryStep.encode({
+        revision,
+        partitions: [...partitions],
+        indexes: [...indexes],
+        task: TASK.encode({ request, plan }),
+        after,
+        bound,
+        position,
+        user: userField(user),
+        roles: rolesField(user),
+      }).finish(),
+    decode(bytes) {
+      const step = decodePeerMessage(peerWire.QueryStep, bytes);
+      const { revision, partitions, indexes } = step;
+      checkIndexes(partitions, indexes);
+      if (new Set(partitions).size < partitions.length) {
+        throw new CairnError('protocol_error', 'expected each partition once, found one twice');
+      }
+      return {
+        task: { ...TASK.decode(step.task ?? NO_BYTES), after: rankOf(step.after) },
+        revision,
+        partitions,
+        indexes,
+        position: new Uint8Array(step.position ?? NO_BYTES),
+        bound: rankOf(step.bound),
+        user: step.user ? principalOf(step.user, step.roles) : undefined,
+      };
+    },
+  },
+  response: {
+    encode: (response) => peerWire.QueryStepAnswer.encode(response).finish(),
+    decode(bytes) {
+      const { partial, examined, position } = decodePeerMessage(peerWire.QueryStepAnswer, bytes);
+      return { partial: partial ?? NO_BYTES, examined, position: position ? new Uint8Array(position) : null };
+    },
+  },
+};
+
+/** Copies, because a view would take its whole frame along to a worker. */
+function rankOf(fields: { fields?: Uint8Array | null; key?: Uint8Array | null } | null | undefined): Rank | null {
+  if (!fields) return null;
+  return { fields: new Uint8Array(fields.fields ?? NO_BYTES), key: new Uint8Array(fields.key ?? NO_BYTES) };
+}

@@ -1,0 +1,100 @@
+import { CairnError } from '../../base/errors.js';
+import { failpoint } from '../../base/failpoints.js';
+import { readReplicas } from '../reads/parts/part-server.js';
+import { PinCache } from '../reads/parts/pin-cache.js';
+import { collectorOf, GroupCollector, type Collector } from './collector.js';
+import type { QueryStats } from './query-options.js';
+import type { QueryTurns } from './query-turns.js';
+import { KEYS_AT_ONCE, openCandidates, type ReplicaReadsOptions } from './replica-reads.js';
+import type { StepRequest, StepResponse } from './step-rpc.js';
+
+/** A step ends at either of these, and after STEP_MS. */
+export interface StepLimits {
+  /** The examined keys. */
+  readonly stepKeys: number;
+  /** The size of the partial result. */
+  readonly stepBytes: number;
+}
+
+export interface StepServerOptions extends ReplicaReadsOptions {
+  readonly turns: QueryTurns;
+  readonly stats: QueryStats;
+  readonly limits?: Partial<StepLimits> | undefined;
+}
+
+const DEFAULT_LIMITS: StepLimits = { stepKeys: Infinity, stepBytes: 1 << 20 };
+/** A step may then wait a second for a worker, and must be answered within two. */
+const STEP_MS = 250;
+/** Steps at a time, as each holds a partial result. More are refused as `overloaded`. */
+const MAX_UNDER_WAY = 128;
+
+/**
+ * Filters, sorts and aggregates the replicas here for a query that runs on another node. It keeps
+ * nothing of the query between two steps, so any replica can take the next one.
+ */
+export class StepServer {
+  readonly #options: StepServerOptions;
+  readonly #limits: StepLimits;
+  readonly #pins: PinCache;
+  #underWay = 0;
+  #isClosed = false;
+
+  constructor(options: StepServerOptions) {
+    this.#options = options;
+    this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
+    this.#pins = new PinCache(options.engine, options.clock);
+  }
+
+  /** Rejects as `PartServer.handle` does, or with the error of the query. */
+  async handle(step: StepRequest): Promise<StepResponse> {
+    if (this.#underWay >= MAX_UNDER_WAY) {
+      throw new CairnError('overloaded', `${this.#underWay} steps of other nodes' queries are under way here; retry`);
+    }
+    const collector = collectorFor(step);
+    this.#underWay++;
+    try {
+      return await readReplicas(this.#options, step, () => this.#read(step, collector));
+    } finally {
+      this.#underWay--;
+      this.#options.stats.examined += collector.examined;
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  async #read(step: StepRequest, collector: Collector): Promise<StepResponse> {
+    failpoint('server-part-read');
+    const { clock, turns, scanPool } = this.#options;
+    const isLater = step.position.length > 0;
+    // The first step waits for no worker, so that a short query is answered soon.
+    const maxKeys = Math.min(this.#limits.stepKeys, isLater ? Infinity : scanPool.limits.ownKeys);
+    const untilMs = clock.monotonicMs() + STEP_MS;
+    const isFull = (): boolean => collector.examined >= maxKeys || collector.bytes >= this.#limits.stepBytes;
+    const slice = turns.slice(isLater);
+    const candidates = openCandidates(this.#options, step, collector, slice, isLater);
+    try {
+      while (!candidates.done) {
+        if (this.#isClosed) throw new CairnError('shutting_down', 'this node is shutting down');
+        await candidates.read(Math.min(KEYS_AT_ONCE, maxKeys - collector.examined));
+        if (isFull() || clock.monotonicMs() >= untilMs) break;
+      }
+      if (isLater && !candidates.done) this.#pins.keep(step.revision);
+      const position = candidates.done ? null : candidates.position;
+      const partial = collector instanceof GroupCollector ? await collector.slicedPartial(slice) : collector.partial();
+      return { partial, examined: collector.examined, position };
+    } finally {
+      candidates.close();
+    }
+  }
+}
+
+/** A request that no node would send must not end the process. */
+function collectorFor({ task, bound }: StepRequest): Collector {
+  try {
+    return collectorOf(task, bound);
+  } catch (error) {
+    throw new CairnError('protocol_error', 'expected a query and its plan, found something else', { cause: error });
+  }
+}

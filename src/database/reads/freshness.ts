@@ -1,0 +1,188 @@
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import { succeedsWithin } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import { revisionToMs } from '../../replication/groups/revision-clock.js';
+
+/**
+ * A stale read starts the next round if the last one is older than this. It does not wait for it.
+ */
+const REFRESH_AFTER_MS = 100;
+/**
+ * While clients send stale reads, all groups are confirmed this often. Groups that share a leader
+ * share a round.
+ */
+const REFRESH_ALL_MS = 1000;
+/**
+ * While clients send linearizable reads, all groups are confirmed this often. Clients turn to stale
+ * reads when the quorum is lost. Then it is too late to find out how old a group's data are.
+ */
+const REFRESH_BEFOREHAND_MS = 10_000;
+/**
+ * If the last confirmation is older than this, a stale read waits for the round that is in
+ * progress, until TIMEOUT_MS and two round trips after its start: to the leader, and to its voters.
+ */
+const OLD_MS = 2 * REFRESH_ALL_MS;
+const TIMEOUT_MS = 250;
+/** How much the wall clocks of the nodes may differ: see TRUSTED in cluster-clocks.ts. */
+const CLOCK_ERROR_MS = 60_000;
+/** What the protocols have room for: 49 days. */
+const MAX_STALENESS_MS = 0xffff_ffff;
+
+/** A state of a group that a quorum has confirmed and this replica has applied. */
+export interface Confirmed {
+  /** In this node's monotonic time. All that was answered before is applied. */
+  readonly asOfMs: number;
+  /** Reads judge expiry at this timestamp: the leader's clock in that round. */
+  readonly timestamp: Revision;
+}
+
+/** The part of `GroupHost` that this needs. */
+export interface Rounds<G> {
+  readonly groups: readonly G[];
+  linearize(group: G): Promise<Revision>;
+}
+
+/** The part of `Group` that this needs. */
+interface Replica {
+  readonly partition: number;
+  readonly isPresent: boolean;
+  readonly generation: number;
+  /** The revision of the newest entry here, or 0. */
+  readonly appliedRevision: Revision;
+}
+
+interface State {
+  /** The replica that this is about: see `Group.generation`. */
+  generation: number;
+  confirmed: Confirmed | null;
+  triedMs: number;
+  round: Promise<Confirmed> | null;
+}
+
+/**
+ * Knows how old the data on this node are at most.
+ *
+ * A ReadIndex round shows that this node has everything that was answered before it asked for the
+ * round. That moment is a time of its own monotonic clock, so it trusts no other clock.
+ * Every read passes such a round or starts one if the last is old, so Cairn sends nothing while
+ * nobody reads.
+ *
+ * The data of a group that was not confirmed since the process started are as old as their newest
+ * entry, by the wall clocks.
+ */
+export class Freshness<G extends Replica> {
+  readonly #host: Rounds<G>;
+  readonly #clock: Clock;
+  readonly #roundTrips: RoundTrips;
+  readonly #states: State[];
+  readonly #startedMs: number;
+  #refreshedAllMs = -Infinity;
+
+  constructor(host: Rounds<G>, clock: Clock, roundTrips: RoundTrips) {
+    this.#host = host;
+    this.#clock = clock;
+    this.#roundTrips = roundTrips;
+    this.#startedMs = clock.monotonicMs();
+    this.#states = host.groups.map(({ generation }) => ({
+      generation,
+      confirmed: null,
+      triedMs: -Infinity,
+      round: null,
+    }));
+  }
+
+  /**
+   * The last confirmed state. Waits for a newer one only for a moment, even if the other nodes are
+   * gone. If this replica has no data yet, it waits for a round, and rejects as `linearize` does.
+   */
+  async last(group: G): Promise<Confirmed> {
+    const state = this.#stateOf(group);
+    const nowMs = this.#clock.monotonicMs();
+    this.#refreshAll(nowMs, REFRESH_ALL_MS);
+    this.#refresh(group, nowMs, REFRESH_AFTER_MS);
+    const { confirmed, round } = state;
+    if (confirmed === null && group.appliedRevision === 0) return round ?? this.#round(group);
+    const isOld = confirmed === null || nowMs - confirmed.asOfMs > OLD_MS;
+    const leftMs = state.triedMs + TIMEOUT_MS + 2 * this.#roundTrips.longestMs - nowMs;
+    if (isOld && round !== null && leftMs > 0) {
+      await succeedsWithin(this.#clock, round, leftMs);
+      if (state !== this.#stateOf(group)) return this.last(group);
+    }
+    return state.confirmed ?? this.byWallClock(group.appliedRevision, this.#startedMs);
+  }
+
+  /**
+   * The state up to an entry here, such as the newest one. All others have higher revisions, so
+   * they were written later. Revisions are times of the leaders' wall clocks. `sinceMs`: when this
+   * process has had the entry at the latest.
+   */
+  byWallClock(revision: Revision, sinceMs: number): Confirmed {
+    const nowMs = this.#clock.monotonicMs();
+    // The wall clock may have been set back since then.
+    const minAgeMs = nowMs - sinceMs;
+    const ageMs = Math.max(minAgeMs, this.#clock.wallMs() - revisionToMs(revision)) + CLOCK_ERROR_MS;
+    return { asOfMs: nowMs - ageMs, timestamp: revision };
+  }
+
+  /** Begins anew if the group has another replica here, which begins empty. */
+  #stateOf({ partition, generation }: G): State {
+    const state = this.#states[partition]!;
+    if (state.generation === generation) return state;
+    return (this.#states[partition] = { generation, confirmed: null, triedMs: -Infinity, round: null });
+  }
+
+  /** The age of an answer that is given now from this state. */
+  stalenessMs({ asOfMs }: Confirmed): number {
+    return Math.min(MAX_STALENESS_MS, Math.max(0, Math.ceil(this.#clock.monotonicMs() - asOfMs)));
+  }
+
+  #refreshAll(nowMs: number, afterMs: number): void {
+    if (nowMs - this.#refreshedAllMs < afterMs) return;
+    this.#refreshedAllMs = nowMs;
+    for (const group of this.#host.groups) if (group.isPresent) this.#refresh(group, nowMs, afterMs);
+  }
+
+  #refresh(group: G, nowMs: number, afterMs: number): void {
+    const state = this.#stateOf(group);
+    const isFresh = state.confirmed !== null && nowMs - state.confirmed.asOfMs < afterMs;
+    if (isFresh || state.round !== null || nowMs - state.triedMs < REFRESH_AFTER_MS) return;
+    state.triedMs = nowMs;
+    state.round = this.#round(group);
+    const over = (): void => void (state.round = null);
+    state.round.then(over, over);
+  }
+
+  /** Passes the ReadIndex round of a linearizable read. */
+  pass(group: G): Promise<Confirmed> {
+    this.#refreshAll(this.#clock.monotonicMs(), REFRESH_BEFOREHAND_MS);
+    return this.#round(group);
+  }
+
+  /**
+   * Stands in for `pass` when a linearizable read needs no ReadIndex round: starts one now and then,
+   * and does not wait for it. Returns the timestamp of the last one, or 0.
+   */
+  keep(group: G): Revision {
+    const nowMs = this.#clock.monotonicMs();
+    this.#refreshAll(nowMs, REFRESH_BEFOREHAND_MS);
+    this.#refresh(group, nowMs, REFRESH_ALL_MS);
+    return this.#stateOf(group).confirmed?.timestamp ?? 0;
+  }
+
+  async #round(group: G): Promise<Confirmed> {
+    const state = this.#stateOf(group);
+    const beganMs = this.#clock.monotonicMs();
+    const timestamp = await this.#host.linearize(group);
+    const asOfMs = bugPlanted('server-stale-bound-late') ? this.#clock.monotonicMs() : beganMs;
+    // The replica that was confirmed is gone.
+    if (state !== this.#stateOf(group)) return { asOfMs, timestamp };
+    const known = state.confirmed;
+    if (known === null || asOfMs >= known.asOfMs) {
+      // Rounds of two leaders may end in any order, and what has expired must stay expired.
+      state.confirmed = { asOfMs, timestamp: Math.max(timestamp, known?.timestamp ?? 0) };
+    }
+    return { asOfMs, timestamp };
+  }
+}

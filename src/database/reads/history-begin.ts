@@ -1,0 +1,99 @@
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import { storeBegin } from '../../replication/cluster/members/bootstrap.js';
+import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { Backoff } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import type { MirrorView } from './mirror-view.js';
+
+/** Shows the empty store, whenever that began. Clients ask for it to get all of the history. */
+const EMPTY_STORE: Revision = 1;
+const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [10, 100];
+
+export interface HistoryBeginOptions {
+  /** Null until this node has a cluster map. */
+  readonly map: () => Pick<ClusterMap, 'beganAt'> | null;
+  readonly identity: Pick<NodeIdentity, 'createdAt' | 'members'>;
+  readonly host: Pick<GroupHost, 'clusterClocks'>;
+  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+  /** A cluster that is or was a mirror has the begin of its source. */
+  readonly mirrorView?: MirrorView;
+}
+
+/**
+ * Refuses revisions from before the store began (rule history-has-a-begin).
+ *
+ * Revisions are times, so one of a lost store is also a valid number in the store that replaces it.
+ * There it shows no keys, and a watch from it delivers only puts. A client that comes back with
+ * such a revision would keep keys that are gone, or take a range for ended. So the first cluster
+ * map says when the store began, and each node compares the revisions of clients with that.
+ *
+ * This is not the history floor: that belongs to one node's tables, and moves.
+ */
+export class HistoryBegin {
+  readonly #options: HistoryBeginOptions;
+
+  constructor(options: HistoryBeginOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * The store was empty at this revision. 0 if it does not know its begin, or this node does not
+   * yet.
+   */
+  get revision(): Revision {
+    const { identity, host, mirrorView } = this.#options;
+    const beganAt = mirrorView?.position.beganAt ?? null;
+    if (beganAt !== null) return beganAt;
+    const map = this.#options.map();
+    // The only founder knows what its first map will say.
+    if (map === null && identity.members.length === 1) return storeBegin(host, identity.createdAt) ?? 0;
+    return map?.beganAt ?? 0;
+  }
+
+  /**
+   * Checks a revision that a client names. Rejects with `history_gone` if it is from before the
+   * begin, or with `unavailable` if this node can't tell.
+   */
+  async check(revision: Revision): Promise<void> {
+    const { map, identity, engine } = this.#options;
+    if (revision === EMPTY_STORE && engine.historyFloor <= EMPTY_STORE) return;
+    // Partitions serve a moment before there is a map, and that is when the clients of a lost store
+    // come back.
+    const isUnknown = map() === null && identity.members.length !== 1;
+    if (isUnknown && revision < (identity.createdAt ?? 0) && !bugPlanted('history-begin-not-awaited'))
+      await this.#awaitMap();
+    const begin = this.revision;
+    if (revision >= begin || bugPlanted('history-begin-ignored')) return;
+    throw new CairnError('history_gone', `revision ${revision} is from before this store began, at ${begin}`, {
+      extra: { minRevision: Math.max(begin, engine.historyFloor), storeBegin: begin },
+    });
+  }
+
+  /** The revision behind which a watch with this `since` begins; 0 stays 0. Rejects as `check`. */
+  async since(since: Revision): Promise<Revision> {
+    if (since === 0) return since;
+    // The floor of a young store is below its begin, so nothing is forgotten yet.
+    const { historyFloor } = this.#options.engine;
+    if (since === EMPTY_STORE && historyFloor > since && historyFloor <= this.revision) return this.revision;
+    await this.check(since);
+    return since;
+  }
+
+  async #awaitMap(): Promise<void> {
+    const { map, clock, requestTimeoutMs } = this.#options;
+    const attempts = new Backoff(clock, requestTimeoutMs, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    while (map() === null) {
+      if (attempts.areOver) {
+        throw new CairnError('unavailable', 'this node has no cluster map yet, which says when the store began; retry');
+      }
+      await attempts.pause();
+    }
+  }
+}

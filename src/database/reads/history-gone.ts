@@ -1,0 +1,24 @@
+import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { RevisionPin } from '../../storage/engine/tree/history.js';
+
+export function historyGone(revision: Revision, floor: Revision): CairnError {
+  return new CairnError('history_gone', `revision ${revision} is below the history floor ${floor}`, {
+    extra: { minRevision: floor },
+  });
+}
+
+/** Keeps the versions at `revision` from compaction. Throws `history_gone` if it is too late. */
+export function pinHistory(engine: Pick<Engine, 'historyFloor' | 'pinRevision'>, revision: Revision): RevisionPin {
+  if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
+  return engine.pinRevision(revision);
+}
+
+/**
+ * Throws if the history at `revision` is gone. That can happen although it is pinned: a snapshot
+ * from another node waits only some seconds for readers.
+ */
+export function mustBeKept(engine: Pick<Engine, 'keptFrom'>, revision: Revision): void {
+  if (revision < engine.keptFrom) throw historyGone(revision, engine.keptFrom);
+}

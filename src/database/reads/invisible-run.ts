@@ -1,0 +1,29 @@
+import { compareBytes } from '../../base/bytes.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+
+/** Long enough to pay for a new cursor, and short beside the time that a node waits for a step. */
+const MAX_RUN_MS = 100;
+
+/**
+ * One move of a cursor through rows that its timestamp does not show, such as millions of keys that
+ * were deleted, or written later. A query must be able to stop in there, and to go on from that place.
+ */
+export class InvisibleRun {
+  #beganMs = 0;
+  #reached: Uint8Array | null = null;
+
+  /**
+   * Call it each time that the move returns false. Null: go on. Otherwise the move has taken long,
+   * and no row is left to show up to this key, nor the key itself.
+   */
+  stopsBehind(cursor: Cursor, nowMs: number): Uint8Array | null {
+    const reached = cursor.restingKey?.() ?? null;
+    if (reached === null) return null;
+    const before = this.#reached;
+    this.#reached = reached;
+    if (before === null) this.#beganMs = nowMs;
+    return before !== null && nowMs - this.#beganMs >= MAX_RUN_MS && compareBytes(before, reached) !== 0
+      ? before
+      : null;
+  }
+}

@@ -1,0 +1,113 @@
+// A mirror stores rows with the revisions of its source, while its own clock may show any time. So
+// its reads can't ask a clock or a leader what "now" is. They read at the *mark*: the revision of the
+// source up to which the mirror has everything. Rows above the mark are on their way in, and stay
+// invisible. mirror/ moves the mark. This class shows it to reads and watches.
+
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { succeedsWithin } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+
+export interface Mark {
+  readonly revision: Revision;
+  /** By partition: a replica that has applied this log index has all rows up to the revision. */
+  readonly indexes: readonly number[];
+}
+
+export interface MirrorPosition {
+  /** This cluster is a mirror now. */
+  readonly isOn: boolean;
+  /** Null before the first copy has ended. */
+  readonly mark: Mark | null;
+  /** Rows arrive in the order of their keys. */
+  readonly isCopying: boolean;
+  /** The changes before this revision are not all here. It also holds after a promotion. */
+  readonly historyFrom: Revision;
+  /** When the source's store began. Null if this cluster was never a mirror. */
+  readonly beganAt: Revision | null;
+}
+
+const NEVER_A_MIRROR: MirrorPosition = { isOn: false, mark: null, isCopying: false, historyFrom: 0, beganAt: null };
+/** A revision that a client knows is mostly on its way. Only after this time is the source asked for it. */
+const ARRIVAL_MS = 50;
+
+export class MirrorView {
+  position = NEVER_A_MIRROR;
+  /** Resolves with a read timestamp that the source takes during the call. */
+  askSource: () => Promise<Revision> = () => Promise.reject(noMark());
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  readonly #listeners = new Set<(before: MirrorPosition) => void>();
+
+  constructor({ clock, requestTimeoutMs }: { readonly clock: Clock; readonly requestTimeoutMs: number }) {
+    this.#clock = clock;
+    this.#timeoutMs = requestTimeoutMs;
+  }
+
+  /** The revision of the mark, or 0. */
+  get revision(): Revision {
+    return this.position.mark?.revision ?? 0;
+  }
+
+  /** Throws `unavailable` if there is none. */
+  get mark(): Mark {
+    if (this.position.mark === null) throw noMark();
+    return this.position.mark;
+  }
+
+  move(position: MirrorPosition): void {
+    const before = this.position;
+    this.position = position;
+    for (const listener of this.#listeners) listener(before);
+  }
+
+  onMoved(listener: (before: MirrorPosition) => void): void {
+    this.#listeners.add(listener);
+  }
+
+  /**
+   * Resolves with a timestamp for a linearizable read, once the mark has reached it. Rejects with
+   * `unavailable`.
+   */
+  async latest(): Promise<Revision> {
+    if (bugPlanted('mirror-default-read-at-mark')) return this.revision;
+    const instant = await this.askSource();
+    await this.whenMarked(instant);
+    return instant;
+  }
+
+  /**
+   * Waits for the mark to reach a revision that a client has named. Resolves with the source's
+   * latest revision if that is lower. Rejects with `unavailable`.
+   */
+  async reach(revision: Revision): Promise<Revision> {
+    if (revision <= this.revision) return revision;
+    const marked = this.whenMarked(revision).then(() => revision);
+    if (await succeedsWithin(this.#clock, marked, ARRIVAL_MS)) return revision;
+    return Promise.race([marked, this.latest()]);
+  }
+
+  /** Rejects with `unavailable` after the timeout, or when the cluster is no mirror any more. */
+  whenMarked(revision: Revision, timeoutMs: number = this.#timeoutMs): Promise<void> {
+    if (revision <= this.revision) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      const end = (): void => {
+        timer.cancel();
+        this.#listeners.delete(moved);
+        if (revision <= this.revision) return resolve();
+        const text = `expected the mirror to reach revision ${revision} of its source, found it at ${this.revision}; retry`;
+        reject(new CairnError('unavailable', text));
+      };
+      const moved = (): void => {
+        if (revision <= this.revision || !this.position.isOn) end();
+      };
+      const timer = this.#clock.setTimer(timeoutMs, end);
+      this.#listeners.add(moved);
+    });
+  }
+}
+
+export function noMark(): CairnError {
+  return new CairnError('unavailable', 'this mirror has no whole copy of its source yet; see `cairn mirror status`');
+}

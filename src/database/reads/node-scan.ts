@@ -1,0 +1,195 @@
+import { copyBytes } from '../../base/bytes.js';
+import { groupOf } from '../../base/key-groups.js';
+import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import type { PartRange } from '../../encoding/codec/part-protocol.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+import { LATEST } from '../../storage/lsm/row-key.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Group } from '../../replication/groups/group.js';
+import { passLocks, readableSpaces } from './replica-checks.js';
+import { CursorItem } from './cursor-item.js';
+import { InvisibleRun } from './invisible-run.js';
+import type { Scan, TakeItem } from './scan.js';
+import type { Gate } from '../transactions/lock-gate.js';
+import { Slice, type TimeSlice } from '../../ports/slice.js';
+import { keyAfter, rangeBehind } from './user-keys.js';
+
+/** A reader that asks for nothing for this long is slow. */
+const IDLE_MS = 1_000;
+const OLDEST_CURSOR_MS = 5_000;
+
+/** Limits how many scans have a cursor open. */
+export interface CursorSeat {
+  /** The cursor has not yet given the items that make up for opening it, so its age does not count. */
+  readonly isEarlyInTurn: boolean;
+  /** Call it before a cursor is opened, with the range of a scan. Null if there is no need to wait. */
+  take(range?: KeyRange): Promise<void> | null;
+  /** Tells it what a read has given. False: the scan must close its cursor. */
+  keeps(items: number, bytes: number): boolean;
+  leave(): void;
+}
+
+export interface NodeScanOptions {
+  readonly engine: Pick<Engine, 'scan' | 'keptFrom'>;
+  readonly clock: Clock;
+  readonly groups: readonly Group[];
+  /**
+   * The index that each group must have applied. Checked for each new cursor, as the group may have
+   * another replica by then.
+   */
+  readonly indexes: readonly number[];
+  readonly scan: PartRange;
+  /** The timestamp that the scan sees; pinned by the caller until `onClose`. */
+  readonly revision: Revision;
+  readonly onClose?: () => void;
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  readonly gate?: Gate | undefined;
+  /**
+   * The caller's own time. A read then ends with its slice, as soon as it has given an item. In a
+   * long run of invisible keys it may end without one.
+   */
+  readonly slice?: TimeSlice;
+  readonly seat?: CursorSeat;
+}
+
+/**
+ * A scan over the node's groups.
+ *
+ * A cursor keeps the memtables and tables that it reads, and slow readers could so keep many arenas
+ * of 100 MB from being used again. So a cursor that is idle or old is closed. The next read opens
+ * another one at the next key. It shows the same, as the revision is pinned.
+ */
+export class NodeScan implements Scan {
+  readonly revision: Revision;
+  done = false;
+  readonly #options: NodeScanOptions;
+  readonly #clock: Clock;
+  readonly #item = new CursorItem();
+  /** What was left to read when the cursor was opened. */
+  #range: PartRange;
+  #cursor: Cursor | null = null;
+  /** The cursor is still at the item that `take` got last. */
+  #isGiven = false;
+  /** The group of that item, if it has one. */
+  #group: Uint8Array | null = null;
+  #openedMs = 0;
+  /** Pages that follow each other at once share slices. Null before the first. */
+  #slice: TimeSlice | null;
+  #idle: Timer | null = null;
+  #closed = false;
+
+  constructor(options: NodeScanOptions) {
+    this.revision = options.revision;
+    this.#options = options;
+    this.#clock = options.clock;
+    this.#range = options.scan;
+    this.#slice = options.slice ?? null;
+  }
+
+  /** What is left to read, also after an error. */
+  get rest(): PartRange {
+    const range = this.#range;
+    const cursor = this.#cursor;
+    if (cursor === null || !cursor.valid) return range;
+    const key = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
+    if (this.#isGiven) return rangeBehind(range, key);
+    return range.reverse ? { ...range, endKey: keyAfter(key) } : { ...range, startKey: key };
+  }
+
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    this.#idle?.cancel();
+    if (this.#slice?.isOver === true) await this.#slice.turn();
+    const slice = (this.#slice ??= new Slice(this.#clock));
+    const { seat } = this.#options;
+    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS && seat?.isEarlyInTurn !== true) this.#giveUpCursor();
+    const item = this.#item;
+    let count = 0;
+    let bytes = 0;
+    while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
+      if (this.#cursor === null) {
+        const seating = seat?.take(this.#range) ?? null;
+        if (seating !== null) await seating;
+        const passing = this.#closed ? null : passLocks(this.#options, this.#range);
+        // Other scans must not wait for these intents.
+        if (passing !== null || this.#closed) seat?.leave();
+        if (passing !== null) await passing;
+        if (this.#closed) return;
+        this.#cursor = this.#openCursor();
+        this.#openedMs = slice.startedMs;
+      } else {
+        this.#group = this.#groupAt(this.#cursor);
+        item.show(this.#cursor, this.#range.keysOnly || this.#group !== null);
+        if (this.#range.stored) item.showRecord(this.#cursor);
+        take(item);
+        this.#isGiven = true;
+        count++;
+        bytes += item.keyLength + item.length;
+      }
+      const cursor = this.#cursor;
+      let run: InvisibleRun | undefined;
+      // False: the cursor needs a block, or has passed many invisible entries.
+      while (!this.#step(cursor)) {
+        if (this.#options.slice !== undefined) {
+          const passed = (run ??= new InvisibleRun()).stopsBehind(cursor, slice.startedMs);
+          if (passed !== null) return this.#stopBehind(passed);
+        }
+        await cursor.load();
+        if (slice.isOver) await slice.turn();
+        if (this.#closed) return;
+      }
+      this.#isGiven = false;
+      this.done = !cursor.valid;
+      if (!slice.step()) continue;
+      if (count > 0 && this.#options.slice !== undefined) break;
+      await slice.turn();
+    }
+    if (this.done || (!this.#closed && seat?.keeps(count, bytes) === false)) this.#giveUpCursor();
+    else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#giveUpCursor());
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#idle?.cancel();
+    this.#giveUpCursor();
+    this.#options.onClose?.();
+  }
+
+  #openCursor(): Cursor {
+    const { engine, revision } = this.#options;
+    const { startKey, endKey } = this.#range;
+    return engine.scan({ spaces: readableSpaces(this.#options), startKey, endKey, at: revision });
+  }
+
+  #groupAt({ key, keyStart, keyLength }: Cursor): Uint8Array | null {
+    const { groups } = this.#range;
+    return groups === undefined ? null : groupOf(copyBytes(key, keyStart, keyLength), groups);
+  }
+
+  /** Moves to the next item, in a new cursor to the first. Passes over the rest of a group. */
+  #step(cursor: Cursor): boolean {
+    const { reverse } = this.#range;
+    if (!this.#isGiven) return reverse ? cursor.seekToLast() : cursor.seekToFirst();
+    const group = this.#group;
+    if (group !== null && reverse) return cursor.seekBefore(group, LATEST);
+    const behind = group === null ? null : successorOfPrefix(group);
+    if (behind !== null) return cursor.seek(behind, LATEST);
+    return reverse ? cursor.previous() : cursor.next();
+  }
+
+  #stopBehind(key: Uint8Array): void {
+    this.#giveUpCursor();
+    this.#range = rangeBehind(this.#range, key);
+  }
+
+  #giveUpCursor(): void {
+    this.#options.seat?.leave();
+    if (this.#cursor === null) return;
+    this.#range = this.rest;
+    this.#cursor.close();
+    this.#cursor = null;
+    this.#isGiven = false;
+  }
+}

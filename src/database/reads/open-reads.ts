@@ -1,0 +1,77 @@
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { LeaderCache } from '../../replication/cluster/members/leader-cache.js';
+import type { Executor } from '../../ports/executor.js';
+import type { Transactions } from '../transactions/transactions.js';
+import { PairReads } from './pairs/pair-reads.js';
+import { PART, PartReads, type PartReadsOptions } from './parts/part-reads.js';
+import { PartServer } from './parts/part-server.js';
+import type { ScanJobs } from './pool/scan-job.js';
+import { ScanPool, type ScanPoolLimits, type ScanPoolOptions } from './pool/scan-pool.js';
+import { RunReads } from './runs/run-reads.js';
+import { RUN } from './runs/run-rpc.js';
+import { RunServer, type RunJobs } from './runs/run-server.js';
+import { TIMEOUT_MS } from './timestamps/all-reached.js';
+import { CommitFences } from './timestamps/commit-fences.js';
+import { ReadTimestamps } from './timestamps/read-timestamps.js';
+import { TIMESTAMP } from './timestamps/timestamp-round.js';
+
+export interface ReadsOptions extends ClusterContext, Pick<ScanPoolOptions, 'workers'> {
+  readonly executor: Executor<RunJobs & ScanJobs>;
+  readonly directory: LeaderCache;
+  readonly tuning?: { readonly parts?: Pick<PartReadsOptions, 'pageBytes'>; readonly pool?: Partial<ScanPoolLimits> };
+}
+
+export interface Reads {
+  readonly fences: CommitFences;
+  readonly timestamps: ReadTimestamps;
+  readonly parts: PartReads;
+  /** The caller serves PART with it, after a check of the reader's rights. */
+  readonly partServer: PartServer;
+  readonly runs: RunReads;
+  readonly pairReads: PairReads;
+  readonly scanPool: ScanPool;
+}
+
+/** Opens the parts of a snapshot read, which sees several partitions at one read timestamp. */
+export function openReads(options: ReadsOptions, transactions: Transactions): Reads {
+  const { host, clock, ask, serve } = options;
+  const { gate } = transactions;
+  const fences = new CommitFences(host, clock, (groups, revision) => transactions.primariesOf(groups, revision));
+  const timestamps = new ReadTimestamps({
+    ...options,
+    fences,
+    ask: (nodeId, request, timeoutMs) => ask(TIMESTAMP, nodeId, request, timeoutMs),
+    replicaTimeoutMs: TIMEOUT_MS,
+  });
+  const pool = new ScanPool({ ...options, limits: options.tuning?.pool });
+  const partServer = new PartServer({ ...options, gate, pool });
+  const parts = new PartReads({
+    ...options,
+    server: partServer,
+    ask: (nodeId, request, timeoutMs) => ask(PART, nodeId, request, timeoutMs),
+    gate,
+    pool,
+    ...options.tuning?.parts,
+  });
+  const runServer = new RunServer({ ...options, gate });
+  const runs = new RunReads({
+    ...options,
+    parts,
+    server: runServer,
+    ask: (nodeId, request, timeoutMs) => ask(RUN, nodeId, request, timeoutMs),
+  });
+  serve(TIMESTAMP, (request) => {
+    host.readElsewhere();
+    return fences.handle(request);
+  });
+  serve(RUN, (request) => runServer.handle(request));
+  return {
+    fences,
+    timestamps,
+    parts,
+    partServer,
+    pairReads: new PairReads(options, transactions.records),
+    runs,
+    scanPool: pool,
+  };
+}

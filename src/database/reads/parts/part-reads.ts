@@ -1,0 +1,220 @@
+import { CairnError, type ErrorCode } from '../../../base/errors.js';
+import { detour } from '../../../base/failpoints.js';
+import type { Revision } from '../../../base/times.js';
+import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
+import type { GroupHost } from '../../../replication/groups/group-host.js';
+import type { CompleteIndexes } from '../timestamps/read-timestamps.js';
+import {
+  decodePartResponse,
+  decodePartRequest,
+  encodePartResponse,
+  encodePartRequest,
+  type PartResponse,
+  type PartRequest,
+} from '../../../encoding/codec/part-protocol.js';
+import { peerWire } from '../../../encoding/codec/peer-protocol.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { Rpc } from '../../../replication/peers/rpc.js';
+import { sleep } from '../../../ports/backoff.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { StoredVersion } from '../../../encoding/codec/versions.js';
+import type { Gate } from '../../transactions/lock-gate.js';
+import type { ScanPool } from '../pool/scan-pool.js';
+import type { PartServer } from './part-server.js';
+
+export const PART: Rpc<PartRequest, PartResponse> = {
+  number: peerWire.Rpc.PART,
+  request: { encode: encodePartRequest, decode: decodePartRequest },
+  response: { encode: encodePartResponse, decode: decodePartResponse },
+};
+
+/** Reads a part from another node. Rejects with a CairnError. */
+export type CallPart = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartResponse>;
+
+export interface PartReadsOptions {
+  readonly nodeId: string;
+  readonly host: Pick<GroupHost, 'groups'>;
+  readonly engine: Engine;
+  readonly directory: Pick<LeaderCache, 'holdersOf' | 'hurry'>;
+  /** Reads the replicas here. */
+  readonly server: Pick<PartServer, 'handle'>;
+  readonly ask: CallPart;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+  /** The size of keys and values in one response. 256 KiB by default. */
+  readonly pageBytes?: number;
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  readonly gate?: Gate;
+  /** Reads long scans of the replicas here with workers. Without it the main thread does. */
+  readonly pool?: ScanPool;
+}
+
+/** A read timestamp, and what replicas must have applied to show it. */
+export interface PartTimestamp {
+  readonly revision: Revision;
+  readonly indexes: CompleteIndexes;
+}
+
+export interface WantedKey {
+  readonly key: Uint8Array;
+  readonly partition: number;
+  found: StoredVersion | null;
+}
+
+/** Nodes that could not serve a read, and why. */
+export type Failures = Map<string, CairnError>;
+
+const PAGE_BYTES = 256 << 10;
+/** A node that has not responded after this may be gone, so another one is called. */
+const RESPONSE_MS = 2000;
+const PAUSE_MS = 20;
+/** A node would fail with these errors again, so it is not retried. */
+const FINAL: ReadonlySet<ErrorCode> = new Set(['history_gone', 'corruption', 'disk_error'] as const);
+
+/**
+ * Reads partitions that have no replica here from other nodes, all at the same read timestamp, even
+ * if some of these nodes fail.
+ */
+export class PartReads {
+  readonly options: PartReadsOptions;
+  readonly pageBytes: number;
+  /** How long another node may take for a response. */
+  readonly responseMs: number;
+  /** Counts requests to other nodes, and failed reads, after which another node was asked. */
+  requests = 0;
+  failures = 0;
+
+  constructor(options: PartReadsOptions) {
+    this.options = options;
+    this.pageBytes = options.pageBytes ?? PAGE_BYTES;
+    this.responseMs = Math.min(RESPONSE_MS, options.requestTimeoutMs / 2);
+  }
+
+  deadlineMs(): number {
+    return this.options.clock.monotonicMs() + this.options.requestTimeoutMs;
+  }
+
+  /**
+   * Chooses who serves each of these partitions: this node if it can, else the leader, else another
+   * node with a replica. Nodes that have failed come last. Returns the partitions by node. Rejects
+   * at the deadline, or at once with an error that will not pass.
+   */
+  async chooseNodes(
+    timestamp: PartTimestamp,
+    partitions: readonly number[],
+    failures: Failures,
+    deadlineMs: number,
+  ): Promise<ReadonlyMap<string, readonly number[]>> {
+    const { nodeId: self, directory, clock } = this.options;
+    for (;;) {
+      const choice = this.#chooseNodes(timestamp, partitions, failures);
+      if (typeof choice !== 'number') return choice;
+      const errors = [self, ...directory.holdersOf(choice)].flatMap((nodeId) => failures.get(nodeId) ?? []);
+      const final = errors.find(({ code }) => FINAL.has(code));
+      if (final !== undefined) throw final;
+      if (clock.monotonicMs() + PAUSE_MS >= deadlineMs) {
+        const why = errors.at(-1)?.message ?? 'nobody is known to have one';
+        throw new CairnError('unavailable', `no replica of partition ${choice} could be read: ${why}`);
+      }
+      failures.clear();
+      directory.hurry();
+      await sleep(clock, PAUSE_MS);
+    }
+  }
+
+  /** Returns the partitions by node, or a partition for which no node is left. */
+  #chooseNodes(
+    { indexes }: PartTimestamp,
+    partitions: readonly number[],
+    failures: Failures,
+  ): Map<string, number[]> | number {
+    const { nodeId: self, host, directory } = this.options;
+    const holdersLeft = (partition: number): string[] =>
+      directory.holdersOf(partition).filter((holder) => !failures.has(holder));
+    const byNode = new Map<string, number[]>();
+    for (const partition of partitions) {
+      const isHere = host.groups[partition]!.appliedIndex >= indexes.get(partition)! && !failures.has(self);
+      const place = detour('server-part-of-follower') ? -1 : 0;
+      // Most partitions are read here, so their holders are not listed.
+      const nodeId = isHere && !detour('server-part-elsewhere') ? self : holdersLeft(partition).at(place);
+      if (nodeId === undefined) return partition;
+      const others = byNode.get(nodeId);
+      if (others === undefined) byNode.set(nodeId, [partition]);
+      else others.push(partition);
+    }
+    return byNode;
+  }
+
+  readPart(
+    nodeId: string,
+    timestamp: PartTimestamp,
+    partitions: readonly number[],
+    read: PartRequest['read'],
+    maxBytes: number,
+  ): Promise<PartResponse> {
+    const { nodeId: self, server, ask } = this.options;
+    const { revision } = timestamp;
+    const request = {
+      revision,
+      partitions,
+      indexes: indexesOf(timestamp, partitions),
+      read,
+      maxBytes: Math.min(maxBytes, this.pageBytes),
+    };
+    if (nodeId === self) return server.handle(request);
+    this.requests++;
+    return ask(nodeId, request, this.responseMs);
+  }
+
+  /** Notes that the node could not serve a read. Throws errors that another node would give too. */
+  failed(nodeId: string, error: unknown, failures: Failures): void {
+    if (!(error instanceof CairnError) || error.code === 'protocol_error') throw error;
+    this.failures++;
+    failures.set(nodeId, error);
+  }
+
+  /**
+   * Calls `read` for each node that `chooseNodes` chooses, and returns the results. The partitions
+   * of a node that fails go to other nodes.
+   */
+  async fromReplicas<T>(
+    timestamp: PartTimestamp,
+    partitions: readonly number[],
+    read: (nodeId: string, own: readonly number[]) => Promise<T>,
+    deadlineMs = this.deadlineMs(),
+    failures: Failures = new Map(),
+  ): Promise<T[]> {
+    const byNode = await this.chooseNodes(timestamp, partitions, failures, deadlineMs);
+    const results = Array.from(byNode, async ([nodeId, own]): Promise<T[]> => {
+      try {
+        return [await read(nodeId, own)];
+      } catch (error) {
+        this.failed(nodeId, error, failures);
+        return this.fromReplicas(timestamp, own, read, deadlineMs, failures);
+      }
+    });
+    return (await Promise.all(results)).flat();
+  }
+
+  /** Fills in what these keys show at the timestamp. */
+  async get(timestamp: PartTimestamp, wanted: readonly WantedKey[], user?: string): Promise<void> {
+    const reader = user === undefined ? {} : { user };
+    const unread = new Set(wanted);
+    await this.fromReplicas(timestamp, [...new Set(wanted.map(({ partition }) => partition))], async (nodeId, own) => {
+      let left = wanted.filter((each) => own.includes(each.partition) && unread.has(each));
+      while (left.length > 0) {
+        const keys = left.map(({ key }) => key);
+        const { items } = await this.readPart(nodeId, timestamp, own, { keys, ...reader }, this.pageBytes);
+        for (const [i, item] of items.entries()) {
+          left[i]!.found = item.revision === 0 ? null : item;
+          unread.delete(left[i]!);
+        }
+        left = left.slice(items.length);
+      }
+    });
+  }
+}
+
+export function indexesOf({ indexes }: PartTimestamp, partitions: readonly number[]): number[] {
+  return partitions.map((partition) => indexes.get(partition)!);
+}

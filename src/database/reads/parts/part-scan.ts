@@ -1,0 +1,56 @@
+import type { Revision } from '../../../base/times.js';
+import type { PinnedTimestamp } from '../timestamps/read-timestamps.js';
+import { collectItems, giveItem } from '../scan-items.js';
+import type { StoredItem } from '../../../encoding/codec/versions.js';
+import type { ItemSource, Scan, TakeItem } from '../scan.js';
+
+const AHEAD_BYTES = 256 << 10;
+
+/** A scan over the cluster. Keeps its timestamp pinned here until it is closed. */
+export class PartScan implements Scan {
+  readonly #timestamp: PinnedTimestamp;
+  readonly #source: ItemSource;
+  #ahead: StoredItem[] = [];
+
+  constructor(timestamp: PinnedTimestamp, source: ItemSource) {
+    this.#timestamp = timestamp;
+    this.#source = source;
+  }
+
+  get revision(): Revision {
+    return this.#timestamp.revision;
+  }
+
+  get done(): boolean {
+    return this.#ahead.length === 0 && this.#source.done;
+  }
+
+  /**
+   * Reads the first items. If the history is gone on another node, this fails while the caller can
+   * still take another read timestamp.
+   */
+  async begin(limit: number): Promise<void> {
+    this.#ahead = await collectItems(this.#source, limit, AHEAD_BYTES);
+  }
+
+  read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    const ahead = this.#ahead;
+    if (ahead.length === 0) return this.#source.read(limit, maxBytes, take);
+    let count = 0;
+    for (let bytes = 0; count < limit && count < ahead.length && (count === 0 || bytes < maxBytes); count++) {
+      const item = ahead[count]!;
+      giveItem(item, take);
+      bytes += item.key.length + item.value.length;
+    }
+    this.#ahead = ahead.slice(count);
+    // Counts of several nodes end at different keys. So a client must not get the first one as a
+    // page of its own, behind which it would go on after a lost connection.
+    const isCount = ahead[0]!.count !== undefined && ahead[0]!.value.length === 0;
+    return isCount && count < limit ? this.#source.read(limit - count, maxBytes, take) : Promise.resolve();
+  }
+
+  close(): void {
+    this.#source.close();
+    this.#timestamp.release();
+  }
+}

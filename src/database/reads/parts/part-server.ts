@@ -1,0 +1,173 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { xxHash32 } from '../../../base/hash.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
+import type { GroupHost } from '../../../replication/groups/group-host.js';
+import { partitionOf } from '../../../base/placement.js';
+import { failpoint } from '../../../base/failpoints.js';
+import type { PartResponse, PartPage, PartRequest } from '../../../encoding/codec/part-protocol.js';
+import type { StoredItem } from '../../../encoding/codec/versions.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { RoundTrips } from '../../../replication/peers/round-trips.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Group } from '../../../replication/groups/group.js';
+import { pinHistory } from '../history-gone.js';
+import { scanReplicas } from '../pool/pooled-scan.js';
+import type { ScanPool } from '../pool/scan-pool.js';
+import { readVersion } from '../read-version.js';
+import { collectItems, countItems } from '../scan-items.js';
+import type { Gate } from '../../transactions/lock-gate.js';
+import { PinCache } from './pin-cache.js';
+
+export interface PartServerOptions {
+  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  readonly gate?: Gate;
+  /** Counts with workers. Without it the main thread does. */
+  readonly pool?: ScanPool;
+}
+
+/** Requests at a time, as each holds a page. More are refused as `overloaded`. */
+const MAX_UNDER_WAY = 256;
+const KEYS_AT_ONCE = 16;
+const ABSENT: StoredItem = {
+  key: new Uint8Array(0),
+  value: new Uint8Array(0),
+  revision: 0,
+  expiresAtMs: 0,
+  contentType: '',
+};
+
+/**
+ * Shows other nodes what the replicas here have at a read timestamp that these nodes have found.
+ */
+export class PartServer {
+  readonly #options: PartServerOptions;
+  readonly #pins: PinCache;
+  #underWay = 0;
+
+  constructor(options: PartServerOptions) {
+    this.#options = options;
+    this.#pins = new PinCache(options.engine, options.clock);
+  }
+
+  /**
+   * Rejects with `not_leader` if a partition has no replica here, `not_ready` if its replica is
+   * behind, and `history_gone` or `unavailable` if the history is gone. Another node may serve it
+   * then.
+   */
+  async handle(request: PartRequest): Promise<PartResponse> {
+    if (this.#underWay >= MAX_UNDER_WAY) {
+      throw new CairnError('overloaded', `${this.#underWay} reads of other nodes are under way here; retry`);
+    }
+    const { read, partitions } = request;
+    const own = bugPlanted('server-part-before-applied') ? { ...request, indexes: partitions.map(() => 0) } : request;
+    this.#underWay++;
+    try {
+      return await readReplicas(this.#options, own, () => {
+        failpoint('server-part-read');
+        return 'range' in read ? this.#page(own, read) : this.#keys(own, read.keys);
+      });
+    } finally {
+      this.#underWay--;
+    }
+  }
+
+  async #page(
+    { revision, partitions, indexes, maxBytes }: PartRequest,
+    { range, limit, isLater }: PartPage,
+  ): Promise<PartResponse> {
+    const { engine, clock, gate, pool } = this.#options;
+    const groups = presentGroups(this.#options.host.groups, partitions);
+    const scan = scanReplicas(pool, {
+      engine,
+      clock,
+      gate,
+      groups,
+      indexes,
+      scan: range,
+      revision,
+      isLaterPage: isLater,
+    });
+    try {
+      const items = await (range.countOnly ? countItems(scan) : collectItems(scan, Math.max(1, limit), maxBytes));
+      if (isLater && !scan.done) this.#pins.keep(revision);
+      return { items, done: scan.done };
+    } finally {
+      scan.close();
+    }
+  }
+
+  async #keys(
+    { revision, partitions, indexes, maxBytes }: PartRequest,
+    keys: readonly Uint8Array[],
+  ): Promise<PartResponse> {
+    const { engine, host, gate } = this.#options;
+    const items: StoredItem[] = [];
+    let bytes = 0;
+    while (items.length < keys.length) {
+      const some = keys.slice(items.length, items.length + KEYS_AT_ONCE);
+      const isWanted = (key: Uint8Array): boolean => some.some((each) => compareBytes(each, key) === 0);
+      const passing = gate?.pass(presentGroups(this.#options.host.groups, partitions), revision, isWanted) ?? null;
+      if (passing !== null) await passing;
+      const versions = await Promise.all(
+        some.map((key) => {
+          const partition = partitionOf(key, 0, key.length, xxHash32(key, 0, key.length), host.groups.length);
+          const position = partitions.indexOf(partition);
+          if (position < 0) {
+            const text = `expected keys of partitions ${partitions.join()}, found one of ${partition}`;
+            throw new CairnError('protocol_error', text);
+          }
+          const [group] = presentGroups(host.groups, [partition]);
+          // The group may have another replica here by now.
+          if (group!.appliedIndex < indexes[position]!) throw noReplica(partition);
+          return readVersion(engine, group!, key, revision);
+        }),
+      );
+      for (const version of versions) {
+        items.push(version === null ? ABSENT : { key: ABSENT.key, ...version });
+        bytes += version?.value.length ?? 0;
+        if (bytes >= maxBytes) return { items, done: items.length === keys.length };
+      }
+    }
+    return { items, done: true };
+  }
+}
+
+/**
+ * Pins the revision while `read` runs, and first waits until the replicas have applied the indexes.
+ */
+export async function readReplicas<T>(
+  options: PartServerOptions,
+  { revision, partitions, indexes }: Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>,
+  read: (groups: readonly Group[]) => Promise<T>,
+): Promise<T> {
+  const groups = presentGroups(options.host.groups, partitions);
+  const pin = pinHistory(options.engine, revision);
+  try {
+    await allReached(options, groups, indexes, revision, TIMEOUT_MS);
+    return await read(groups);
+  } finally {
+    pin.release();
+  }
+}
+
+/**
+ * The groups of these partitions. Throws `not_leader` if one has no replica here that others may
+ * read.
+ */
+export function presentGroups(groups: readonly Group[], partitions: readonly number[]): readonly Group[] {
+  return partitions.map((partition) => {
+    const group = groups[partition];
+    if (group?.isCurrent === true) return group;
+    throw noReplica(partition);
+  });
+}
+
+function noReplica(partition: number): CairnError {
+  return new CairnError('not_leader', `this node has no replica of partition ${partition}`, { extra: { partition } });
+}

@@ -1,0 +1,150 @@
+import { bugPlanted } from '../../../base/mutations.js';
+import type { PartRange } from '../../../encoding/codec/part-protocol.js';
+import { scanReplicas } from '../pool/pooled-scan.js';
+import { giveItem } from '../scan-items.js';
+import type { ItemSource, TakeItem } from '../scan.js';
+import { rangeBehind } from '../user-keys.js';
+import { MergedSource } from './merged-source.js';
+import { indexesOf, type Failures, type PartTimestamp, type PartReads } from './part-reads.js';
+
+/** Items from one node. */
+interface NodeSource extends ItemSource {
+  /** What is left to read, also after an error. */
+  readonly rest: PartRange;
+}
+
+/**
+ * A range in some partitions, read from the nodes that have them. If a node fails, another one goes
+ * on behind the last key, at the same read timestamp. So the result does not depend on the nodes.
+ */
+export class PartSource implements ItemSource {
+  done = false;
+  readonly #reads: PartReads;
+  #timestamp: PartTimestamp;
+  readonly #partitions: readonly number[];
+  readonly #failures: Failures;
+  /** Only a source that has all keys may give them as lines: lines can't be merged. */
+  readonly #isLines: boolean;
+  /** What was left to read when `#source` was chosen. */
+  #range: PartRange;
+  /** The node of `#source`, if that is one node. */
+  #nodeId = '';
+  /** Null until a node is chosen. */
+  #source: NodeSource | MergedSource | null = null;
+  #isClosed = false;
+
+  constructor(
+    reads: PartReads,
+    timestamp: PartTimestamp,
+    partitions: readonly number[],
+    range: PartRange,
+    isLines = false,
+    failures: Failures = new Map(),
+  ) {
+    this.#reads = reads;
+    this.#timestamp = timestamp;
+    this.#partitions = partitions;
+    this.#range = range;
+    this.#isLines = isLines;
+    this.#failures = failures;
+  }
+
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    const deadlineMs = this.#reads.deadlineMs();
+    let isEmpty = true;
+    while (isEmpty && !this.done && !this.#isClosed) {
+      const source = (this.#source ??= await this.#open(deadlineMs));
+      if (this.#isClosed) return;
+      try {
+        await source.read(limit, maxBytes, (item) => {
+          isEmpty = false;
+          take(item);
+        });
+        this.done = source.done;
+        return;
+      } catch (error) {
+        // Its sources have already tried other nodes.
+        if (source instanceof MergedSource) throw error;
+        this.#reads.failed(this.#nodeId, error, this.#failures);
+        this.#range = source.rest;
+        source.close();
+        this.#source = null;
+        if (bugPlanted('server-part-rest-lost')) this.done = true;
+      }
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#source?.close();
+  }
+
+  async #open(deadlineMs: number): Promise<NodeSource | MergedSource> {
+    if (this.#failures.size > 0 && bugPlanted('server-part-at-another-instant')) {
+      this.#timestamp = { ...this.#timestamp, revision: this.#timestamp.revision + 2 ** 32 };
+    }
+    const byNode = await this.#reads.chooseNodes(this.#timestamp, this.#partitions, this.#failures, deadlineMs);
+    const [first] = byNode;
+    const { reverse, countOnly } = this.#range;
+    if (byNode.size > 1) {
+      const shares = Array.from(byNode, ([, partitions]) => ({
+        partitions: partitions.length,
+        source: new PartSource(this.#reads, this.#timestamp, partitions, this.#range, false, this.#failures),
+      }));
+      return new MergedSource(shares, reverse, countOnly);
+    }
+    const [nodeId] = first!;
+    this.#nodeId = nodeId;
+    const { nodeId: self, engine, clock, host, gate, pool } = this.#reads.options;
+    if (nodeId !== self) return new RemotePages(this.#reads, nodeId, this.#timestamp, this.#partitions, this.#range);
+    const groups = this.#partitions.map((partition) => host.groups[partition]!);
+    const indexes = indexesOf(this.#timestamp, this.#partitions);
+    return scanReplicas(pool, {
+      isLines: this.#isLines,
+      engine,
+      clock,
+      gate,
+      groups,
+      indexes,
+      scan: this.#range,
+      revision: this.#timestamp.revision,
+    });
+  }
+}
+
+/** A range in partitions of another node, page by page. */
+class RemotePages implements NodeSource {
+  done = false;
+  #isLater = false;
+  readonly #reads: PartReads;
+  readonly #nodeId: string;
+  readonly #timestamp: PartTimestamp;
+  readonly #partitions: readonly number[];
+  rest: PartRange;
+
+  constructor(
+    reads: PartReads,
+    nodeId: string,
+    timestamp: PartTimestamp,
+    partitions: readonly number[],
+    range: PartRange,
+  ) {
+    this.#reads = reads;
+    this.#nodeId = nodeId;
+    this.#timestamp = timestamp;
+    this.#partitions = partitions;
+    this.rest = range;
+  }
+
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    const read = { range: this.rest, limit, isLater: this.#isLater };
+    const { items, done } = await this.#reads.readPart(this.#nodeId, this.#timestamp, this.#partitions, read, maxBytes);
+    this.done = done;
+    this.#isLater = true;
+    const last = items.at(-1);
+    if (last !== undefined) this.rest = rangeBehind(this.rest, last.key);
+    for (const item of items) giveItem(item, take);
+  }
+
+  close(): void {}
+}

@@ -1,0 +1,57 @@
+import type { Revision } from '../../../base/times.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { RevisionPin } from '../../../storage/engine/tree/history.js';
+import type { Clock } from '../../../ports/clock.js';
+
+/** A reader that asks for its next page later than this is too slow, or gone. */
+const KEEP_MS = 60_000;
+const CHECK_MS = 50;
+
+interface CachedPin {
+  readonly pin: RevisionPin;
+  untilMs: number;
+}
+
+/**
+ * Keeps revisions readable between the pages that another node asks for, so that a stream can take
+ * longer than the history window. A pin ends early when the history floor passes it: a snapshot,
+ * which has no history, must not wait for a reader that may be gone.
+ */
+export class PinCache {
+  readonly #engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
+  readonly #clock: Clock;
+  readonly #pins = new Map<Revision, CachedPin>();
+
+  constructor(engine: Pick<Engine, 'historyFloor' | 'pinRevision'>, clock: Clock) {
+    this.#engine = engine;
+    this.#clock = clock;
+  }
+
+  get count(): number {
+    return this.#pins.size;
+  }
+
+  /** The caller has pinned `revision`. */
+  keep(revision: Revision): void {
+    const untilMs = this.#clock.monotonicMs() + KEEP_MS;
+    const cached = this.#pins.get(revision);
+    if (cached !== undefined) cached.untilMs = untilMs;
+    else if (revision >= this.#engine.historyFloor) {
+      if (this.#pins.size === 0) this.#checkLater();
+      this.#pins.set(revision, { pin: this.#engine.pinRevision(revision), untilMs });
+    }
+  }
+
+  /** Runs while something is kept. */
+  #checkLater(): void {
+    this.#clock.setTimer(CHECK_MS, () => {
+      const nowMs = this.#clock.monotonicMs();
+      for (const [revision, { pin, untilMs }] of this.#pins) {
+        if (untilMs > nowMs && revision >= this.#engine.historyFloor) continue;
+        this.#pins.delete(revision);
+        pin.release();
+      }
+      if (this.#pins.size > 0) this.#checkLater();
+    });
+  }
+}

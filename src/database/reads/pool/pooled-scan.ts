@@ -1,0 +1,238 @@
+// A count, an export or a query of many keys would keep the main thread from other requests. So the
+// main thread reads only the first keys. It then cuts the rest into pieces, which workers reduce to
+// summaries over shared memory, and it gives each summary as one item with a `count`.
+//
+// Each piece is read as a new cursor of a NodeScan is: behind the intents, from the replicas and
+// files of that moment, at the pinned timestamp (rule pieces-show-the-timestamp). So it does not
+// matter who reads which keys. Whenever the pool is full, late or failing, the main thread reads
+// the next keys, and then tries the pool again. It also reports a damaged table in its usual way.
+
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Revision } from '../../../base/times.js';
+import type { PartRange } from '../../../encoding/codec/part-protocol.js';
+import { DiskError } from '../../../ports/disk.js';
+import { NodeScan, type NodeScanOptions } from '../node-scan.js';
+import { passLocks, readableSpaces } from '../replica-checks.js';
+import { giveItem } from '../scan-items.js';
+import type { ItemSource, TakeItem } from '../scan.js';
+import { rangeBehind } from '../user-keys.js';
+import type { Reduction, Summary } from './reductions.js';
+import type { ReduceScanOutput } from './scan-job.js';
+import type { Piece, PieceJob, ScanPool } from './scan-pool.js';
+
+/**
+ * How long a scan waits for a piece. Giving up wastes the job, on a machine that is short of
+ * processor time already. But another node waits only 2 s for its page, and a query has a timeout.
+ */
+const PATIENCE_MS = 4000;
+const SHORT_PATIENCE_MS = 1000;
+/** After a late piece of a query, the main thread reads so many times more keys than before it. */
+const LATE_PIECE_FACTOR = 8;
+/** Larger values cost little but their copy, and each piece would read many of them twice. */
+const MAX_MEAN_VALUE_BYTES = 16 << 10;
+/** Pieces are sized to fill this part of their output, so that few of them overflow. */
+const AIMED_FILL = 0.7;
+const MIN_PIECE_PART = 1 / 64;
+
+export interface PooledScanOptions extends Omit<NodeScanOptions, 'onClose'> {
+  /** The range may be given as lines (`ScanOptions.lines`). */
+  readonly isLines?: boolean;
+  /** Another node waits for this read, in the middle of a long scan. */
+  readonly isLaterPage?: boolean;
+}
+
+/** Reads the replicas here, with workers if they can help. The caller pins the timestamp. */
+export function scanReplicas(pool: ScanPool | undefined, options: PooledScanOptions): NodeScan | PooledScan {
+  const { countOnly, keysOnly, reverse, groups } = options.scan;
+  if (pool === undefined || reverse || groups !== undefined) return new NodeScan(options);
+  if (countOnly) return new PooledScan(pool, options, { kind: 'count' });
+  if (options.isLines !== true) return new NodeScan(options);
+  return new PooledScan(pool, options, { kind: 'lines', keysOnly, summaryBytes: pool.limits.summaryBytes });
+}
+
+/** Keys that one thread reads in a row. */
+interface Tally {
+  keys: number;
+  bytes: number;
+}
+
+export class PooledScan implements ItemSource {
+  readonly revision: Revision;
+  done = false;
+  readonly #pool: ScanPool;
+  readonly #options: PooledScanOptions;
+  readonly #reduction: Reduction | PieceJob;
+  /** What is left to give, unless `#own` reads. */
+  #rest: PartRange;
+  /** Null while workers read. */
+  #own: NodeScan | null = null;
+  #tally: Tally = { keys: 0, bytes: 0 };
+  /** Under way or finished, in the order of their keys and without gaps. */
+  readonly #pieces: Piece[] = [];
+  /** What the first piece has not given yet; null until it is finished. */
+  #finished: { readonly summaries: Summary[]; readonly left: Uint8Array | null } | null = null;
+  #pieceBytes: number;
+  /** How many keys the main thread reads before it tries the pool. */
+  #ownKeys: number;
+  #isClosed = false;
+
+  constructor(pool: ScanPool, options: PooledScanOptions, reduction: Reduction | PieceJob) {
+    this.revision = options.revision;
+    this.#pool = pool;
+    this.#options = options;
+    this.#reduction = reduction;
+    this.#rest = options.scan;
+    this.#ownKeys = pool.limits.ownKeys;
+    this.#pieceBytes = pool.limits.maxPieceBytes / (options.isLaterPage === true ? 4 : 8);
+    if (options.isLaterPage !== true) this.#leavePool();
+  }
+
+  /** What is left to read, also after an error. */
+  get rest(): PartRange {
+    return this.#own?.rest ?? this.#rest;
+  }
+
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    if (this.done || this.#isClosed) return;
+    if (this.#own === null && this.#finished === null) await this.#awaitPiece();
+    if (this.#own !== null) await this.#readOwn(this.#own, limit, maxBytes, take);
+    else if (this.#finished !== null) this.#give(limit, maxBytes, take);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#own?.close();
+    this.#dropPieces();
+  }
+
+  async #readOwn(own: NodeScan, limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    const { keys } = this.#pool;
+    const tally = this.#tally;
+    await own.read(Math.min(limit, this.#ownKeys - tally.keys), maxBytes, (item) => {
+      keys.main++;
+      tally.keys++;
+      tally.bytes += item.length;
+      take(item);
+    });
+    this.done = own.done;
+    if (this.done || tally.keys < this.#ownKeys) return;
+    this.#tally = { keys: 0, bytes: 0 };
+    if (!suitsWorkers(tally)) return;
+    this.#rest = own.rest;
+    this.#own = null;
+    own.close();
+  }
+
+  /** Ends with a finished piece that has keys, or with the main thread reading, or closed. */
+  async #awaitPiece(): Promise<void> {
+    const passing = bugPlanted('scan-piece-ignores-intents') ? null : passLocks(this.#options, this.#rest);
+    if (passing !== null) await passing;
+    if (this.#isClosed) return;
+    this.#beginPieces();
+    const [piece] = this.#pieces;
+    if (piece === undefined) return this.#leavePool();
+    const result = await this.#resultOf(piece);
+    if (this.#isClosed) return;
+    if (result instanceof CairnError || result instanceof DiskError) return this.#leavePool();
+    if (result instanceof Error) throw result;
+    if (result === null) {
+      this.#resize(piece, 0.5);
+      if (this.#reduction.kind === 'job') this.#ownKeys *= LATE_PIECE_FACTOR;
+      return this.#leavePool();
+    }
+    const { summaries, left } = result;
+    const last = summaries.at(-1);
+    // The main thread has room for any value, and knows long runs of deleted keys (stretches).
+    if (last === undefined) return this.#leavePool();
+    const used = last.start + last.length;
+    this.#resize(piece, left !== null ? 0.5 : used === 0 ? 2 : Math.min(2, (AIMED_FILL * piece.output.length) / used));
+    this.#ownKeys = this.#pool.limits.ownKeys;
+    this.#tally = { keys: 0, bytes: used };
+    this.#finished = { summaries: [...summaries], left };
+  }
+
+  #beginPieces(): void {
+    const pool = this.#pool;
+    const pieces = this.#pieces;
+    const { endKey } = this.#rest;
+    // The later page of a count is one piece. The step of a query goes on for some time.
+    const wanted = this.#options.isLaterPage === true && this.#reduction.kind !== 'job' ? 1 : pool.piecesAhead;
+    while (pieces.length < wanted && pool.hasRoom(pieces.length > 0)) {
+      const before = pieces.at(-1);
+      if (before !== undefined && this.#isEnd(before.endKey)) return;
+      const startKey = before?.endKey ?? this.#rest.startKey;
+      const range = { spaces: readableSpaces(this.#options), startKey, endKey, at: this.revision };
+      pieces.push(pool.begin(range, this.#pieceBytes, this.#reduction));
+    }
+  }
+
+  /** Null if it takes too long. */
+  #resultOf(piece: Piece): Promise<ReduceScanOutput | Error | null> {
+    const { clock, isLaterPage = false } = this.#options;
+    const patienceMs = isLaterPage || this.#reduction.kind === 'job' ? SHORT_PATIENCE_MS : PATIENCE_MS;
+    return new Promise((resolve) => {
+      const timer = clock.setTimer(patienceMs, () => resolve(null));
+      void piece.result.then((result) => {
+        timer.cancel();
+        resolve(result);
+      });
+    });
+  }
+
+  #resize(piece: Piece, factor: number): void {
+    const { maxPieceBytes } = this.#pool.limits;
+    this.#pieceBytes = Math.min(maxPieceBytes, Math.max(MIN_PIECE_PART * maxPieceBytes, factor * piece.bytes));
+  }
+
+  #give(limit: number, maxBytes: number, take: TakeItem): void {
+    const { summaries, left } = this.#finished!;
+    const { output, endKey } = this.#pieces[0]!;
+    const { revision } = this;
+    let items = 0;
+    let bytes = 0;
+    do {
+      const { lastKey, count, start, length, bytes: own } = summaries.shift()!;
+      const value = own ?? output.subarray(start, start + length);
+      giveItem({ key: lastKey, value, revision, expiresAtMs: 0, contentType: '', count }, take);
+      this.#rest = rangeBehind(this.#rest, lastKey);
+      this.#pool.keys.worker += count;
+      this.#tally.keys += count;
+      bytes += length;
+    } while (summaries.length > 0 && ++items < limit && bytes + summaries[0]!.length <= maxBytes);
+    if (summaries.length === 0) this.#endPiece(left, endKey);
+  }
+
+  #endPiece(left: Uint8Array | null, endKey: Uint8Array | null): void {
+    this.#finished = null;
+    this.#pieces.shift()!.release();
+    const next = left ?? endKey;
+    this.done = this.#isEnd(next);
+    if (this.done) return;
+    this.#rest = { ...this.#rest, startKey: next! };
+    // The pieces ahead do not begin where this one has stopped.
+    if (left !== null && !bugPlanted('scan-piece-rest-lost')) this.#dropPieces();
+    if (!suitsWorkers(this.#tally)) this.#leavePool();
+  }
+
+  #isEnd(key: Uint8Array | null): boolean {
+    const { endKey } = this.#rest;
+    return key === null || (endKey !== null && compareBytes(key, endKey) >= 0);
+  }
+
+  #leavePool(): void {
+    this.#dropPieces();
+    this.#tally = { keys: 0, bytes: 0 };
+    this.#own = new NodeScan({ ...this.#options, scan: this.#rest });
+  }
+
+  #dropPieces(): void {
+    this.#finished = null;
+    for (const piece of this.#pieces.splice(0)) piece.release();
+  }
+}
+
+function suitsWorkers({ keys, bytes }: Tally): boolean {
+  return bytes <= keys * MAX_MEAN_VALUE_BYTES;
+}

@@ -1,0 +1,116 @@
+// What a worker makes of the keys in a piece of a scan. A new kind is a member of `Reduction`, a
+// class here, and a case in `reducerOf`. A higher layer brings its own `Reducer` in a `PieceJob`.
+
+import { copyBytes, compareBytes } from '../../../base/bytes.js';
+import { copyShared } from '../../../base/shared-copy.js';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
+import type { Cursor } from '../../../storage/lsm/cursor.js';
+import { CursorItem } from '../cursor-item.js';
+import { LastKey } from '../scan-items.js';
+
+export type Reduction =
+  | { readonly kind: 'count' }
+  /** JSON lines, with a summary for about every `summaryBytes` of them. */
+  | { readonly kind: 'lines'; readonly keysOnly: boolean; readonly summaryBytes: number };
+
+/** Stands for all keys behind the summary before it, up to `lastKey`. A scan can go on from there. */
+export interface Summary {
+  readonly lastKey: Uint8Array;
+  readonly count: number;
+  /** Its bytes are `output[start .. start + length)`. */
+  readonly start: number;
+  readonly length: number;
+  /** Its bytes instead, if the piece has no output. */
+  readonly bytes?: Uint8Array;
+}
+
+export interface Reducer {
+  /**
+   * False: it gets one partition after the other, which saves the merge. It must then take every
+   * key that it needs, and make one summary.
+   */
+  readonly needsOrder: boolean;
+  /** Takes keys from the cursor's position on, until none is left or the output is full. */
+  take(cursor: Cursor): void;
+  finish(): Summary[];
+}
+
+export function reducerOf(reduction: Reduction, output: Uint8Array): Reducer {
+  switch (reduction.kind) {
+    case 'count':
+      return new Counter();
+    case 'lines':
+      return new LineFormatter(reduction.keysOnly, reduction.summaryBytes, output);
+  }
+}
+
+class Counter implements Reducer {
+  readonly needsOrder = false;
+  #count = 0;
+  #lastKey: Uint8Array = new Uint8Array(0);
+
+  take(cursor: Cursor): void {
+    const last = new LastKey();
+    for (; cursor.valid; cursor.next()) {
+      last.keep(cursor);
+      this.#count++;
+    }
+    if (compareBytes(last.bytes, this.#lastKey) > 0) this.#lastKey = copyBytes(last.bytes);
+  }
+
+  finish(): Summary[] {
+    return this.#count === 0 ? [] : [{ lastKey: this.#lastKey, count: this.#count, start: 0, length: 0 }];
+  }
+}
+
+class LineFormatter implements Reducer {
+  readonly needsOrder = true;
+  readonly #keysOnly: boolean;
+  readonly #summaryBytes: number;
+  readonly #output: Uint8Array;
+  readonly #summaries: Summary[] = [];
+  readonly #last = new LastKey();
+  /** The lines of the next summary, their number, and their place in the output. */
+  readonly #lines: ByteWriter;
+  #count = 0;
+  #start = 0;
+
+  constructor(keysOnly: boolean, summaryBytes: number, output: Uint8Array) {
+    this.#keysOnly = keysOnly;
+    this.#summaryBytes = summaryBytes;
+    this.#output = output;
+    this.#lines = new ByteWriter(2 * summaryBytes);
+  }
+
+  take(cursor: Cursor): void {
+    const item = new CursorItem();
+    const lines = this.#lines;
+    for (; cursor.valid; cursor.next()) {
+      const before = lines.length;
+      item.show(cursor, this.#keysOnly);
+      writeItemLines(lines, item, this.#keysOnly);
+      if (this.#start + lines.length > this.#output.length) {
+        lines.length = before;
+        return;
+      }
+      this.#last.keep(item);
+      this.#count++;
+      if (lines.length >= this.#summaryBytes) this.#summarize();
+    }
+  }
+
+  finish(): Summary[] {
+    if (this.#count > 0) this.#summarize();
+    return this.#summaries;
+  }
+
+  #summarize(): void {
+    const { length } = this.#lines;
+    copyShared(this.#output, this.#start, this.#lines.view());
+    this.#summaries.push({ lastKey: copyBytes(this.#last.bytes), count: this.#count, start: this.#start, length });
+    this.#start += length;
+    this.#count = 0;
+    this.#lines.reset();
+  }
+}

@@ -1,0 +1,47 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
+import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.js';
+import type { SyncDisk } from '../../../ports/disk.js';
+import { reducerOf, type Reducer, type Reduction, type Summary } from './reductions.js';
+
+export interface ReduceScanInput {
+  readonly scan: SharedScan;
+  readonly reduction: Reduction;
+  /** Shared memory for the bytes of the summaries. */
+  readonly output: Uint8Array;
+}
+
+export interface ReduceScanOutput {
+  readonly summaries: readonly Summary[];
+  /** The first key that did not fit into the output; null if the whole piece did. */
+  readonly left: Uint8Array | null;
+}
+
+/** What a worker does for a long scan. */
+export type ScanJobs = { reduceScan: { input: ReduceScanInput; output: ReduceScanOutput } };
+
+/** Most pieces are smaller. Jobs run one after the other, so a thread needs one such room. */
+const READ_AHEAD_BYTES = 6 << 20;
+let room: Uint8Array | null = null;
+
+export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceScanInput): ReduceScanOutput {
+  return reducePiece(disk, scan, reducerOf(reduction, output));
+}
+
+export function reducePiece(disk: SyncDisk, scan: SharedScan, reducer: Reducer): ReduceScanOutput {
+  const source = new SyncBlockSource(disk, scan.keys, (room ??= new Uint8Array(READ_AHEAD_BYTES)));
+  try {
+    const open = attachSharedScan(source, scan);
+    const { spaces } = scan.range;
+    let left: Uint8Array | null = null;
+    for (const merged of reducer.needsOrder ? [spaces] : spaces.map((space) => [space])) {
+      const cursor = open(merged);
+      cursor.seekToFirst();
+      reducer.take(cursor);
+      if (cursor.valid && reducer.needsOrder) left = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
+    }
+    return { summaries: reducer.finish(), left };
+  } finally {
+    source.close();
+  }
+}

@@ -1,0 +1,113 @@
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { ScanRange } from '../../../storage/engine/range-cursors.js';
+import type { SharedScan } from '../../../storage/engine/shared-scan.js';
+import type { Executor } from '../../../ports/executor.js';
+import type { Reduction } from './reductions.js';
+import type { ReduceScanOutput, ScanJobs } from './scan-job.js';
+
+export interface ScanPoolLimits {
+  /** The main thread reads so many keys of a scan itself, so a short one waits for no worker. */
+  readonly ownKeys: number;
+  /** The room for the lines of one piece. */
+  readonly outputBytes: number;
+  /** A page has whole summaries, so they are a fraction of its size. */
+  readonly summaryBytes: number;
+  /** The largest piece, in bytes of each level. */
+  readonly maxPieceBytes: number;
+}
+
+const DEFAULT_LIMITS: ScanPoolLimits = {
+  ownKeys: 4096,
+  outputBytes: 4 << 20,
+  summaryBytes: 60 << 10,
+  maxPieceBytes: 8 << 20,
+};
+
+export interface ScanPoolOptions {
+  readonly engine: Pick<Engine, 'sharePiece'>;
+  readonly executor: Executor<ScanJobs>;
+  /** The executor's threads for scans. Default: 1. */
+  readonly workers?: number;
+  readonly limits?: Partial<ScanPoolLimits> | undefined;
+}
+
+/** Reduces pieces with a job of a higher layer. Its summaries have their own bytes. */
+export interface PieceJob {
+  readonly kind: 'job';
+  /** `dropped[0]` is not 0 once nobody waits for the result, so that a long job can give up. */
+  run(scan: SharedScan, dropped: Int32Array): Promise<ReduceScanOutput>;
+}
+
+/** A piece of a scan that was handed to the pool. */
+export interface Piece {
+  /** Where it ends, if all of it fits into the output. Null: behind all keys. */
+  readonly endKey: Uint8Array | null;
+  /** The size that was asked for. */
+  readonly bytes: number;
+  readonly output: Uint8Array;
+  /** Never rejects. */
+  readonly result: Promise<ReduceScanOutput | Error>;
+  /** Call it once. The output is used again when the job has ended too. */
+  release(): void;
+}
+
+/** So many scans can keep all workers busy at the same time. */
+const SCANS_AT_ONCE = 4;
+const NO_OUTPUT = new Uint8Array(0);
+
+/** Hands pieces of long scans to workers, and limits the memory that they hold. */
+export class ScanPool {
+  readonly limits: ScanPoolLimits;
+  /** The pieces that a scan keeps under way: one for each worker, and one that is being sent. */
+  readonly piecesAhead: number;
+  /** The keys of counts, exports and queries, by the thread that has read them. */
+  readonly keys = { main: 0, worker: 0 };
+  readonly #options: ScanPoolOptions;
+  /** Outputs are used again, because V8 frees shared memory only when each thread has collected it. */
+  readonly #spareOutputs: Uint8Array[] = [];
+  #freePieces: number;
+
+  constructor(options: ScanPoolOptions) {
+    this.#options = options;
+    this.limits = { ...DEFAULT_LIMITS, ...options.limits };
+    this.piecesAhead = (options.workers ?? 1) + 1;
+    this.#freePieces = SCANS_AT_ONCE * this.piecesAhead;
+  }
+
+  /** Whether a scan may begin a piece. The last free ones are for scans that have none. */
+  hasRoom(isAhead: boolean): boolean {
+    return this.#freePieces > (isAhead ? this.piecesAhead : 0);
+  }
+
+  /** Begins the first piece of a range, with what the engine has now. Ask `hasRoom` first. */
+  begin(range: ScanRange, bytes: number, reduction: Reduction | PieceJob): Piece {
+    const { engine, executor } = this.#options;
+    const shared = engine.sharePiece(range, bytes);
+    const output = reduction.kind === 'lines' ? this.#takeOutput() : NO_OUTPUT;
+    const dropped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    this.#freePieces--;
+    let holders = 2;
+    const release = (): void => {
+      Atomics.store(dropped, 0, 1);
+      if (--holders > 0) return;
+      this.#freePieces++;
+      if (output !== NO_OUTPUT) this.#spareOutputs.push(output);
+    };
+    const { scan } = shared;
+    const job =
+      reduction.kind === 'job'
+        ? reduction.run(scan, dropped)
+        : executor.run('reduceScan', { scan, reduction, output }, 'scan');
+    const result = job
+      .catch((error: unknown) => error as Error)
+      .finally(() => {
+        shared.release();
+        release();
+      });
+    return { endKey: scan.range.endKey, bytes, output, result, release };
+  }
+
+  #takeOutput(): Uint8Array {
+    return this.#spareOutputs.pop() ?? new Uint8Array(new SharedArrayBuffer(this.limits.outputBytes));
+  }
+}

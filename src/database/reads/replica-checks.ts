@@ -1,0 +1,39 @@
+// What a scan does each time before it takes the memtables and tables of the replicas here.
+
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Group } from '../../replication/groups/group.js';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Gate } from '../transactions/lock-gate.js';
+import { mustBeKept } from './history-gone.js';
+
+export interface ReadReplicas {
+  readonly engine: Pick<Engine, 'keptFrom'>;
+  readonly groups: readonly Group[];
+  /** The index that each group must have applied. */
+  readonly indexes: readonly number[];
+  readonly revision: Revision;
+  readonly gate?: Gate | undefined;
+}
+
+/** Each replica has to show what transactions have decided, also one that has come since. */
+export function passLocks({ gate, groups, revision }: ReadReplicas, range: KeyRange): Promise<void> | null {
+  if (gate === undefined) return null;
+  const { startKey, endKey } = range;
+  const isInRange = (key: Uint8Array): boolean =>
+    compareBytes(key, startKey) >= 0 && (endKey === null || compareBytes(key, endKey) < 0);
+  return gate.pass(groups, revision, isInRange);
+}
+
+/** The spaces of the replicas that the groups have now. Throws `not_leader` or `history_gone`. */
+export function readableSpaces({ engine, groups, indexes, revision }: ReadReplicas): number[] {
+  // A replica that has left can be read until its data are dropped.
+  if (!groups.every((group, i) => group.appliedIndex >= indexes[i]!)) {
+    throw new CairnError('not_leader', 'a replica left this node while it was read');
+  }
+  mustBeKept(engine, revision);
+  return groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
+}

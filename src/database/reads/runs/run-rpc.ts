@@ -1,0 +1,51 @@
+import type { Revision } from '../../../base/times.js';
+import { checkIndexes } from '../../../encoding/codec/part-protocol.js';
+import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
+import type { Rpc } from '../../../replication/peers/rpc.js';
+
+export interface RunRequest {
+  readonly revision: Revision;
+  readonly partitions: readonly number[];
+  /** For each partition the index up to which a replica must have applied before it answers. */
+  readonly indexes: readonly number[];
+  readonly startKey: Uint8Array;
+  /** The run ends behind so many bytes of lines. */
+  readonly maxBytes: number;
+}
+
+/**
+ * Lines of a backup with all keys of some partitions from a start key up to `next`, in their order.
+ */
+export interface SortedRun {
+  /** The key of each line and the length of the line, as proto/peer.proto describes them. */
+  readonly keys: Uint8Array;
+  readonly lines: Uint8Array;
+  /** Null: there are no more. */
+  readonly next: Uint8Array | null;
+}
+
+const NO_BYTES = new Uint8Array(0);
+
+export const RUN: Rpc<RunRequest, SortedRun> = {
+  number: peerWire.Rpc.RUN,
+  request: {
+    encode: (request) =>
+      peerWire.RunRequest.encode({
+        ...request,
+        partitions: [...request.partitions],
+        indexes: [...request.indexes],
+      }).finish(),
+    decode(bytes) {
+      const { startKey, ...fields } = decodePeerMessage(peerWire.RunRequest, bytes);
+      checkIndexes(fields.partitions, fields.indexes);
+      return { ...fields, startKey: startKey ?? NO_BYTES };
+    },
+  },
+  response: {
+    encode: (run) => peerWire.SortedRun.encode(run).finish(),
+    decode(bytes) {
+      const { keys, lines, next } = decodePeerMessage(peerWire.SortedRun, bytes);
+      return { keys: keys ?? NO_BYTES, lines: lines ?? NO_BYTES, next: next ?? null };
+    },
+  },
+};

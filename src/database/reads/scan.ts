@@ -1,0 +1,95 @@
+// The options and results of reads, which the service and every layer below it share.
+import type { Revision } from '../../base/times.js';
+import type { PartRange } from '../../encoding/codec/part-protocol.js';
+import type { ItemView, PastVersion, StoredVersion } from '../../encoding/codec/versions.js';
+
+/** The client that waits for the answer. */
+export interface Caller {
+  /** False once it is gone. A read that still waits for a leader is then dropped. */
+  readonly isOpen: boolean;
+}
+
+export interface ReadOptions {
+  /**
+   * The revision to read at, or 0 for the latest. Rejects with `history_gone` (extra `minRevision`)
+   * if it is too old, with `invalid_request` if it is in the future.
+   */
+  readonly at: Revision;
+  /** `stale`: any replica may answer, and says by how much it may lag. Linearizable without it. */
+  readonly consistency?: 'stale';
+  /** A stale read waits until it can show this revision or a later one. */
+  readonly minRevision?: Revision;
+  /**
+   * For a read of several keys with `at` 0: chooses a read timestamp of all partitions. A later
+   * read of any key at its revision sees every write that was answered before this one began.
+   */
+  readonly everywhere?: boolean;
+  readonly caller?: Caller;
+  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
+  readonly user?: string;
+  /** For a stale read of one key. Called before the answer, with the age that it has at most. */
+  readonly onStaleness?: (stalenessMs: number) => void;
+}
+
+export interface VersionsOptions {
+  /** 0 for the first page, then the revision of the last version of the page before. */
+  readonly before: Revision;
+  /** The most versions of the page, which may have fewer; 0: no limit of the caller. */
+  readonly limit: number;
+  readonly caller?: Caller;
+  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
+  readonly user?: string;
+}
+
+export interface VersionsPage {
+  readonly versions: readonly PastVersion[];
+  /** False: older versions follow on the next page. */
+  readonly done: boolean;
+  /** The history begins here: a read at this revision or later shows a version of the list. */
+  readonly minRevision: Revision;
+}
+
+export interface MultiGetResult {
+  readonly revision: Revision;
+  readonly versions: readonly (StoredVersion | null)[];
+  /** For a stale read: the age that the answer has at most. Missing if it can't lag. */
+  readonly stalenessMs?: number;
+}
+
+export interface ScanOptions extends PartRange {
+  /** The revision to read at; 0 takes a read timestamp during the call. */
+  readonly at: Revision;
+  readonly consistency?: 'stale';
+  readonly minRevision?: Revision;
+  /** Takes a read timestamp of all partitions, not only of those in the range. */
+  readonly everywhere?: boolean;
+  /** About how many items the caller will read first. As many are read ahead from other nodes. */
+  readonly expectedItems?: number;
+  /**
+   * The caller writes the whole range as JSON lines. An item with a `count` may stand for so many
+   * keys, and has their finished lines as its value.
+   */
+  readonly lines?: true;
+}
+
+/** Items in the order of their keys, or in reverse. */
+export interface ItemSource {
+  /** True when no item is left. */
+  readonly done: boolean;
+  /**
+   * Calls `take` with at most `limit` items and about `maxBytes` of keys and values, but with at
+   * least one item unless done.
+   */
+  read(limit: number, maxBytes: number, take: TakeItem): Promise<void>;
+  close(): void;
+}
+
+export interface Scan extends ItemSource {
+  /** The timestamp that the scan sees. */
+  readonly revision: Revision;
+  /** A stale scan is at most so old. Missing if it cannot lag. */
+  readonly stalenessMs?: number;
+}
+
+/** The views are valid until it returns. */
+export type TakeItem = (item: ItemView) => void;

@@ -1,0 +1,161 @@
+// Snapshot reads: ranges and multi-gets that show several partitions at one read timestamp.
+//
+// The partitions lie on different nodes and change during the read. The LSM tree keeps old versions
+// (MVCC), so the read pins one timestamp and reads every partition at it: here if the replica has
+// applied enough, otherwise on another node. It takes no locks. It waits only for the intents of
+// transactions that may have committed at or below its timestamp.
+
+import { copyBytes } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
+import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
+import { partitionOfRange } from '../../base/placement.js';
+import type { PartRange } from '../../encoding/codec/part-protocol.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { TimestampPins } from './timestamp-pins.js';
+import { NodeScan } from './node-scan.js';
+import { indexesOf, type PartReads, type WantedKey } from './parts/part-reads.js';
+import { PartScan } from './parts/part-scan.js';
+import { PartSource } from './parts/part-source.js';
+import { readAt } from './read-at.js';
+import { readVersion } from './read-version.js';
+import type { RunReads } from './runs/run-reads.js';
+import { TableReads } from './table-reads.js';
+import type { MultiGetResult, Scan, ScanOptions } from './scan.js';
+import type { Gate } from '../transactions/lock-gate.js';
+import { keyName } from '../commands/key.js';
+
+export interface SnapshotReadsOptions {
+  readonly groups: readonly Group[];
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly timestamps: TimestampPins;
+  /** Reads partitions from other nodes. Without it, this node must have all partitions. */
+  readonly parts: PartReads | null;
+  /** Reads large pieces for a full backup. */
+  readonly runs?: RunReads | null;
+  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  readonly gate?: Gate;
+}
+
+/** A scan that names no number reads so many items ahead. */
+const EXPECTED_ITEMS = 100;
+
+/** Reads several partitions at one read timestamp, here and on other nodes. */
+export class SnapshotReads {
+  readonly #options: SnapshotReadsOptions;
+  readonly #allPartitions: readonly number[];
+
+  constructor(options: SnapshotReadsOptions) {
+    this.#options = options;
+    this.#allPartitions = options.groups.map(({ partition }) => partition);
+  }
+
+  /**
+   * Reads keys at `at`, or at a read timestamp during this call if that is 0. The keys must not
+   * change. `everywhere` takes the timestamp of all partitions.
+   */
+  get(wanted: readonly WantedKey[], at: Revision, everywhere = false, user?: string): Promise<MultiGetResult> {
+    const { groups, engine, parts } = this.#options;
+    const partitions = new Set(wanted.map(({ partition }) => partition));
+    return readAt(
+      this.#options,
+      at,
+      everywhere && at === 0 ? this.#allPartitions : [...partitions],
+      async (timestamp) => {
+        const { revision } = timestamp;
+        const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
+        const passing = this.#passLocks(timestamp, ownPartitions, wanted);
+        if (passing !== null) await passing;
+        // A replica may have left meanwhile. One that has just caught up has not passed its locks.
+        const here = wanted.filter(
+          ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
+        );
+        const elsewhere = wanted.filter((each) => !here.includes(each));
+        const reads = here.map(async (each) => {
+          each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
+        });
+        if (elsewhere.length > 0) reads.push(parts!.get(timestamp, elsewhere, user));
+        await Promise.all(reads);
+        timestamp.release();
+        return { revision, versions: wanted.map(({ found }) => found) };
+      },
+    );
+  }
+
+  openScan(options: ScanOptions): Promise<Scan> {
+    const { parts } = this.#options;
+    const { reverse, keysOnly, expectedItems = EXPECTED_ITEMS } = options;
+    const startKey = copyBytes(options.startKey);
+    const endKey = options.endKey === null ? null : copyBytes(options.endKey);
+    const { countOnly, stored, groups, user } = options;
+    const range: PartRange = {
+      startKey,
+      endKey,
+      reverse,
+      keysOnly,
+      ...(countOnly && { countOnly }),
+      ...(stored && { stored }),
+      ...(groups && { groups: { ...groups, delimiter: copyBytes(groups.delimiter) } }),
+      ...(user !== undefined && { user }),
+    };
+    const only = partitionOfRange(startKey, endKey, this.#allPartitions.length);
+    const partitions = only < 0 ? this.#allPartitions : [only];
+    const isWide = options.everywhere === true && options.at === 0;
+    return readAt(this.#options, options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
+      if (parts === null) return this.#scanAlone(timestamp, partitions, range);
+      const scan = new PartScan(timestamp, new PartSource(parts, timestamp, partitions, range, options.lines));
+      if (!partitions.every((partition) => this.#isHere(timestamp, partition)))
+        await scan.begin(countOnly ? 1 : expectedItems);
+      return scan;
+    });
+  }
+
+  /** All keys at a read timestamp during this call. The caller must `close` it. */
+  async openTables(): Promise<TableReads> {
+    return new TableReads(this.#options, await this.#options.timestamps.pin(0, this.#allPartitions));
+  }
+
+  /**
+   * Waits for the intents in the partitions that are read here. Other nodes do the same for theirs.
+   */
+  #passLocks(
+    timestamp: PinnedTimestamp,
+    partitions: readonly number[],
+    wanted: readonly WantedKey[],
+  ): Promise<void> | null {
+    const { groups, gate } = this.#options;
+    if (gate === undefined) return null;
+    // Most reads meet no lock and need no set.
+    let names: ReadonlySet<string> | null = null;
+    const isWanted = (key: Uint8Array): boolean => {
+      names ??= new Set(wanted.map((each) => keyName(each.key)));
+      return names.has(keyName(key));
+    };
+    return gate.pass(
+      partitions.map((partition) => groups[partition]!),
+      timestamp.revision,
+      isWanted,
+    );
+  }
+
+  /** Whether the replica here has all that the timestamp shows. */
+  #isHere({ indexes }: PinnedTimestamp, partition: number): boolean {
+    return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
+  }
+
+  #scanAlone(timestamp: PinnedTimestamp, partitions: readonly number[], scan: PartRange): NodeScan {
+    const { groups, engine, clock, gate } = this.#options;
+    return new NodeScan({
+      engine,
+      clock,
+      groups: partitions.map((partition) => groups[partition]!),
+      indexes: indexesOf(timestamp, partitions),
+      scan,
+      revision: timestamp.revision,
+      onClose: () => timestamp.release(),
+      gate,
+    });
+  }
+}

@@ -1,0 +1,152 @@
+import { CairnError } from '../../base/errors.js';
+import { instantOfTime, isoTime, revisionToMs, type Revision } from '../../base/times.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import { USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Group } from '../../replication/groups/group.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Key } from '../commands/key.js';
+import type { HistoryBegin } from './history-begin.js';
+import { pinHistory } from './history-gone.js';
+import type { MirrorView } from './mirror-view.js';
+
+export interface TimestampPinsOptions {
+  readonly host: GroupHost;
+  readonly engine: Engine;
+  readonly clock: Clock;
+  /** Calls the leaders on other nodes. Without it, this node must lead all partitions. */
+  readonly timestamps?: ReadTimestamps;
+  /** Without it the history reaches back to the floor. */
+  readonly historyBegin?: HistoryBegin;
+  readonly mirrorView?: MirrorView;
+}
+
+/**
+ * The "now" of a client ends with its millisecond, and the client's clock may be ahead by this
+ * much.
+ */
+const MAX_TIME_AHEAD_MS = 1000;
+
+/**
+ * Finds read timestamps for reads of several partitions, and keeps their versions from compaction.
+ */
+export class TimestampPins {
+  readonly #host: GroupHost;
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #timestamps: ReadTimestamps | null;
+  readonly #historyBegin: HistoryBegin | null;
+  readonly #mirrorView: MirrorView | null;
+
+  constructor({ host, engine, clock, timestamps, historyBegin, mirrorView }: TimestampPinsOptions) {
+    this.#host = host;
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#timestamps = timestamps ?? null;
+    this.#historyBegin = historyBegin ?? null;
+    this.#mirrorView = mirrorView ?? null;
+  }
+
+  /** No revision up to this one is in the future. */
+  get now(): Revision {
+    return this.#mirrorView?.position.isOn === true ? this.#mirrorView.revision : this.#host.now();
+  }
+
+  /**
+   * Pins the timestamp `at`, or one during this call if `at` is 0. When it resolves, nothing new
+   * can commit at or below the timestamp in these partitions. The caller releases the pin. Rejects
+   * with `invalid_request` if `at` is in the future, with `history_gone` if it is too old, or with
+   * `unavailable`. On a mirror, 0 stands for the mark.
+   */
+  async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
+    if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
+    if (this.#mirrorView?.position.isOn === true) return this.#pinAtMirror(this.#mirrorView, at, partitions);
+    const timestamps = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
+    if (at === 0 && timestamps !== null) return timestamps.take(partitions);
+    const now = this.#host.now();
+    if (at > now) await this.untilPast('at', at, partitions);
+    const revision = at === 0 ? now : at;
+    const pin = pinHistory(this.#engine, revision);
+    try {
+      const indexes = await (timestamps?.closeTimestamp(revision, partitions) ?? this.#closeAlone(revision));
+      return { revision, release: () => pin.release(), indexes };
+    } catch (error) {
+      pin.release();
+      throw error;
+    }
+  }
+
+  async #pinAtMirror(view: MirrorView, at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
+    if (at > view.revision) await this.untilPast('at', at, partitions);
+    if (!view.position.isOn) return this.pin(at, partitions);
+    const { revision: marked, indexes } = view.mark;
+    if (at > marked) throw new CairnError('unavailable', 'this cluster has just become a mirror; retry');
+    const revision = at === 0 ? marked : at;
+    const pin = pinHistory(this.#engine, revision);
+    return { revision, release: () => pin.release(), indexes: { get: (partition) => indexes[partition] } };
+  }
+
+  /**
+   * Resolves when the timestamp is not in the future for these partitions. Waits for a time that is
+   * about to come: an earlier timestamp would miss writes that belong to it. Otherwise rejects with
+   * `invalid_request`, which names the parameter.
+   */
+  async untilPast(name: string, timestamp: Revision, partitions: readonly number[]): Promise<void> {
+    const latestClock = async (): Promise<Revision> => {
+      if (this.#mirrorView?.position.isOn === true) return this.#mirrorView.reach(timestamp);
+      return this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
+    };
+    let now = await latestClock();
+    const aheadMs = revisionToMs(timestamp) - revisionToMs(now);
+    if (timestamp > now && timestamp === instantOfTime(revisionToMs(timestamp)) && aheadMs <= MAX_TIME_AHEAD_MS) {
+      // The revision clock runs a little slow while it is ahead of the wall clock.
+      await sleep(this.#clock, Math.ceil((aheadMs + 1) * 1.1));
+      now = await latestClock();
+    }
+    if (timestamp <= now) return;
+    // Most users have given a time, and can't see in a revision that its time zone was wrong.
+    const times = Number.isSafeInteger(timestamp)
+      ? ` (as times, ${isoTime(revisionToMs(timestamp))} and ${isoTime(revisionToMs(now))})`
+      : '';
+    throw new CairnError('invalid_request', `${name}: revision ${timestamp} is in the future; now is ${now}${times}`, {
+      extra: { currentRevision: now },
+    });
+  }
+
+  /** The replica here has everything that will ever be below this revision in the partition. */
+  completeUpTo(partition: number): Revision {
+    if (this.#timestamps !== null) return this.#timestamps.completeUpTo(partition);
+    const group = this.#host.groups[partition]!;
+    return group.pendingCount === 0 ? Infinity : group.pendingAt(0).entry.revision;
+  }
+
+  /**
+   * Serves a read of this key at `now` that met a version that expired at `expiry`. Resolves when
+   * every write of the key from before the expiry is decided and applied here.
+   */
+  async complete(group: Group, key: Key, expiry: Revision, now: Revision): Promise<void> {
+    if (this.#timestamps !== null) await this.#timestamps.complete(group.partition, expiry, now);
+    else if (group.findUnapplied(USER_DATA, key)) await this.#host.whenApplied(group);
+  }
+
+  #leadsAlone(partitions: readonly number[]): boolean {
+    return partitions.every((partition) => this.#host.leadsAlone(this.#host.groups[partition]!));
+  }
+
+  #othersNeeded(partitions: readonly number[]): ReadTimestamps {
+    if (this.#timestamps !== null) return this.#timestamps;
+    // This node is alone, and its first entries are not applied yet.
+    throw this.#host.notServing(this.#host.groups[partitions[0]!]!);
+  }
+
+  async #closeAlone(revision: Revision): Promise<CompleteIndexes> {
+    const bound = this.#host.rely(revision);
+    if (bound !== null) await bound;
+    if (this.#host.unappliedEntries > 0) await this.#host.barrier();
+    // By partition. An array, as a map would cost each scan of a few items microseconds.
+    const indexes = this.#host.groups.map(({ appliedIndex }) => appliedIndex);
+    return { get: (partition) => indexes[partition] };
+  }
+}

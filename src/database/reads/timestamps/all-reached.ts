@@ -1,0 +1,60 @@
+import { CairnError } from '../../../base/errors.js';
+import type { Revision } from '../../../base/times.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { RoundTrips } from '../../../replication/peers/round-trips.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import type { Group } from '../../../replication/groups/group.js';
+import type { GroupHost } from '../../../replication/groups/group-host.js';
+
+/**
+ * How often the history floor is checked while a replica is behind: the snapshot that it needs may
+ * wait for the end of this very read.
+ */
+const FLOOR_CHECK_MS = 20;
+
+/**
+ * A replica that is behind for longer than this was removed and does not know it yet, or it hangs.
+ * Other nodes have what it lacks.
+ */
+export const TIMEOUT_MS = 250;
+export const IS_BEHIND = 'not_ready';
+
+export interface ReachingHost {
+  readonly host: Pick<GroupHost, 'whenReached'>;
+  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
+}
+
+/**
+ * Resolves when the replicas here have applied these indexes, one for each group; null if they
+ * have. Rejects with the code IS_BEHIND after `timeoutMs` and a round trip, and with `unavailable`
+ * if the history at `revision`, which the caller has pinned, must go.
+ */
+export function allReached(
+  { host, engine, clock, roundTrips }: ReachingHost,
+  groups: readonly Group[],
+  indexes: readonly number[],
+  revision: Revision,
+  timeoutMs: number,
+): Promise<void> | null {
+  const behind = groups.flatMap((group, i) => host.whenReached(group, indexes[i]!) ?? []);
+  if (behind.length === 0) return null;
+  return new Promise((resolve, reject) => {
+    let timer: Timer;
+    const untilMs = clock.monotonicMs() + timeoutMs + roundTrips.longestMs;
+    const check = (): void => {
+      if (engine.historyFloor > revision) reject(overtaken());
+      else if (clock.monotonicMs() >= untilMs) reject(new CairnError(IS_BEHIND, 'the replica on this node is behind'));
+      else timer = clock.setTimer(FLOOR_CHECK_MS, check);
+    };
+    timer = clock.setTimer(FLOOR_CHECK_MS, check);
+    Promise.all(behind)
+      .finally(() => timer.cancel())
+      .then(() => resolve(), reject);
+  });
+}
+
+export function overtaken(): CairnError {
+  return new CairnError('unavailable', 'a snapshot from another node replaces the data of this read');
+}

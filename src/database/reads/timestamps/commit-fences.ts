@@ -1,0 +1,309 @@
+// The leader's side of a read timestamp (rule scans-hold-later-commits).
+//
+// A snapshot read needs a moment at which exactly the entries at or below its timestamp are
+// committed in all its partitions. So each leader sets a commit fence: it goes on appending and
+// replicating, but commits nothing above the timestamp until the reader confirms. A fence ends by
+// itself, so a reader that dies delays writes only briefly. README.md says why fences cannot
+// deadlock.
+
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { failpoint } from '../../../base/failpoints.js';
+import type { Revision } from '../../../base/times.js';
+import {
+  type TimestampResponse,
+  type TimestampRequest,
+  EMPTY_TIMESTAMP_RESPONSE,
+} from '../../../encoding/codec/timestamp-protocol.js';
+import { MAX_ROUND_TRIP_MS } from '../../../replication/peers/round-trips.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import type { Group } from '../../../replication/groups/group.js';
+import { REVISIONS_PER_MS } from '../../../replication/groups/revision-clock.js';
+import type { GroupHost } from '../../../replication/groups/group-host.js';
+import { AHEAD } from '../../../replication/groups/host/cluster-clocks.js';
+import { FENCE_ENDED } from './timestamp-round.js';
+
+/** This is longer than any reader requests. */
+const MAX_FENCE_MS = 1000 + 4 * MAX_ROUND_TRIP_MS;
+/**
+ * A read timestamp that is further behind this node's clock is moved to that. The clocks of honest
+ * leaders differ by less.
+ */
+const BEHIND = 2 * AHEAD;
+/** This limits all scanning nodes together. Each has one or two fences. */
+const MAX_FENCES = 1024;
+
+export type FencingHost = Pick<
+  GroupHost,
+  | 'groups'
+  | 'now'
+  | 'readToken'
+  | 'latestTrusted'
+  | 'rely'
+  | 'notServing'
+  | 'fenceCommits'
+  | 'whenNotFenced'
+  | 'whenReached'
+  | 'linearize'
+>;
+
+export type PrimariesOf = (groups: readonly Group[], revision: Revision) => readonly number[];
+
+interface Fence {
+  readonly id: number;
+  /** Nothing above it commits. */
+  revision: Revision;
+  readonly groups: readonly Group[];
+  /** The terms in which this node leads the groups. */
+  readonly terms: readonly number[];
+  readonly sinceMs: number;
+  /** Resolves when this node's clock can't fall below the revision any more. */
+  bound: Promise<void> | null;
+  timer: Timer | null;
+  /** Rejects the call that waits until everything below the revision is committed. */
+  onEnd: (why: CairnError) => void;
+}
+
+/** Serves the timestamp requests for the partitions that this node leads. */
+export class CommitFences {
+  readonly #host: FencingHost;
+  readonly #clock: Clock;
+  readonly #primariesOf: PrimariesOf;
+  readonly #fences = new Map<number, Fence>();
+  /** By partition: its fences, and the term of each. */
+  readonly #byPartition: (Map<Fence, number> | undefined)[] = [];
+  /**
+   * By partition: no new fence begins below this revision, as a read at it was answered or soon
+   * will be.
+   */
+  readonly #shown: Float64Array;
+  /** Begins above all ids from before a restart, so an old id never names a new fence. */
+  #lastId: number;
+  /** Total duration of the fences that have ended. */
+  fencedMs = 0;
+
+  /**
+   * `primariesOf` returns the primary partitions of transactions with intents in these groups at or
+   * below a revision.
+   */
+  constructor(host: FencingHost, clock: Clock, primariesOf: PrimariesOf = () => []) {
+    this.#host = host;
+    this.#primariesOf = primariesOf;
+    this.#clock = clock;
+    this.#shown = new Float64Array(host.groups.length);
+    this.#lastId = host.readToken;
+  }
+
+  get count(): number {
+    return this.#fences.size;
+  }
+
+  /** Rejects with `not_leader` or `not_ready` and nothing done, or with `unavailable`. */
+  async handle(request: TimestampRequest): Promise<TimestampResponse> {
+    switch (request.step) {
+      case 'fence':
+        return this.#fence(request);
+      case 'advance':
+        return this.#advance(this.#unbroken(request.hold), request.revision);
+      case 'confirm':
+        return this.#confirm(this.#unbroken(request.hold));
+      case 'release': {
+        const fence = this.#fences.get(request.hold);
+        if (fence !== undefined) this.#end(fence, ended());
+        return EMPTY_TIMESTAMP_RESPONSE;
+      }
+      case 'close':
+        return this.#close(this.#led(request.partitions), request.revision);
+      case 'now':
+        this.#led(request.partitions);
+        return { ...EMPTY_TIMESTAMP_RESPONSE, revision: this.#host.now() };
+    }
+  }
+
+  async #fence({ revision, partitions, holdMs }: TimestampRequest): Promise<TimestampResponse> {
+    const groups = this.#led(partitions);
+    this.#checkTrusted(revision);
+    if (this.#fences.size >= MAX_FENCES) {
+      throw new CairnError('overloaded', `${this.#fences.size} scans have commit fences on this node already; retry`);
+    }
+    // A node that led nothing since its start may be far behind, and its scans would show keys that
+    // have expired.
+    let lowest = revision < this.#host.now() - BEHIND ? this.#host.now() : revision;
+    if (!bugPlanted('cluster-instant-below-writes')) {
+      for (const { raft, partition } of groups) lowest = Math.max(lowest, raft.latestInstant, this.#shown[partition]!);
+    }
+    const fence: Fence = {
+      id: ++this.#lastId,
+      revision: lowest,
+      groups,
+      terms: groups.map(({ raft }) => raft.term),
+      sinceMs: this.#clock.monotonicMs(),
+      bound: null,
+      timer: null,
+      onEnd: () => undefined,
+    };
+    this.#fences.set(fence.id, fence);
+    fence.timer = this.#clock.setTimer(Math.min(holdMs, MAX_FENCE_MS), () => {
+      if (bugPlanted('cluster-instant-hold-broken')) this.#letGo(fence);
+      else this.#end(fence, ended());
+    });
+    this.#apply(fence);
+    failpoint('cluster-instant-held');
+    const response = { ...EMPTY_TIMESTAMP_RESPONSE, hold: fence.id, revision: lowest };
+    if (lowest > revision) return response;
+    await this.#settled(fence);
+    return { ...response, settled: true };
+  }
+
+  async #advance(fence: Fence, revision: Revision): Promise<TimestampResponse> {
+    if (revision > fence.revision) {
+      this.#checkTrusted(revision);
+      fence.revision = revision;
+      this.#apply(fence);
+    }
+    await this.#settled(fence);
+    return { ...EMPTY_TIMESTAMP_RESPONSE, settled: true };
+  }
+
+  async #confirm(fence: Fence): Promise<TimestampResponse> {
+    const { groups, revision, bound } = fence;
+    // Exactly the entries at or below the timestamp are committed.
+    const indexes = groups.map(({ raft }) => raft.commitIndex);
+    const homes = bugPlanted('txn-home-not-held') ? [] : this.#primariesOf(groups, revision);
+    failpoint('cluster-instant-confirmed');
+    const rounds = bugPlanted('cluster-instant-without-round')
+      ? []
+      : groups.map((group) => this.#pass(group, revision, bound));
+    this.#end(fence, ended());
+    await Promise.all([bound, ...rounds]);
+    return { ...EMPTY_TIMESTAMP_RESPONSE, indexes, homes };
+  }
+
+  /**
+   * Passes a ReadIndex round now, and more rounds until a read was judged at `revision` or later.
+   * Then all later reads are too. Before that, a lower fence of another scan may still show keys
+   * that have expired by `revision`; such a fence ends soon. A later leader was elected by clocks
+   * that the first round has bound. `bound` is what `GroupHost.rely` returned for `revision`.
+   */
+  async #pass(group: Group, revision: Revision, bound: Promise<void> | null): Promise<void> {
+    const { partition, raft } = group;
+    const { term } = raft;
+    if (revision > this.#shown[partition]!) this.#shown[partition] = revision;
+    let [clock] = await Promise.all([this.#host.linearize(group), bound]);
+    while (clock < revision && raft.term === term && !bugPlanted('cluster-instant-expiry-back')) {
+      await this.#host.whenNotFenced(group, revision);
+      clock = await this.#host.linearize(group);
+    }
+  }
+
+  /**
+   * From now on nothing at or below `revision` is appended, also not by a later leader. When this
+   * resolves, it is decided which of the earlier entries count.
+   */
+  async #close(groups: readonly Group[], revision: Revision): Promise<TimestampResponse> {
+    this.#checkTrusted(revision);
+    const bound = this.#host.rely(revision);
+    const indexes = groups.map(({ raft }) => raft.indexToCommit(revision));
+    const applied = groups.map((group, i) => this.#host.whenReached(group, indexes[i]!));
+    await Promise.all([...applied, ...groups.map((group) => this.#pass(group, revision, bound))]);
+    return { ...EMPTY_TIMESTAMP_RESPONSE, indexes };
+  }
+
+  /** Throws unless this node leads all these partitions and serves them. */
+  #led(partitions: readonly number[]): readonly Group[] {
+    const { groups } = this.#host;
+    if (partitions.length === 0) throw new CairnError('protocol_error', 'expected partitions to read, found none');
+    return partitions.map((partition) => {
+      const group = groups[partition];
+      if (group === undefined) {
+        throw new CairnError('protocol_error', `expected a partition below ${groups.length}, found ${partition}`);
+      }
+      if (!group.isServing) throw this.#host.notServing(group);
+      return group;
+    });
+  }
+
+  /**
+   * The timestamp becomes the time of the partitions, so one wrong clock must not set it (rule
+   * revisions-only-rise).
+   */
+  #checkTrusted(revision: Revision): void {
+    const latest = this.#host.latestTrusted;
+    if (revision <= latest) return;
+    const found = `${Math.ceil((revision - latest) / REVISIONS_PER_MS / 1000)} s beyond`;
+    throw new CairnError('unavailable', `expected a read timestamp near the clocks of the cluster, found one ${found}`);
+  }
+
+  #unbroken(id: number): Fence {
+    const fence = this.#fences.get(id);
+    if (fence === undefined) throw ended();
+    if (isUnbroken(fence) || bugPlanted('cluster-instant-hold-broken')) return fence;
+    const error = new CairnError('unavailable', 'the leader of a partition has changed since the scan began');
+    this.#end(fence, error);
+    throw error;
+  }
+
+  /** Applies the fence to its groups. In each group the lowest fence counts. */
+  #apply(fence: Fence): void {
+    fence.bound = this.#host.rely(fence.revision);
+    fence.bound?.catch(() => undefined);
+    fence.groups.forEach((group, i) => {
+      const fences = (this.#byPartition[group.partition] ??= new Map());
+      fences.set(fence, fence.terms[i]!);
+      this.#enforce(group, fences);
+    });
+  }
+
+  #end(fence: Fence, why: CairnError): void {
+    if (!this.#fences.delete(fence.id)) return;
+    fence.timer?.cancel();
+    this.fencedMs += this.#clock.monotonicMs() - fence.sinceMs;
+    this.#letGo(fence);
+    fence.onEnd(why);
+  }
+
+  #letGo(fence: Fence): void {
+    for (const group of fence.groups) {
+      const fences = this.#byPartition[group.partition]!;
+      fences.delete(fence);
+      this.#enforce(group, fences);
+    }
+  }
+
+  #enforce(group: Group, fences: ReadonlyMap<Fence, number>): void {
+    let lowest = Infinity;
+    for (const [{ revision }, term] of fences) if (term === group.raft.term) lowest = Math.min(lowest, revision);
+    this.#host.fenceCommits(group, lowest);
+  }
+
+  /**
+   * Resolves when everything at or below the fence's revision is committed and applied here.
+   * Rejects if the fence breaks before.
+   */
+  async #settled(fence: Fence): Promise<void> {
+    if (bugPlanted('cluster-instant-unsettled')) return;
+    const applying: Promise<void>[] = [];
+    for (const group of fence.groups) {
+      const applied = this.#host.whenReached(group, group.raft.indexToCommit(fence.revision));
+      if (applied !== null) applying.push(applied);
+    }
+    if (applying.length === 0) return;
+    const broken = new Promise<never>((_resolve, reject) => {
+      fence.onEnd = reject;
+    });
+    await Promise.race([Promise.all(applying), broken]).catch((error: unknown) => {
+      this.#end(fence, ended());
+      throw error;
+    });
+    fence.onEnd = () => undefined;
+    this.#unbroken(fence.id);
+  }
+}
+
+function isUnbroken({ groups, terms }: Fence): boolean {
+  return groups.every(({ raft }, i) => raft.role === 'leader' && raft.term === terms[i]);
+}
+
+function ended(): CairnError {
+  return new CairnError(FENCE_ENDED, 'the commit fence of a scan ended before all leaders had confirmed it');
+}

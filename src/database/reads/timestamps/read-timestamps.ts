@@ -1,0 +1,411 @@
+// Chooses read timestamps for snapshot reads over partitions that several nodes lead.
+//
+// Each partition takes revisions from the clock of its own leader, so the reader's clock does not
+// name a state that the cluster ever had. Instead the leaders set commit fences at one timestamp,
+// until exactly the entries at or below it are committed everywhere. An MVCC read at that timestamp
+// is strictly serializable, whatever the clocks show. A read of the past needs no fence: the
+// leaders close its timestamp, so that nothing more commits at or below it. README.md has the
+// proof.
+
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { failpoint } from '../../../base/failpoints.js';
+import type { Revision } from '../../../base/times.js';
+import type { TimestampResponse, TimestampRequest } from '../../../encoding/codec/timestamp-protocol.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { RevisionPin } from '../../../storage/engine/tree/history.js';
+import type { RoundTrips } from '../../../replication/peers/round-trips.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Random } from '../../../ports/random.js';
+import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
+import type { GroupHost } from '../../../replication/groups/group-host.js';
+import { sleep } from '../../../ports/backoff.js';
+import { groupBy } from '../../../base/group-by.js';
+import { allReached, IS_BEHIND, overtaken } from './all-reached.js';
+import type { CommitFences } from './commit-fences.js';
+import {
+  addIndexes,
+  FENCE_ENDED,
+  TimestampRound,
+  NO_FIELDS,
+  type CallNode,
+  type Confirmed,
+} from './timestamp-round.js';
+import { SharedRounds } from './shared-rounds.js';
+
+/**
+ * How long the commit fences of one attempt last. Doubles when that was too short, and halves after
+ * success.
+ */
+const FENCE_MS = 50;
+const MAX_FENCE_MS = 800;
+/** How long leaders may take to show, without a fence, that they can commit. */
+const SETTLE_MS = MAX_FENCE_MS;
+/**
+ * A response may take this much longer than the fence. Then a new attempt may find a new leader.
+ */
+const RESPONSE_MS = 450;
+/**
+ * Fences and responses get so many round trips more. A leader commits what it has, responds, is
+ * advanced, commits again, responds and is asked to confirm: that takes four.
+ */
+const ROUND_TRIPS = 4;
+const FIRST_PAUSE_MS = 5;
+const LAST_PAUSE_MS = 100;
+
+/**
+ * By partition: the log index that a replica, here or on another node, must have applied to serve a
+ * read at the timestamp.
+ */
+export type CompleteIndexes = Pick<ReadonlyMap<number, number>, 'get'>;
+
+export interface PinnedTimestamp extends RevisionPin {
+  readonly indexes: CompleteIndexes;
+}
+
+export interface ReadTimestampsOptions {
+  readonly nodeId: string;
+  readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached'>;
+  readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
+  /** Serves the requests to leaders on this node. */
+  readonly fences: Pick<CommitFences, 'handle'>;
+  /** Calls another node. */
+  readonly ask: CallNode;
+  readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
+  readonly random: Random;
+  readonly requestTimeoutMs: number;
+  /**
+   * How long to wait for the replicas here, if other nodes can serve the read too. By default there
+   * is no limit.
+   */
+  readonly replicaTimeoutMs?: number;
+  /** After a failure the leaders are looked up again. */
+  readonly directory: Pick<LeaderCache, 'hurry'>;
+}
+
+/** Repeats rounds until one succeeds, and remembers up to where each partition is complete. */
+export class ReadTimestamps {
+  readonly #options: ReadTimestampsOptions;
+  readonly #clock: Clock;
+  readonly #rounds: SharedRounds<Confirmed>;
+  /** Further attempts, by the nodes that they need. */
+  readonly #roundsAgain = new Map<string, SharedRounds<Confirmed>>();
+  /**
+   * By partition: a replica that has applied `#completeIndex` has everything that will ever be at
+   * or below the revision `#complete`.
+   */
+  readonly #complete: Float64Array;
+  readonly #completeIndex: Float64Array;
+  /**
+   * By partition: the index that the replica here did not apply in time. Until it has, no read
+   * waits.
+   */
+  readonly #missed: Float64Array;
+  /** By partition: the newest call of `complete` in progress. */
+  readonly #completing = new Map<number, { readonly upTo: Revision; readonly done: Promise<void> }>();
+  #fenceMs = FENCE_MS;
+  /** No fence begins before this time: after one that was too short, writes go on for as long. */
+  #restUntilMs = -Infinity;
+  /** The number of rounds since the start. */
+  rounds = 0;
+  failedRounds = 0;
+  /** Rounds that failed because a fence was too short. */
+  endedFences = 0;
+  /** Rounds that were repeated with the primary partitions of transactions. */
+  repeatedRounds = 0;
+
+  constructor(options: ReadTimestampsOptions) {
+    this.#options = options;
+    this.#clock = options.clock;
+    this.#rounds = new SharedRounds(options.clock, (partitions, onFenced) => this.#round(partitions, onFenced, false));
+    this.#complete = new Float64Array(options.host.groups.length);
+    this.#completeIndex = new Float64Array(options.host.groups.length);
+    this.#missed = new Float64Array(options.host.groups.length);
+  }
+
+  /**
+   * Chooses a read timestamp between the begin and the end of this call, and pins it until the
+   * caller releases it. Rejects with `unavailable` after the request timeout.
+   */
+  take(partitions: readonly number[]): Promise<PinnedTimestamp> {
+    return this.#untilDeadline(async (attempt) => {
+      const { engine } = this.#options;
+      // Throws if one of the partitions has no leader. Readers of other partitions are not
+      // affected.
+      const leaders = this.#leaders(partitions);
+      const round = attempt === 0 ? this.#rounds.join(partitions) : this.#again(leaders, partitions);
+      const { revision, indexes } = await round;
+      if (revision < engine.historyFloor) throw overtaken();
+      const pin = engine.pinRevision(revision);
+      try {
+        const complete = await this.#bringHere(partitions, indexes, revision);
+        return { revision, release: () => pin.release(), indexes: complete };
+      } catch (error) {
+        pin.release();
+        throw error;
+      }
+    });
+  }
+
+  /**
+   * Resolves when a read of these partitions at `revision` shows the same now and later. The caller
+   * has pinned `revision`, which lies in the past.
+   */
+  async closeTimestamp(revision: Revision, partitions: readonly number[]): Promise<CompleteIndexes> {
+    const isKnown = partitions.every((partition) => this.#isComplete(partition, revision));
+    if (isKnown || bugPlanted('cluster-past-without-round')) return this.#completeIndexes(partitions);
+    return this.#untilDeadline(async () => {
+      const indexes = new Map<number, number>();
+      const request = { ...NO_FIELDS, step: 'close', revision } as const;
+      await this.#callLeaders(partitions, request, FENCE_MS + RESPONSE_MS, (nodeId, led, response) =>
+        addIndexes(indexes, nodeId, led, response),
+      );
+      return this.#bringHere(partitions, indexes, revision);
+    });
+  }
+
+  /** Checks the replica here if it is read, otherwise those on other nodes. */
+  #isComplete(partition: number, revision: Revision): boolean {
+    const isRead = this.#options.host.groups[partition]!.isCurrent;
+    return (isRead ? this.completeUpTo(partition) : this.#complete[partition]!) >= revision;
+  }
+
+  /**
+   * The replica here has everything that will ever be at or below this revision in the partition.
+   */
+  completeUpTo(partition: number): Revision {
+    // The replica here may be new, or it has not applied the index that other nodes have.
+    const { appliedIndex } = this.#options.host.groups[partition]!;
+    return appliedIndex < this.#completeIndex[partition]! ? 0 : this.#complete[partition]!;
+  }
+
+  /**
+   * Serves a read at `now` that met a version that expired at `expiry`. Resolves when every write
+   * from before the expiry is decided and applied here. Otherwise an uncommitted one could take
+   * effect after the answer "absent". Reads that come at the same time share one call.
+   */
+  complete(partition: number, expiry: Revision, now: Revision): Promise<void> {
+    const coming = this.#completing.get(partition);
+    if (coming !== undefined && coming.upTo >= expiry) return coming.done;
+    const over = (): void => {
+      if (this.#completing.get(partition) === completing) this.#completing.delete(partition);
+    };
+    const { host } = this.#options;
+    const done = this.closeTimestamp(now, [partition]).then(async (indexes) => {
+      // The read looks again on this node, so its replica must have applied it.
+      await host.whenReached(host.groups[partition]!, indexes.get(partition)!);
+    });
+    const completing = { upTo: now, done: done.finally(over) };
+    this.#completing.set(partition, completing);
+    return completing.done;
+  }
+
+  /** The latest clock of this node and of the nodes that lead these partitions. */
+  async latestClock(partitions: readonly number[]): Promise<Revision> {
+    return this.#untilDeadline(async () => {
+      let latest = this.#options.host.now();
+      const request = { ...NO_FIELDS, step: 'now' } as const;
+      await this.#callLeaders(partitions, request, FENCE_MS + RESPONSE_MS, (_nodeId, _led, { revision }) => {
+        latest = Math.max(latest, revision);
+      });
+      return latest;
+    });
+  }
+
+  /**
+   * The first attempt may have failed because of a leader that this read does not need. So only
+   * reads that need the same leaders share the next ones.
+   */
+  async #again(leaders: ReadonlyMap<string, unknown>, partitions: readonly number[]): Promise<Confirmed> {
+    const key = [...leaders.keys()].sort((a, b) => (a < b ? -1 : 1)).join(' ');
+    let rounds = this.#roundsAgain.get(key);
+    if (rounds === undefined) {
+      rounds = new SharedRounds(this.#clock, (all, onFenced) => this.#round(all, onFenced, true));
+      this.#roundsAgain.set(key, rounds);
+    }
+    try {
+      return await rounds.join(partitions);
+    } finally {
+      if (rounds.isIdle && this.#roundsAgain.get(key) === rounds) this.#roundsAgain.delete(key);
+    }
+  }
+
+  async #round(partitions: readonly number[], onFenced: () => void, isAgain: boolean): Promise<Confirmed> {
+    const { host, engine } = this.#options;
+    if (isAgain || this.#fenceMs > FENCE_MS) {
+      // Without a fence, so that writes elsewhere don't wait for a leader that is silent or can't
+      // commit.
+      await this.#callLeaders(partitions, { ...NO_FIELDS, step: 'close', revision: host.now() }, SETTLE_MS, () => {});
+    }
+    const restMs = this.#restUntilMs - this.#clock.monotonicMs();
+    if (restMs > 0) await sleep(this.#clock, restMs);
+    const from = Math.max(host.now(), engine.historyFloor);
+    const fenceMs = this.#fenceMs;
+    const holdMs = fenceMs + this.#travelMs;
+    const pin = engine.pinRevision(from);
+    this.rounds++;
+    try {
+      const run = (fenced: readonly number[]): Promise<Confirmed> =>
+        new TimestampRound({
+          leaders: this.#leaders(fenced),
+          from,
+          holdMs,
+          timeoutMs: fenceMs + RESPONSE_MS,
+          call: (nodeId, request, timeoutMs) => this.#call(nodeId, request, timeoutMs),
+          onFenced,
+        }).run();
+      const confirmed = await this.#withPrimaries(partitions, run);
+      this.#fenceMs = Math.max(FENCE_MS, fenceMs / 2);
+      return confirmed;
+    } catch (error) {
+      this.failedRounds++;
+      if (error instanceof CairnError && error.code === FENCE_ENDED) {
+        this.endedFences++;
+        this.#fenceMs = Math.max(this.#fenceMs, Math.min(2 * fenceMs, MAX_FENCE_MS));
+        this.#restUntilMs = this.#clock.monotonicMs() + holdMs;
+      }
+      throw error;
+    } finally {
+      // By then the reads that share the round have pinned its timestamp.
+      this.#clock.defer(() => pin.release());
+    }
+  }
+
+  /**
+   * Whether an intent counts is decided in the primary partition of its transaction. So those
+   * partitions need a fence too, and the round is repeated if one had none (rule
+   * instants-hold-homes).
+   */
+  async #withPrimaries(
+    partitions: readonly number[],
+    run: (fenced: readonly number[]) => Promise<Confirmed>,
+  ): Promise<Confirmed> {
+    let fenced = partitions;
+    for (;;) {
+      const confirmed = await run(fenced);
+      const missing = [...confirmed.homes].filter((primary) => !confirmed.indexes.has(primary));
+      if (missing.length === 0) return confirmed;
+      this.repeatedRounds++;
+      fenced = [...fenced, ...missing];
+    }
+  }
+
+  /**
+   * Waits until the replicas here have applied these indexes, but at most `patienceMs`: other nodes
+   * have the data too.
+   */
+  async #bringHere(
+    partitions: readonly number[],
+    indexes: ReadonlyMap<number, number>,
+    revision: Revision,
+  ): Promise<CompleteIndexes> {
+    const { groups } = this.#options.host;
+    const here = partitions.filter((partition) => {
+      const { isCurrent, appliedIndex } = groups[partition]!;
+      return isCurrent && appliedIndex >= this.#missed[partition]!;
+    });
+    const needed = bugPlanted('cluster-scan-before-applied') ? () => 0 : (partition: number) => indexes.get(partition)!;
+    const reached = allReached(
+      this.#options,
+      here.map((partition) => groups[partition]!),
+      here.map(needed),
+      revision,
+      this.#options.replicaTimeoutMs ?? Infinity,
+    );
+    // Mostly there is nothing to wait for.
+    if (reached !== null) {
+      await reached.catch((error: unknown) => {
+        if (!(error instanceof CairnError) || error.code !== IS_BEHIND) throw error;
+        for (const partition of here) {
+          const index = needed(partition);
+          if (groups[partition]!.appliedIndex < index) this.#missed[partition] = index;
+        }
+      });
+    }
+    for (const partition of partitions) {
+      if (this.#complete[partition]! >= revision) continue;
+      this.#complete[partition] = revision;
+      this.#completeIndex[partition] = needed(partition);
+    }
+    return this.#completeIndexes(partitions);
+  }
+
+  #completeIndexes(partitions: readonly number[]): CompleteIndexes {
+    return new Map(partitions.map((partition) => [partition, this.#completeIndex[partition]!]));
+  }
+
+  // --- Requests to the leaders.
+
+  #leaders(partitions: readonly number[]): ReadonlyMap<string, readonly number[]> {
+    const { host } = this.#options;
+    return groupBy(partitions, (partition) => {
+      const group = host.groups[partition]!;
+      const nodeId = host.leaderOf(group);
+      if (nodeId === null) throw host.notServing(group);
+      return nodeId;
+    });
+  }
+
+  async #callLeaders(
+    partitions: readonly number[],
+    request: TimestampRequest,
+    timeoutMs: number,
+    onResponse: (nodeId: string, led: readonly number[], response: TimestampResponse) => void,
+  ): Promise<void> {
+    await Promise.all(
+      Array.from(this.#leaders(partitions), async ([nodeId, led]) => {
+        const response = await this.#call(nodeId, { ...request, partitions: led }, timeoutMs);
+        onResponse(nodeId, led, response);
+      }),
+    );
+  }
+
+  get #travelMs(): number {
+    return bugPlanted('latency-fence-too-short') ? 0 : ROUND_TRIPS * this.#options.roundTrips.longestMs;
+  }
+
+  #call(nodeId: string, request: TimestampRequest, workMs: number): Promise<TimestampResponse> {
+    const { nodeId: self, fences, ask } = this.#options;
+    const timeoutMs = workMs + this.#travelMs;
+    failpoint('cluster-instant-asked');
+    const response = nodeId === self ? fences.handle(request) : ask(nodeId, request, timeoutMs).catch(lost);
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.setTimer(timeoutMs, () =>
+        reject(new CairnError('unavailable', `node "${nodeId}" did not respond to a scan within ${timeoutMs} ms`)),
+      );
+      response.finally(() => timer.cancel()).then(resolve, reject);
+    });
+  }
+
+  /** Repeats `work` after random pauses until the request timeout. */
+  async #untilDeadline<T>(work: (attempt: number) => Promise<T>): Promise<T> {
+    const { random, requestTimeoutMs } = this.#options;
+    const deadlineMs = this.#clock.monotonicMs() + requestTimeoutMs;
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await work(attempt);
+      } catch (error) {
+        // A node of another version would respond the same again.
+        if (!(error instanceof CairnError) || error.code === 'protocol_error') throw error;
+        this.#options.directory.hurry();
+        const maxMs = Math.min(LAST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(attempt, 10));
+        const pauseMs = 1 + (random.uint32() / 2 ** 32) * maxMs;
+        if (this.#clock.monotonicMs() + pauseMs >= deadlineMs) {
+          const text = `could not read several partitions at one read timestamp within ${requestTimeoutMs} ms: ${error.message}`;
+          throw new CairnError('unavailable', text, { cause: error });
+        }
+        await sleep(this.#clock, pauseMs);
+      }
+    }
+  }
+}
+
+/**
+ * A lost request and an ended fence share one error code. Only the leader may report an ended
+ * fence, so a lost request becomes `unavailable`.
+ */
+function lost(error: unknown): never {
+  if (!(error instanceof CairnError) || error.extra?.['outcome'] !== 'unknown') throw error;
+  throw new CairnError('unavailable', error.message, { cause: error });
+}

@@ -1,0 +1,141 @@
+import { AssertionFailure } from '../../../base/assert.js';
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Revision } from '../../../base/times.js';
+import {
+  decodeTimestampResponse,
+  decodeTimestampRequest,
+  encodeTimestampResponse,
+  encodeTimestampRequest,
+  type TimestampResponse,
+  type TimestampRequest,
+} from '../../../encoding/codec/timestamp-protocol.js';
+import { peerWire } from '../../../encoding/codec/peer-protocol.js';
+import type { Rpc } from '../../../replication/peers/rpc.js';
+
+/** The code of the error when a fence has ended by itself before it was confirmed. */
+export const FENCE_ENDED = 'deadline_exceeded';
+
+export const TIMESTAMP: Rpc<TimestampRequest, TimestampResponse> = {
+  number: peerWire.Rpc.INSTANT,
+  request: { encode: encodeTimestampRequest, decode: decodeTimestampRequest },
+  response: { encode: encodeTimestampResponse, decode: decodeTimestampResponse },
+};
+
+/** Calls the leaders on a node, which may be this one. Rejects with a CairnError. */
+export type CallNode = (nodeId: string, request: TimestampRequest, timeoutMs: number) => Promise<TimestampResponse>;
+
+export interface TimestampRoundOptions {
+  /** The partitions to read, by the node that leads them. */
+  readonly leaders: ReadonlyMap<string, readonly number[]>;
+  /** This node's clock. */
+  readonly from: Revision;
+  /** Fences end by themselves after this time. */
+  readonly holdMs: number;
+  /** Each response must arrive within this time. */
+  readonly timeoutMs: number;
+  readonly call: CallNode;
+  /** All leaders have a fence. Later reads can't join, as they may have seen something newer. */
+  readonly onFenced: () => void;
+}
+
+export interface Confirmed {
+  /** At some moment of the round, exactly the entries at or below this were committed. */
+  readonly revision: Revision;
+  /** By partition: the log index at which a replica has all these entries. */
+  readonly indexes: ReadonlyMap<number, number>;
+  /** The primary partitions of transactions with intents in these partitions. */
+  readonly homes: ReadonlySet<number>;
+}
+
+interface FencedNode {
+  readonly nodeId: string;
+  readonly partitions: readonly number[];
+  readonly hold: number;
+  readonly revision: Revision;
+  readonly settled: boolean;
+}
+
+/**
+ * One attempt to find a read timestamp: fence, advance if the leaders' responses differ, confirm.
+ * Any failure ends the attempt and its fences, so that writes don't wait longer.
+ */
+export class TimestampRound {
+  readonly #options: TimestampRoundOptions;
+  #failed = false;
+  readonly #fenced: FencedNode[] = [];
+  readonly #primaries = new Set<number>();
+
+  constructor(options: TimestampRoundOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<Confirmed> {
+    try {
+      const { leaders, onFenced } = this.#options;
+      await Promise.all(Array.from(leaders, ([nodeId, partitions]) => this.#fence(nodeId, partitions)));
+      const revision = this.#highest();
+      await Promise.all(this.#fenced.map((node) => this.#advance(node, revision)));
+      onFenced();
+      const indexes = new Map<number, number>();
+      await Promise.all(this.#fenced.map((node) => this.#confirm(node, indexes)));
+      return { revision, indexes, homes: this.#primaries };
+    } catch (error) {
+      this.#failed = true;
+      for (const node of this.#fenced) this.#release(node);
+      throw error;
+    }
+  }
+
+  async #fence(nodeId: string, partitions: readonly number[]): Promise<void> {
+    const { from, holdMs } = this.#options;
+    const { hold, revision, settled } = await this.#call(nodeId, { step: 'fence', revision: from, holdMs, partitions });
+    const node = { nodeId, partitions, hold, revision, settled };
+    if (this.#failed) this.#release(node);
+    else this.#fenced.push(node);
+  }
+
+  #highest(): Revision {
+    if (bugPlanted('cluster-instant-of-one-node')) return this.#fenced[0]!.revision;
+    return this.#fenced.reduce((highest, { revision }) => Math.max(highest, revision), 0);
+  }
+
+  async #advance({ nodeId, hold, revision: fencedAt, settled }: FencedNode, revision: Revision): Promise<void> {
+    if (fencedAt < revision || !settled) await this.#call(nodeId, { step: 'advance', hold, revision });
+  }
+
+  async #confirm({ nodeId, partitions, hold }: FencedNode, indexes: Map<number, number>): Promise<void> {
+    const response = await this.#call(nodeId, { step: 'confirm', hold });
+    addIndexes(indexes, nodeId, partitions, response);
+    for (const home of response.homes) this.#primaries.add(home);
+  }
+
+  #release({ nodeId, hold }: FencedNode): void {
+    this.#call(nodeId, { step: 'release', hold }).catch((error: unknown) => {
+      if (error instanceof AssertionFailure) throw error;
+    });
+  }
+
+  #call(
+    nodeId: string,
+    fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>,
+  ): Promise<TimestampResponse> {
+    return this.#options.call(nodeId, { ...NO_FIELDS, ...fields }, this.#options.timeoutMs);
+  }
+}
+
+export const NO_FIELDS = { revision: 0, hold: 0, holdMs: 0, partitions: [] } as const;
+
+/** Adds the indexes of a response to `confirm` or `close`. */
+export function addIndexes(
+  indexes: Map<number, number>,
+  nodeId: string,
+  partitions: readonly number[],
+  response: TimestampResponse,
+): void {
+  if (response.indexes.length !== partitions.length) {
+    const found = `expected the indexes of ${partitions.length} partitions from ${nodeId}, found ${response.indexes.length}`;
+    throw new CairnError('protocol_error', found);
+  }
+  partitions.forEach((partition, i) => indexes.set(partition, response.indexes[i]!));
+}

@@ -1,0 +1,79 @@
+import { equalRanges } from '../../base/bytes.js';
+import { CairnError, type Violation } from '../../base/errors.js';
+import { JsonText } from '../../encoding/json/json-text.js';
+import { MAX_VIOLATIONS } from '../../encoding/json/schema/check-run.js';
+import { compileSchema } from '../../encoding/json/schema/compile.js';
+import type { Schema } from '../../encoding/json/schema/schema.js';
+import type { ValueToStore } from '../commands/state.js';
+import type { PrefixSchema } from './schema-set.js';
+
+/** Longer values are checked in a worker. */
+const MAX_BYTES_HERE = 256 << 10;
+
+/** A schema of the set, ready to check values. */
+export class PrefixRule {
+  readonly source: PrefixSchema;
+  readonly #prefix: Uint8Array;
+  #schema: Schema | null = null;
+
+  constructor(source: PrefixSchema) {
+    this.source = source;
+    this.#prefix = Buffer.from(source.prefix);
+  }
+
+  get prefixBytes(): number {
+    return this.#prefix.length;
+  }
+
+  covers(key: Uint8Array): boolean {
+    const { length } = this.#prefix;
+    return key.length >= length && equalRanges(key, 0, this.#prefix, 0, length);
+  }
+
+  /** `violations` null: a worker must check the value (`checkValues`). */
+  check(
+    { value, contentType }: ValueToStore,
+    mostSteps: number,
+  ): { violations: readonly Violation[] | null; steps: number } {
+    if (contentType !== '') {
+      return { violations: [{ path: '', message: `expected JSON, found ${contentType}` }], steps: 1 };
+    }
+    if (value.length > MAX_BYTES_HERE || mostSteps <= 0) return { violations: null, steps: 0 };
+    try {
+      // Compiled at the first write, so that a start does not take longer.
+      this.#schema ??= compileSchema(Buffer.from(this.source.schema));
+    } catch (error) {
+      // The worker will say so.
+      if (error instanceof CairnError) return { violations: null, steps: 0 };
+      throw error;
+    }
+    return this.#schema.check(new JsonText(value), mostSteps);
+  }
+}
+
+/** The rule that counts for a key, or null. `rules` begins with the longest prefix. */
+export function ruleFor(rules: readonly PrefixRule[], key: Uint8Array): PrefixRule | null {
+  for (const rule of rules) if (rule.covers(key)) return rule;
+  return null;
+}
+
+/** Takes unchanged rules from `known`, as they are compiled. */
+export function rulesOf(schemas: readonly PrefixSchema[], known: readonly PrefixRule[] = []): PrefixRule[] {
+  const rules = schemas.map((each) => known.find(({ source }) => isSame(source, each)) ?? new PrefixRule(each));
+  return rules.sort((a, b) => b.prefixBytes - a.prefixBytes);
+}
+
+/** A mirror may get one version from two sources, so the version alone proves nothing. */
+function isSame(a: PrefixSchema, b: PrefixSchema): boolean {
+  return a.prefix === b.prefix && a.version === b.version && a.mode === b.mode && a.schema === b.schema;
+}
+
+/** The error of a write whose value does not fit. `count`: of all violations that are known. */
+export function violationError(prefix: string, violations: readonly Violation[], count: number): CairnError {
+  const [{ path, message }] = violations as [Violation];
+  const where = path === '' ? 'the value' : path;
+  const more = count > 1 ? `; and ${count < MAX_VIOLATIONS ? '' : 'at least '}${count - 1} more` : '';
+  return new CairnError('schema_violation', `schema of ${JSON.stringify(prefix)}: ${where}: ${message}${more}`, {
+    extra: { prefix, violations },
+  });
+}

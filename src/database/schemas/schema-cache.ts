@@ -1,0 +1,123 @@
+import { CairnError, CorruptionError, type Violation } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import { CLUSTER_DATA } from '../../storage/lsm/row-key.js';
+import type { Clock } from '../../ports/clock.js';
+import { IndexSet } from '../commands/index-set.js';
+import { systemKey, type Key } from '../commands/key.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
+import { NOT_BEGUN, writeProgress } from './index-progress.js';
+import type { LongChecks } from './long-checks.js';
+import { loggedViolation } from './logged-violation.js';
+import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
+import type { SchemaSet } from './schema-set.js';
+
+/** A row in each partition has the epoch of the schemas that check its writes, in digits. */
+const NAME = Buffer.from('schemas');
+export const ADOPTED: Key = systemKey(NAME);
+/** Values that do not fit are logged at most so often. */
+const LOG_EVERY_MS = 1000;
+
+export interface SchemaCacheOptions {
+  readonly longChecks: LongChecks;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
+}
+
+/**
+ * The newest schemas and indexes that this node knows, and which epoch each partition that it leads
+ * has adopted (rule schemas-never-go-back).
+ */
+export class SchemaCache {
+  /** 0: this node knows of no schemas. */
+  epoch = 0;
+  indexes = new IndexSet();
+  /** The cluster has an index, or had one. Until then no partition has index rows. */
+  hasHadIndexes = false;
+  /** Called when this node has a newer set. */
+  onChanged: () => void = () => undefined;
+  readonly longChecks: LongChecks;
+  /** Values that were stored although they do not fit. */
+  warnings = 0;
+  readonly #options: SchemaCacheOptions;
+  /** The epoch that each partition has adopted. An entry is valid during its term. */
+  readonly #adopted: { readonly term: number; readonly epoch: number }[] = [];
+  #rules: readonly PrefixRule[] = [];
+  #loggedMs = -Infinity;
+
+  constructor(options: SchemaCacheOptions) {
+    this.#options = options;
+    this.longChecks = options.longChecks;
+  }
+
+  changed({ epoch, schemas, indexes }: SchemaSet): void {
+    this.epoch = epoch;
+    this.#rules = rulesOf(schemas, this.#rules);
+    this.indexes = new IndexSet(indexes, this.indexes);
+    this.hasHadIndexes = indexes !== undefined;
+    this.onChanged();
+  }
+
+  /** The schema for the values of a key, or null. */
+  ruleFor(key: Uint8Array): PrefixRule | null {
+    return this.#rules.length === 0 ? null : ruleFor(this.#rules, key);
+  }
+
+  /** Why this node can't check writes of the partition now, or null. */
+  refusal(group: Group, state: State): CairnError | NeedsFetch | null {
+    const { partition, raft } = group;
+    let adopted = this.#adopted[partition];
+    if (adopted?.term !== raft.term) {
+      const version = state.read(ADOPTED, CLUSTER_DATA);
+      if (version === NOT_HERE) return 'needs-fetch';
+      adopted = { term: raft.term, epoch: version === null ? 0 : epochOf(version) };
+      this.#adopted[partition] = adopted;
+    }
+    if (adopted.epoch <= this.epoch || bugPlanted('schema-leader-behind')) return null;
+    return new CairnError('not_ready', `the schemas of partition ${partition} are being read`);
+  }
+
+  isBehind({ partition }: Group): boolean {
+    return this.#adopted[partition]!.epoch < this.epoch;
+  }
+
+  /**
+   * Adds to an entry that it was written with a newer set than those before. Each new index gets its
+   * progress row, so that no index has rows which a removal would not find.
+   */
+  adopt({ partition }: Group, rows: RowWriter): void {
+    for (const { id } of this.indexes.all) {
+      if (id > this.#adopted[partition]!.epoch) writeProgress(rows, id, partition, NOT_BEGUN);
+    }
+    if (!bugPlanted('schema-adoption-unwritten')) {
+      rows.put(CLUSTER_DATA, ADOPTED, Buffer.from(String(this.epoch)), 0, '');
+    }
+  }
+
+  /** The entry is in the log. */
+  adopted({ partition, raft }: Group): void {
+    this.#adopted[partition] = { term: raft.term, epoch: this.epoch };
+  }
+
+  /**
+   * A value was stored although it does not fit: its schema only warns. The log gets neither key
+   * nor value.
+   */
+  warn({ source: { prefix, schema } }: PrefixRule, [first]: readonly Violation[]): void {
+    this.warnings++;
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - this.#loggedMs < LOG_EVERY_MS) return;
+    this.#loggedMs = nowMs;
+    const fields = { prefix, ...loggedViolation(first!, schema), warnings: this.warnings };
+    this.#options.logger.warn(fields, 'a value does not fit its schema, which only warns');
+  }
+}
+
+/** Decodes the row ADOPTED. */
+export function epochOf(version: Version): number {
+  const text = Buffer.from(payloadOf(version)).toString();
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw new CorruptionError('schemas', 'an epoch', text.slice(0, 40));
+}

@@ -1,0 +1,102 @@
+import { CairnError } from '../../base/errors.js';
+import type { IndexDefinition } from '../commands/index-rows.js';
+import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
+import { isIndexDefinition, withDefinition, type NewIndex } from './index-definitions.js';
+
+/** `warn`: values that do not fit are stored, and counted. */
+export const SCHEMA_MODES = ['enforce', 'warn'] as const;
+export type SchemaMode = (typeof SCHEMA_MODES)[number];
+
+/**
+ * The schema for the values under a prefix. Of several prefixes of a key the longest one counts.
+ */
+export interface PrefixSchema {
+  readonly prefix: string;
+  /** The epoch of the set in which it changed last. */
+  readonly version: number;
+  readonly mode: SchemaMode;
+  /** JSON text. */
+  readonly schema: string;
+}
+
+/** All schemas and indexes of the cluster, a cluster setting. */
+export interface SchemaSet {
+  /** Rises with each change. */
+  readonly epoch: number;
+  /** The schemas are sorted by prefix. */
+  readonly schemas: readonly PrefixSchema[];
+  /** They are sorted by name. The member is absent until the first index is created. */
+  readonly indexes?: readonly IndexDefinition[];
+}
+
+export const MAX_PREFIX_BYTES = 1024;
+const MAX_SCHEMAS = 256;
+/** The size limit of all schemas together. Every node keeps them in memory. */
+const MAX_SET_BYTES = 1 << 20;
+const NO_SCHEMAS: SchemaSet = { epoch: 0, schemas: [] };
+
+export function schemaOf(set: SchemaSet | null, prefix: string): PrefixSchema | undefined {
+  return set?.schemas.find((each) => each.prefix === prefix);
+}
+
+/** Returns null if nothing changes. Throws `too_large`. */
+export function withSchema(set: SchemaSet | null, wanted: Omit<PrefixSchema, 'version'>): SchemaSet | null {
+  const { epoch, schemas } = set ?? NO_SCHEMAS;
+  const known = schemaOf(set, wanted.prefix);
+  if (known?.mode === wanted.mode && known.schema === wanted.schema) return null;
+  const { prefix, mode, schema } = wanted;
+  const others = schemas.filter((each) => each !== known);
+  const next = [...others, { prefix, version: epoch + 1, mode, schema }];
+  const bytes = next.reduce((sum, each) => sum + Buffer.byteLength(each.schema), 0);
+  if (next.length > MAX_SCHEMAS || bytes > MAX_SET_BYTES) {
+    const expected = `expected at most ${MAX_SCHEMAS} schemas with ${MAX_SET_BYTES} bytes`;
+    throw new CairnError('too_large', `${expected}, found ${next.length} with ${bytes}`);
+  }
+  return { ...set, epoch: epoch + 1, schemas: next.sort((a, b) => (a.prefix < b.prefix ? -1 : 1)) };
+}
+
+/** Returns null if there is no schema for the prefix. */
+export function withoutSchema(set: SchemaSet | null, prefix: string): SchemaSet | null {
+  const known = schemaOf(set, prefix);
+  if (set === null || known === undefined) return null;
+  return { ...set, epoch: set.epoch + 1, schemas: set.schemas.filter((each) => each !== known) };
+}
+
+export function indexNamed(set: SchemaSet | null, name: string): IndexDefinition | undefined {
+  return set?.indexes?.find((each) => each.name === name);
+}
+
+/** Returns null if the set has this index. Throws `index_refused` and `too_large`. */
+export function withIndex(set: SchemaSet | null, wanted: NewIndex): SchemaSet | null {
+  const before = set ?? NO_SCHEMAS;
+  const epoch = before.epoch + 1;
+  const indexes = withDefinition(before.indexes ?? [], { ...wanted, id: epoch });
+  return indexes === null ? null : { ...before, epoch, indexes };
+}
+
+/** Returns null if no index has this id. */
+export function withoutIndex(set: SchemaSet | null, id: number): SchemaSet | null {
+  if (set?.indexes?.some((each) => each.id === id) !== true) return null;
+  return { ...set, epoch: set.epoch + 1, indexes: set.indexes.filter((each) => each.id !== id) };
+}
+
+export const SCHEMA_SET: SettingDefinition<SchemaSet> = defineSetting({
+  name: 'schemas',
+  expected: 'an epoch and a list of schemas',
+  isValid: ({ schemas, indexes = [] }) =>
+    schemas.every((each) => isPrefixSchema(each) && Number.isSafeInteger(each.version)) &&
+    indexes.every(isIndexDefinition),
+  mirrorRefuses: 'a change of schemas or indexes',
+  // A restore sets schemas one by one, in step with the values that they check, and indexes last.
+  backup: { members: (set) => backupMembers(set ?? NO_SCHEMAS) },
+});
+
+function backupMembers({ schemas, indexes = [] }: SchemaSet): object {
+  const members = { schemas: schemas.map(({ prefix, mode, schema }) => ({ prefix, mode, schema })) };
+  if (indexes.length === 0) return members;
+  return { ...members, indexes: indexes.map(({ name, prefix, fields }) => ({ name, prefix, fields })) };
+}
+
+export function isPrefixSchema({ prefix, mode, schema }: Omit<PrefixSchema, 'version'>): boolean {
+  return typeof prefix === 'string' && typeof schema === 'string' && SCHEMA_MODES.includes(mode);
+}

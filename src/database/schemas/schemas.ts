@@ -1,0 +1,167 @@
+// A JSON Schema must hold in all partitions from one revision on, without a pause of writes. The
+// schemas are one cluster setting, which nodes apply at different times. So after the
+// compare-and-swap a barrier asks each partition to commit an entry that adopts the new epoch.
+// Later leaders read that row, and take no writes until they know the epoch (rule
+// schemas-never-go-back).
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { barrier } from '../../replication/cluster/barrier.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { RpcEndpoint, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
+import type { Setting, Settings } from '../../replication/cluster/settings.js';
+import type { Executor } from '../../ports/executor.js';
+import type { Writer } from '../writes/writer.js';
+import { AdoptStep } from './adopt-step.js';
+import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
+import { LongChecks } from './long-checks.js';
+import { SchemaCache } from './schema-cache.js';
+import { rulesOf } from './prefix-rule.js';
+import { SCHEMAS, type SchemaResponse, type SchemaRequest } from './requests.js';
+import { SCHEMA_SET, withoutSchema, withSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
+import { Trial } from './trial.js';
+
+export interface SchemasOptions extends ClusterContext {
+  readonly setting: Setting<SchemaSet>;
+  readonly known: SchemaCache;
+  readonly writer: Writer;
+  readonly calls: LeaderCalls;
+  readonly executor: Executor<SchemaJobs>;
+}
+
+/** A change of the schemas, as far as it has come. */
+export interface SchemaChange {
+  /** The version of the schema that was set, or the epoch after a removal. */
+  readonly version: number;
+  /** Later writes are checked with the change. */
+  readonly revision: Revision;
+  /** Partitions that may not do so yet. They will, and `revision` counts for the others. */
+  readonly pending: readonly number[];
+}
+
+/** How long one partition may take to answer, before it is asked again. */
+const ASK_MS = 2_000;
+/** After this share of the request timeout, the response names the pending partitions. */
+const ADOPTION_SHARE = 0.7;
+
+/** Reads the schemas that this node has, and follows their changes. Writes need them first. */
+export async function openSchemaCache(
+  context: Pick<SchemasOptions, 'executor' | 'clock' | 'logger'> & { readonly settings: Settings },
+): Promise<Pick<SchemasOptions, 'setting' | 'known'>> {
+  const { executor, clock, logger, settings } = context;
+  const known = new SchemaCache({ longChecks: new LongChecks(executor, clock), clock, logger });
+  return { known, setting: await settings.open(SCHEMA_SET, (set) => known.changed(set)) };
+}
+
+/** Changes the schemas of the cluster ([how](README.md)). */
+export class Schemas {
+  readonly known: SchemaCache;
+  readonly #options: SchemasOptions;
+  readonly #endpoint: RpcEndpoint<SchemaRequest, SchemaResponse>;
+
+  constructor(options: SchemasOptions) {
+    this.known = options.known;
+    this.#options = options;
+    this.#endpoint = new RpcEndpoint(options, SCHEMAS, ASK_MS, (request) => this.handle(request));
+  }
+
+  /** The schemas and the indexes, as a linearizable read. */
+  latest(): Promise<SchemaSet | null> {
+    return this.#options.setting.read();
+  }
+
+  /** All schemas, as they are now. */
+  async list(): Promise<readonly PrefixSchema[]> {
+    return (await this.#options.setting.read())?.schemas ?? [];
+  }
+
+  /**
+   * Sets the schema of a prefix. `schema` is JSON text. Resolves when all partitions enforce it, or
+   * some can't be reached. It is safe to repeat. Rejects with `invalid_schema`.
+   */
+  async set(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
+    this.#options.setting.refuseOnMirror();
+    const { unchecked } = await this.#compile(wanted.schema);
+    const request = (epoch: number): SchemaRequest => ({ kind: 'set', ...wanted, epoch });
+    const { epoch = 0, version = 0 } = await this.#options.setting.submit(this.#endpoint, request);
+    return { ...(await this.#adoptAll(epoch)), version, unchecked };
+  }
+
+  /** Resolves as `set` does. `removed`: there was a schema. */
+  async remove(prefix: string): Promise<SchemaChange & { readonly removed: boolean }> {
+    this.#options.setting.refuseOnMirror();
+    const request = (epoch: number): SchemaRequest => ({ kind: 'remove', prefix, epoch });
+    const { epoch = 0, removed = false } = await this.#options.setting.submit(this.#endpoint, request);
+    // This also waits if there was no schema: a request whose response was lost may have removed
+    // it.
+    return { ...(await this.#adoptAll(epoch)), version: epoch, removed };
+  }
+
+  /** Rejects with `invalid_schema`. A worker does it, so that a long schema blocks nobody. */
+  #compile(schema: string): Promise<SchemaJobs['compileSchema']['output']> {
+    return this.#options.executor.run('compileSchema', { schema }, 'background');
+  }
+
+  /**
+   * Prepares a dry run, which finds the stored values that would not fit. Rejects with
+   * `invalid_schema`.
+   */
+  async trial(wanted: Omit<PrefixSchema, 'version'>): Promise<Trial> {
+    const { unchecked } = await this.#compile(wanted.schema);
+    const others = (await this.list()).filter(({ prefix }) => prefix !== wanted.prefix);
+    const rules = rulesOf([...others, { ...wanted, version: 0 }]);
+    const rule = rules.find(({ source }) => source.prefix === wanted.prefix)!;
+    return new Trial(rules, rule, unchecked, this.known.longChecks);
+  }
+
+  /** Answers another node, or this one. */
+  async handle(request: SchemaRequest): Promise<SchemaResponse> {
+    const { setting } = this.#options;
+    switch (request.kind) {
+      case 'set': {
+        const { prefix } = request;
+        const set = (await setting.compareAndSwap(request.epoch, (current) => withSchema(current, request)))!;
+        return { epoch: set.epoch, version: set.schemas.find((each) => each.prefix === prefix)!.version };
+      }
+      case 'remove': {
+        let removed = false;
+        const set = await setting.compareAndSwap(request.epoch, (current) => {
+          const next = withoutSchema(current, request.prefix);
+          removed = next !== null;
+          return next;
+        });
+        return { epoch: set?.epoch ?? 0, removed };
+      }
+      case 'adopt':
+        return { revision: await this.#adopt(request.partition, request.epoch) };
+    }
+  }
+
+  async #adoptAll(epoch: number): Promise<Omit<SchemaChange, 'version'>> {
+    const { host, clock, calls, requestTimeoutMs } = this.#options;
+    if (bugPlanted('schema-answered-early')) return { revision: host.now(), pending: [] };
+    const adopt = (partition: number, leftMs: number): Promise<SchemaResponse> => {
+      const deadlineMs = clock.monotonicMs() + Math.min(ASK_MS, leftMs);
+      return calls.ask(partition, SCHEMAS, { kind: 'adopt', partition, epoch }, (own) => this.handle(own), deadlineMs);
+    };
+    const partitions = host.groups.map(({ partition }) => partition);
+    const { confirmations, pending } = await barrier(clock, partitions, requestTimeoutMs * ADOPTION_SHARE, adopt);
+    return { revision: Math.max(0, ...confirmations.map(({ revision = 0 }) => revision)), pending };
+  }
+
+  #adopt(partition: number, epoch: number): Promise<Revision> {
+    const { host, writer } = this.#options;
+    const { known } = this;
+    if (host.groups[partition] === undefined) {
+      throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
+    }
+    if (known.epoch < epoch) throw new CairnError('not_ready', `this node has not heard of schemas ${epoch} yet`);
+    return new Promise((resolve, reject) => {
+      const refusal = writer.write(partition, new AdoptStep(), (outcome) => {
+        if (outcome instanceof CairnError) reject(outcome);
+        else resolve(outcome.revision);
+      });
+      if (refusal !== null) reject(refusal);
+    });
+  }
+}

@@ -1,0 +1,70 @@
+import { copyBytes } from '../../base/bytes.js';
+import type { Violation } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { ItemSource } from '../reads/scan.js';
+import { CheckedValues, type LongCheck, type LongChecks } from './long-checks.js';
+import { ruleFor, type PrefixRule } from './prefix-rule.js';
+
+/** A stored value that would not fit a schema. */
+export interface Misfit {
+  readonly key: Uint8Array;
+  readonly revision: Revision;
+  readonly violations: readonly Violation[];
+}
+
+/** Values that are read at once. Checking so many small ones takes some milliseconds. */
+const KEYS_AT_ONCE = 500;
+const BYTES_AT_ONCE = 1 << 20;
+const MAX_STEPS = 50_000;
+
+/** Tries a schema on what is stored. */
+export class Trial {
+  /** Values so far. */
+  checked = 0;
+  /** The keywords of the schema that are not checked. */
+  readonly unchecked: readonly string[];
+  readonly #rules: readonly PrefixRule[];
+  readonly #rule: PrefixRule;
+  readonly #longChecks: LongChecks;
+
+  /** `rules`: all that there would be, `rule` among them. */
+  constructor(rules: readonly PrefixRule[], rule: PrefixRule, unchecked: readonly string[], longChecks: LongChecks) {
+    this.unchecked = unchecked;
+    this.#rules = rules;
+    this.#rule = rule;
+    this.#longChecks = longChecks;
+  }
+
+  /** Checks the next values of a scan of the prefix. Resolves with those that do not fit. */
+  async next(scan: ItemSource): Promise<Misfit[]> {
+    const rule = this.#rule;
+    const found: (Omit<Misfit, 'violations'> & { violations: readonly Violation[] | LongCheck })[] = [];
+    const long: LongCheck[] = [];
+    let stepsLeft = MAX_STEPS;
+    await scan.read(KEYS_AT_ONCE, BYTES_AT_ONCE, ({ key, keyStart, keyLength, bytes, start, length, ...item }) => {
+      const own = key.subarray(keyStart, keyStart + keyLength);
+      // Another schema counts for a longer prefix.
+      if (ruleFor(this.#rules, own) !== rule) return;
+      this.checked++;
+      const value = bytes.subarray(start, start + length);
+      const { violations, steps } = rule.check({ value, contentType: item.contentType }, stepsLeft);
+      stepsLeft -= steps;
+      if (violations?.length === 0) return;
+      const check = violations ?? { rule, value: copyBytes(value) };
+      if (!isList(check)) long.push(check);
+      found.push({ key: copyBytes(own), revision: item.revision, violations: check });
+    });
+    const checked = new CheckedValues();
+    await this.#longChecks.run(long, checked, Infinity);
+    return found
+      .map(({ violations, ...misfit }) => ({
+        ...misfit,
+        violations: isList(violations) ? violations : checked.find(rule, violations.value)!,
+      }))
+      .filter(({ violations }) => violations.length > 0);
+  }
+}
+
+function isList(violations: readonly Violation[] | LongCheck): violations is readonly Violation[] {
+  return Array.isArray(violations);
+}

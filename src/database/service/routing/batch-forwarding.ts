@@ -1,0 +1,116 @@
+// The parts of a batch that another node leads travel in one call, as a call costs more than a part.
+// That node splits the batch again and answers for each operation. The call is made once: a part
+// that was certainly not executed then goes its own way through the router, like any other write.
+
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { decodeResponse } from '../../../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
+import { BATCH, batchAnswer, type Batch } from '../../commands/batch.js';
+import { encodeCommandFrame, outcomeOf } from '../../commands/command-codec.js';
+import type { CommandRoute } from '../../commands/command-spec.js';
+import type { Done, Outcome } from '../../commands/command.js';
+import { CALL, isPeerRefusal, ONLY_ID, unknownOutcome } from './routed-call.js';
+import { RoutedWrite } from './routed-write.js';
+import type { Router, RouterOptions } from './router.js';
+
+/** The parts of a larger batch are worth their calls, and other calls may pass between them. */
+const MAX_BATCH_BYTES = 1 << 20;
+
+export interface BatchForwardingOptions extends Pick<RouterOptions, 'map' | 'ask' | 'clock'> {
+  readonly router: Router;
+  /** Takes the parts that travel alone, or not at all. */
+  readonly route: CommandRoute;
+  /** Called for each other part. */
+  readonly onWrite: ((partition: number) => void) | undefined;
+}
+
+interface Part {
+  readonly partition: number;
+  readonly batch: Batch;
+  readonly done: Done;
+}
+
+export class BatchForwarding {
+  readonly #options: BatchForwardingOptions;
+
+  constructor(options: BatchForwardingOptions) {
+    this.#options = options;
+  }
+
+  write(batch: Batch, done: Done): void {
+    const { map, route } = this.#options;
+    if (BATCH.bytes(batch) > MAX_BATCH_BYTES) {
+      BATCH.submit(batch, route, done);
+      return;
+    }
+    const byNode = new Map<string, Part[]>();
+    const write: CommandRoute['write'] = (partition, command, partDone) => {
+      const leader = map.leaderOf(partition);
+      if (leader === null || leader.isLocal) {
+        route.write(partition, command, partDone);
+        return;
+      }
+      let parts = byNode.get(leader.nodeId);
+      if (parts === undefined) byNode.set(leader.nodeId, (parts = []));
+      parts.push({ partition, batch: command as Batch, done: partDone });
+    };
+    BATCH.submit(batch, { ...route, write }, done);
+    for (const [nodeId, parts] of byNode) {
+      const { partition, batch: only, done: onlyDone } = parts[0]!;
+      if (parts.length === 1) route.write(partition, only, onlyDone);
+      else void this.#forward(nodeId, batch.mayShare === true ? parts : parts.map(ownPart));
+    }
+  }
+
+  async #forward(nodeId: string, parts: readonly Part[]): Promise<void> {
+    const { router, onWrite } = this.#options;
+    const deadlineMs = router.deadlineMs();
+    for (const { partition } of parts) onWrite?.(partition);
+    const operations = parts.flatMap(({ batch }) => batch.operations);
+    const outcome = await this.#call(nodeId, { ...parts[0]!.batch, operations }, deadlineMs);
+    let next = 0;
+    for (const { partition, batch, done } of parts) {
+      const { length } = batch.operations;
+      const results =
+        outcome instanceof CairnError
+          ? batch.operations.map(() => outcome)
+          : outcome.results!.slice(next, next + length);
+      next += length;
+      // A refusal is that of the whole part.
+      const isRefused = results[0] instanceof CairnError && wasNotTaken(results[0], results[0] === outcome);
+      if (isRefused) router.resume(new RoutedWrite(partition, deadlineMs, batch, done));
+      else done(batchAnswer(results));
+    }
+  }
+
+  async #call(nodeId: string, batch: Batch, deadlineMs: number): Promise<Outcome> {
+    const { router, ask, clock } = this.#options;
+    let response: Uint8Array;
+    try {
+      response = await router.bounded(BATCH.bytes(batch), () => {
+        const request = encodeCommandFrame(ONLY_ID, batch).subarray(FRAME_HEADER_BYTES);
+        router.stats.forwardedCalls++;
+        return ask(CALL, nodeId, request, Math.max(1, deadlineMs - clock.monotonicMs()));
+      });
+    } catch (error) {
+      return errorOrThrow(error);
+    }
+    try {
+      const outcome = outcomeOf(batch, decodeResponse(response, 0, response.length));
+      return outcome ?? unknownOutcome('the leader gave an answer of another kind');
+    } catch (error) {
+      return unknownOutcome(`node ${nodeId} gave an unreadable answer (${String(error)})`);
+    }
+  }
+}
+
+function ownPart(part: Part): Part {
+  return { ...part, batch: BATCH.own(part.batch) };
+}
+
+/** Whether another attempt is safe and may help. `isOfCall`: the call as a whole has failed. */
+function wasNotTaken(error: CairnError, isOfCall: boolean): boolean {
+  if (error.extra?.['outcome'] === 'unknown') return bugPlanted('routing-unknown-retried');
+  return isPeerRefusal(error) || (isOfCall && error.code === 'unavailable');
+}

@@ -1,0 +1,103 @@
+import type { CairnError } from '../../../base/errors.js';
+import { rolesField, userField } from '../../../base/principal.js';
+import {
+  encodeRequestFrame,
+  type RequestFields,
+  type ResponseFields,
+} from '../../../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
+import type { Key } from '../../commands/key.js';
+import type { LocalService } from '../service.js';
+import type { ReadOptions } from '../../reads/scan.js';
+import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refused } from './routed-call.js';
+
+/** Describes one kind of read of a single key: how to run it here, and how to ask another node. */
+export interface KeyRead<Options, T> {
+  run(local: LocalService, key: Key, options: Options): Promise<T>;
+  encode(key: Uint8Array, options: Options): RequestFields;
+  /**
+   * Returns a copy of what another node has read, or undefined if the response has no such answer.
+   */
+  decode(response: ResponseFields, options: Options, underWayMs: number): T | undefined;
+}
+
+export type KeyReadOptions = Pick<ReadOptions, 'caller' | 'user' | 'consistency'>;
+
+/** The callbacks of a promise. */
+interface Settling<T> {
+  readonly resolve: (result: T) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * How long the first replica has to answer a stale read. Each further one has twice the time.
+ * Timeouts between nodes come up to 200 ms late.
+ */
+const FIRST_TIMEOUT_MS = 100;
+
+/** A read of one key. Every node with the key's partition can answer it. */
+export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
+  readonly isRead = true;
+  readonly needsLeader: boolean;
+  readonly bytes: number;
+  readonly #read: KeyRead<Options, T>;
+  readonly #key: Key;
+  readonly #options: Options;
+  readonly #settling: Settling<T>;
+
+  constructor(read: KeyRead<Options, T>, key: Key, options: Options, deadlineMs: number, settling: Settling<T>) {
+    super(key.partition, deadlineMs);
+    this.needsLeader = options.consistency !== 'stale';
+    this.bytes = key.bytes.length;
+    this.#read = read;
+    this.#key = key;
+    this.#options = options;
+    this.#settling = settling;
+  }
+
+  override get attemptTimeoutMs(): number {
+    return this.needsLeader ? Infinity : FIRST_TIMEOUT_MS * 2 ** this.attempts;
+  }
+
+  override get isWanted(): boolean {
+    return this.#options.caller?.isOpen !== false;
+  }
+
+  encode(): Uint8Array {
+    const { user } = this.#options;
+    const read = this.#read.encode(this.#key.bytes, this.#options);
+    const frame = encodeRequestFrame({ id: ONLY_ID, user: userField(user), roles: rolesField(user), ...read });
+    return frame.subarray(FRAME_HEADER_BYTES);
+  }
+
+  runLocal(local: LocalService, refused: Refused): void {
+    this.#read.run(local, this.#key, this.#options).then(
+      (result) => this.#end(result),
+      (error: CairnError) => {
+        if (isRefusal(error)) refused(error);
+        else this.fail(error);
+      },
+    );
+  }
+
+  answered(response: ResponseFields, underWayMs: number): CairnError | null {
+    const result = this.#read.decode(response, this.#options, underWayMs);
+    if (result !== undefined) {
+      this.#end(result);
+      return null;
+    }
+    const error = answerError(response.error);
+    // A read may be asked again, whatever became of the last attempt.
+    if (isPeerRefusal(error) || error.code === 'deadline_exceeded') return error;
+    this.fail(error);
+    return null;
+  }
+
+  protected endWith(error: CairnError): void {
+    this.#settling.reject(error);
+  }
+
+  #end(result: T): void {
+    if (this.ended()) this.#settling.resolve(result);
+  }
+}

@@ -1,0 +1,234 @@
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { xxHash32 } from '../../../base/hash.js';
+import { partitionOf } from '../../../base/placement.js';
+import { featureMissing, type Feature, type Features } from '../../../base/versions.js';
+import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
+import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
+import { BATCH, type Batch } from '../../commands/batch.js';
+import type { CommandRoute } from '../../commands/command-spec.js';
+import { commandBytes, ownCommand, specOf } from '../../commands/command-table.js';
+import type { Command, Done, KeyedCall } from '../../commands/command.js';
+import type { Key } from '../../commands/key.js';
+import type { AnyRequest } from '../../../encoding/json/query/request.js';
+import type { Queries } from '../../queries/queries.js';
+import type { QueryOptions } from '../../queries/query-options.js';
+import type {
+  MultiGetResult,
+  ReadOptions,
+  Scan,
+  ScanOptions,
+  VersionsOptions,
+  VersionsPage,
+} from '../../reads/scan.js';
+import type { Watch } from '../../watch/watch.js';
+import type { Watches, WatchOptions } from '../../watch/watches.js';
+import type { IdempotencyReservations } from '../../writes/idempotency/reservations.js';
+import { readTxn } from '../read-txn.js';
+import type { LocalService, NodeStatus, Readiness, Service } from '../service.js';
+import { BatchForwarding } from './batch-forwarding.js';
+import { GET, VERSIONS } from './key-reads.js';
+import { isRefusal } from './routed-call.js';
+import { RoutedRead, type KeyRead, type KeyReadOptions } from './routed-read.js';
+import { RoutedWrite } from './routed-write.js';
+import { Router, type RouterOptions } from './router.js';
+import { SharedEntries } from './shared-entries.js';
+
+export interface RoutedServiceOptions extends RouterOptions {
+  readonly features: Features;
+  /** Without it nobody can watch. */
+  readonly watches?: Pick<Watches, 'open'>;
+  /** Without it nobody can query. */
+  readonly queries?: Pick<Queries, 'run'>;
+  /** Without it an idempotency key is only known in the partitions of its request. */
+  readonly claims?: Pick<IdempotencyReservations, 'reserve' | 'reserveNow'>;
+  /** Opens ranges, queries and watches for clients without a user. */
+  readonly openStreams?: StreamGuard;
+  /** Called for each write of this node's clients; for a batch once for each partition. */
+  readonly onWrite?: (partition: number) => void;
+}
+
+/** Ranges, queries and watches may last longer than what allows them. */
+export interface StreamGuard {
+  openScan(open: () => Promise<Scan>): Promise<Scan>;
+  openWatch(open: () => Promise<Watch>): Promise<Watch>;
+  /** Why a query may not go on, or null. */
+  readonly refusal: () => CairnError | null;
+}
+
+/**
+ * The service of the whole cluster, on one node. Writes go to the leader of their partition, and
+ * reads are served here if this node has a replica. The `Router` finds the node.
+ */
+export class RoutedService implements Service {
+  readonly nodeId: string;
+  triedPartition = 0;
+  readonly #options: RoutedServiceOptions;
+  readonly #local: LocalService;
+  readonly #map: PartitionMap;
+  readonly #router: Router;
+  readonly #sharedEntries: SharedEntries;
+  readonly #batchForwarding: BatchForwarding;
+  readonly #route: CommandRoute = {
+    write: (partition, command, done) => this.#writePart(partition, command, done),
+    read: (txn, done) => {
+      const user = txn.user === undefined ? {} : { user: txn.user };
+      const reading = readTxn(txn, (keys, options) => this.multiGet(keys, { ...options, ...user }));
+      reading.then(done, (error: unknown) => done(errorOrThrow(error)));
+    },
+  };
+
+  constructor(options: RoutedServiceOptions) {
+    this.nodeId = options.local.nodeId;
+    this.#options = options;
+    this.#local = options.local;
+    this.#map = options.map;
+    this.#router = new Router(options);
+    const { map, ask, clock, onWrite } = options;
+    this.#batchForwarding = new BatchForwarding({ map, ask, clock, onWrite, router: this.#router, route: this.#route });
+    this.#sharedEntries = new SharedEntries({
+      clock,
+      append: (partition, batch, done) => this.#append(partition, batch, done),
+      write: (batch, done) => this.#writeBatch(batch, done),
+    });
+  }
+
+  get routing(): Router['stats'] {
+    return { ...this.#router.stats };
+  }
+
+  get partitionCount(): number {
+    return this.#local.partitionCount;
+  }
+
+  get found(): VersionView {
+    return this.#local.found;
+  }
+
+  tryGet(key: Uint8Array, start: number, length: number): 'found' | 'absent' | 'blocked' {
+    if (this.#map.isAlone) {
+      const outcome = this.#local.tryGet(key, start, length);
+      this.triedPartition = this.#local.triedPartition;
+      return outcome;
+    }
+    // With other nodes, each read of the latest state needs a round.
+    this.triedPartition = partitionOf(key, start, length, xxHash32(key, start, length), this.partitionCount);
+    return 'blocked';
+  }
+
+  get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    return this.#read(GET, key, options);
+  }
+
+  versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+    return this.#read(VERSIONS, key, options);
+  }
+
+  #read<O extends KeyReadOptions, T>(read: KeyRead<O, T>, key: Key, options: O): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#router.start(new RoutedRead(read, key, options, this.#router.deadlineMs(), { resolve, reject }));
+    });
+  }
+
+  write(command: Command, done: Done): void {
+    const spec = specOf(command);
+    const { feature } = spec;
+    if (feature !== undefined && !this.#options.features.has(feature)) this.#refuse(feature, done);
+    else if (command.retry?.by === 'key' && this.#options.claims?.reserveNow(command, command.retry) !== true) {
+      this.#reserveAndWrite(ownCommand(command), command.retry, done);
+    } else if (command.kind === 'batch') this.#sharedEntries.write(command, done);
+    else spec.submit(command, this.#route, done);
+  }
+
+  #refuse(feature: Feature, done: Done): void {
+    queueMicrotask(() => done(featureMissing(feature, 'this kind of request')));
+  }
+
+  #writeBatch(batch: Batch, done: Done): void {
+    if (this.#map.isAlone || !this.#options.features.has('batches-by-node')) BATCH.submit(batch, this.#route, done);
+    else this.#batchForwarding.write(batch, done);
+  }
+
+  #append(partition: number, batch: Batch, done: Done): boolean {
+    const { isAlone } = this.#map;
+    if (!isAlone && this.#map.leaderOf(partition)?.isLocal !== true) return false;
+    if (this.#local.writeNow(partition, batch, done) !== null) return false;
+    if (!isAlone) this.#options.onWrite?.(partition);
+    return true;
+  }
+
+  /** Both steps together have the time of one request. */
+  #reserveAndWrite(command: Command, retry: KeyedCall, done: Done): void {
+    const deadlineMs = this.#router.deadlineMs();
+    const write = (partition: number, part: Command, partDone: Done): void => {
+      if (!this.#map.isAlone) this.#options.onWrite?.(partition);
+      this.#router.resume(new RoutedWrite(partition, deadlineMs, part, partDone));
+    };
+    const reserve = async (): Promise<void> => this.#options.claims?.reserve(command, retry, deadlineMs);
+    this.#router.bounded(commandBytes(command), reserve).then(
+      () => specOf(command).submit(command, { ...this.#route, write }, done),
+      (error: unknown) => done(errorOrThrow(error)),
+    );
+  }
+
+  /** All keys of the command are in `partition`. */
+  #writePart(partition: number, command: Command, done: Done): void {
+    const { isAlone } = this.#map;
+    if (!isAlone) this.#options.onWrite?.(partition);
+    let refusal: CairnError | null = null;
+    // The hot path: a command that is taken in this step needs no copy (2 us, a twentieth of a
+    // put).
+    if (isAlone || this.#map.leaderOf(partition)?.isLocal === true) {
+      const taken = this.#local.writeNow(partition, command, done);
+      if (taken === null) return;
+      if (taken !== 'later') {
+        if (!isRefusal(taken)) {
+          queueMicrotask(() => done(taken));
+          return;
+        }
+        refusal = taken;
+      }
+    }
+    const call = new RoutedWrite(partition, this.#router.deadlineMs(), command, done);
+    if (refusal === null) this.#router.start(call);
+    else this.#router.refused(call, refusal, this.nodeId);
+  }
+
+  multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
+    let bytes = 0;
+    for (const { length } of keys) bytes += length;
+    return this.#router.bounded(bytes, () => this.#local.multiGet(keys, options));
+  }
+
+  openScan(options: ScanOptions): Promise<Scan> {
+    const open = (): Promise<Scan> =>
+      this.#router.bounded(options.startKey.length, () => this.#local.openScan(options));
+    return this.#guardOf(options)?.openScan(open) ?? open();
+  }
+
+  query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
+    const { queries } = this.#options;
+    if (queries === undefined) return Promise.reject(new CairnError('not_implemented', 'this node has no queries'));
+    const guard = this.#guardOf(options);
+    // A spread that adds a member takes V8's slow path.
+    return queries.run(request, guard === undefined ? options : Object.assign({}, options, { refusal: guard.refusal }));
+  }
+
+  async openWatch(options: WatchOptions): Promise<Watch> {
+    const { watches } = this.#options;
+    if (watches === undefined) throw new CairnError('not_implemented', 'this node has no watches');
+    const open = (): Promise<Watch> => watches.open(options);
+    return this.#guardOf(options)?.openWatch(open) ?? open();
+  }
+
+  #guardOf({ user }: ScanOptions | QueryOptions | WatchOptions): StreamGuard | undefined {
+    return user === undefined ? this.#options.openStreams : undefined;
+  }
+
+  readiness(): Readiness {
+    return this.#local.readiness();
+  }
+
+  status(): NodeStatus {
+    return this.#local.status();
+  }
+}

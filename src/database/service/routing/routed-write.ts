@@ -1,0 +1,53 @@
+import { CairnError } from '../../../base/errors.js';
+import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
+import { encodeCommandFrame, outcomeOf } from '../../commands/command-codec.js';
+import type { Command, Done, Outcome } from '../../commands/command.js';
+import { commandBytes, ownCommand } from '../../commands/command-table.js';
+import type { LocalService } from '../service.js';
+import { ONLY_ID, RoutedCall, isPeerRefusal, isRefusal, unknownOutcome, type Refused } from './routed-call.js';
+
+/** A command of one partition. */
+export class RoutedWrite extends RoutedCall {
+  readonly isRead = false;
+  readonly needsLeader = true;
+  readonly bytes: number;
+  readonly #command: Command;
+  readonly #done: Done;
+
+  /** Copies the command's bytes. */
+  constructor(partition: number, deadlineMs: number, command: Command, done: Done) {
+    super(partition, deadlineMs);
+    this.#command = ownCommand(command);
+    this.#done = done;
+    this.bytes = commandBytes(command);
+  }
+
+  encode(): Uint8Array {
+    return encodeCommandFrame(ONLY_ID, this.#command).subarray(FRAME_HEADER_BYTES);
+  }
+
+  runLocal(local: LocalService, refused: Refused): void {
+    const take = (outcome: Outcome): void => {
+      if (outcome instanceof CairnError && isRefusal(outcome)) refused(outcome);
+      else this.#end(outcome);
+    };
+    const refusal = local.write(this.partition, this.#command, take);
+    if (refusal !== null) queueMicrotask(() => take(refusal));
+  }
+
+  answered(response: ResponseFields): CairnError | null {
+    const outcome = outcomeOf(this.#command, response) ?? unknownOutcome('the leader gave an answer of another kind');
+    if (outcome instanceof CairnError && isPeerRefusal(outcome)) return outcome;
+    this.#end(outcome);
+    return null;
+  }
+
+  protected endWith(error: CairnError): void {
+    this.#done(error);
+  }
+
+  #end(outcome: Outcome): void {
+    if (this.ended()) this.#done(outcome);
+  }
+}

@@ -1,0 +1,234 @@
+// Any node takes any request, but only the leader of a partition can execute a write, and leaders
+// change. The router finds the node that can serve a call: this one, or another in one hop. While
+// there is no leader, or after a refusal, the call waits and is retried with exponential backoff
+// until its deadline. Admission control bounds the number and the bytes of such calls.
+//
+// A write is retried only if it was certainly not executed (rule timeout-means-unknown): the other
+// node did not get it, or said that it does not lead. If no node has taken it by its deadline, it
+// fails with `unavailable`. A read may always be retried.
+
+import { CairnError } from '../../../base/errors.js';
+import { failpoint } from '../../../base/failpoints.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { PartitionLeader, PartitionMap } from '../../../replication/cluster/partition-map.js';
+import { HotResponseReader } from '../../../encoding/codec/client-hot-codec.js';
+import { decodeResponse, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import type { PeerCall } from '../../../replication/peers/rpc.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { LocalService } from '../service.js';
+import { CALL, isPeerRefusal, unknownOutcome, type RoutedCall } from './routed-call.js';
+
+export interface RouterOptions {
+  /** Serves this node's own replicas. */
+  readonly local: LocalService;
+  readonly map: PartitionMap;
+  readonly ask: PeerCall;
+  readonly clock: Clock;
+  /** The time from a call to its answer. */
+  readonly requestTimeoutMs: number;
+  /** Limits on calls that are at other nodes or wait for a leader. More are `overloaded`. */
+  readonly maxCalls?: number;
+  readonly maxBytes?: number;
+}
+
+const DEFAULT_MAX_CALLS = 16_384;
+const DEFAULT_MAX_BYTES = 64 << 20;
+const FIRST_RETRY_MS = 5;
+const LAST_RETRY_MS = 100;
+
+export class Router {
+  /** The calls that are admitted now, and what was done since the start. */
+  readonly stats = { heldCalls: 0, heldBytes: 0, forwardedCalls: 0, retries: 0 };
+  readonly #options: RouterOptions;
+  readonly #nodeId: string;
+  readonly #map: PartitionMap;
+  readonly #clock: Clock;
+  readonly #reader = new HotResponseReader();
+
+  constructor(options: RouterOptions) {
+    this.#options = options;
+    this.#nodeId = options.local.nodeId;
+    this.#map = options.map;
+    this.#clock = options.clock;
+  }
+
+  deadlineMs(): number {
+    return this.#clock.monotonicMs() + this.#options.requestTimeoutMs;
+  }
+
+  start(call: RoutedCall): void {
+    const leader = this.#map.leaderOf(call.partition);
+    // The local service has its own limits.
+    if (leader?.isLocal === true || this.#isServedHere(call, call.needsLeader)) this.#runLocal(call);
+    else if (this.#admit(call)) this.#attempt(call, leader);
+  }
+
+  /** Starts a call that has used up some of its time, so it is timed also if it runs here. */
+  resume(call: RoutedCall): void {
+    if (this.#admit(call)) this.#attempt(call, this.#map.leaderOf(call.partition));
+  }
+
+  #isServedHere({ isRead, partition }: RoutedCall, needsLeader: boolean): boolean {
+    return isRead && this.#map.hasReplica(partition) && (!needsLeader || this.#map.isLed(partition));
+  }
+
+  /** Returns false if there is no room for the call. It then fails after the caller's step. */
+  #admit(call: RoutedCall): boolean {
+    const refusal = this.#noRoom(call.bytes);
+    if (refusal !== null) {
+      queueMicrotask(() => call.fail(refusal));
+      return false;
+    }
+    call.onEnded = this.#take(call.bytes);
+    return true;
+  }
+
+  /** Admits a reservation or a read of several partitions, which may wait for leaders. */
+  async bounded<T>(bytes: number, run: () => Promise<T>): Promise<T> {
+    const refusal = this.#noRoom(bytes);
+    if (refusal !== null) throw refusal;
+    const giveBack = this.#take(bytes);
+    try {
+      return await run();
+    } finally {
+      giveBack();
+    }
+  }
+
+  #noRoom(bytes: number): CairnError | null {
+    const { maxCalls = DEFAULT_MAX_CALLS, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    const isFull = this.stats.heldCalls >= maxCalls || this.stats.heldBytes + bytes > maxBytes;
+    if (!isFull || this.stats.heldCalls === 0) return null;
+    const held = `${this.stats.heldCalls} calls with ${this.stats.heldBytes} bytes`;
+    return new CairnError('overloaded', `${held} are under way to other nodes or wait for a leader; retry`);
+  }
+
+  /** Returns a function that gives the room back. */
+  #take(bytes: number): () => void {
+    this.stats.heldCalls++;
+    this.stats.heldBytes += bytes;
+    return () => {
+      this.stats.heldCalls--;
+      this.stats.heldBytes -= bytes;
+    };
+  }
+
+  #attempt(call: RoutedCall, leader: PartitionLeader | null): void {
+    if (!call.needsLeader) {
+      this.#askReplica(call);
+      return;
+    }
+    // The node that refused may have named a leader that the map does not know yet.
+    const { hint, refusedBy } = call;
+    // The replica here may have been removed without knowing it. Then the leader refuses its reads,
+    // but can serve them itself.
+    const isRefusedHere = refusedBy === this.#nodeId && hint !== '' && leader !== null;
+    if (leader?.isLocal === true || (this.#isServedHere(call, true) && !isRefusedHere)) this.#runLocal(call);
+    else if (call.isRead && this.#map.hasReplica(call.partition) && !isRefusedHere) this.#wait(call);
+    else if (hint !== '' && (leader === null || leader.nodeId === refusedBy)) this.#forward(hint, call);
+    else if (leader !== null) this.#forward(leader.nodeId, call);
+    else this.#wait(call);
+  }
+
+  /**
+   * Asks another replica at each attempt: the one here, the leader's, then the others. One here
+   * that is far behind comes last.
+   */
+  #askReplica(call: RoutedCall): void {
+    const { partition, attempts } = call;
+    const others = this.#map.holdersOf(partition);
+    const here = this.#map.hasData(partition) ? [this.#nodeId] : [];
+    const holders = this.#map.hasReplica(partition) ? [...here, ...others] : [...others, ...here];
+    const nodeId = holders[attempts % holders.length];
+    if (nodeId === undefined) this.#wait(call);
+    else if (nodeId === this.#nodeId) this.#runLocal(call);
+    else this.#forward(nodeId, call);
+  }
+
+  #forward(nodeId: string, call: RoutedCall): void {
+    const sentMs = this.#clock.monotonicMs();
+    const timeoutMs = Math.max(1, Math.min(call.deadlineMs - sentMs, call.attemptTimeoutMs));
+    this.stats.forwardedCalls++;
+    failpoint('server-call-forwarded');
+    this.#options.ask(CALL, nodeId, call.encode(), timeoutMs).then(
+      (response) => this.#answered(call, nodeId, response, this.#clock.monotonicMs() - sentMs),
+      (error: unknown) => this.#notTaken(call, nodeId, error),
+    );
+  }
+
+  #answered(call: RoutedCall, nodeId: string, bytes: Uint8Array, underWayMs: number): void {
+    const { length } = bytes;
+    let response: ResponseFields;
+    try {
+      // The hot path: the answer to a put is read in place.
+      const isPut = this.#reader.read(bytes, 0, length) === 'put';
+      response = isPut ? { put: { revision: this.#reader.revision } } : decodeResponse(bytes, 0, length);
+    } catch (error) {
+      this.#notTaken(call, nodeId, unknownOutcome(`node ${nodeId} gave an unreadable answer (${String(error)})`));
+      return;
+    }
+    const refusal = call.answered(response, underWayMs);
+    if (refusal !== null) this.refused(call, refusal, nodeId);
+  }
+
+  /** The other node did not get the call or refused it, or nobody knows what became of it. */
+  #notTaken(call: RoutedCall, nodeId: string, error: unknown): void {
+    if (!(error instanceof CairnError)) throw error;
+    failpoint('server-call-failed');
+    const isUnknown = error.extra?.['outcome'] === 'unknown';
+    if (isUnknown && !call.isRead && !bugPlanted('routing-unknown-retried')) call.fail(error);
+    else if (isUnknown || error.code === 'unavailable' || isPeerRefusal(error)) {
+      this.refused(call, new CairnError('unavailable', error.message, { cause: error }), nodeId);
+    } else call.fail(error);
+  }
+
+  #runLocal(call: RoutedCall): void {
+    // The local service gives each attempt the whole timeout. A call that was tried before has
+    // less.
+    if (call.onEnded !== null) {
+      const leftMs = Math.max(0, call.deadlineMs - this.#clock.monotonicMs());
+      call.timer = this.#clock.setTimer(leftMs, () => call.fail(this.#notAnswered(call)));
+    }
+    call.runLocal(this.#options.local, (error) => this.refused(call, error, this.#nodeId));
+  }
+
+  refused(call: RoutedCall, error: CairnError, nodeId: string): void {
+    call.timer?.cancel();
+    call.timer = null;
+    if (call.isEnded) return;
+    this.stats.retries++;
+    call.lastError = error;
+    call.refusedBy = nodeId;
+    const leader = error.extra?.['leader'];
+    call.hint = error.code === 'not_leader' && typeof leader === 'string' && leader !== this.#nodeId ? leader : '';
+    this.#map.refused(call.partition, nodeId, error.code === 'not_leader' ? call.hint : null);
+    // A call that only the local service has seen was not counted yet.
+    if (call.onEnded !== null || this.#admit(call)) this.#wait(call);
+  }
+
+  #wait(call: RoutedCall): void {
+    const leftMs = call.deadlineMs - this.#clock.monotonicMs();
+    if (leftMs <= 0) {
+      call.fail(this.#nobodyTookIt(call));
+      return;
+    }
+    const pauseMs = Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(call.attempts++, 10), leftMs);
+    this.#clock.setTimer(pauseMs, () => {
+      if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#nobodyTookIt(call));
+      else this.#attempt(call, this.#map.leaderOf(call.partition));
+    });
+  }
+
+  #notAnswered(call: RoutedCall): CairnError {
+    const problem = `partition ${call.partition} gave no answer within ${this.#options.requestTimeoutMs} ms`;
+    return call.isRead ? new CairnError('unavailable', problem) : unknownOutcome(problem);
+  }
+
+  #nobodyTookIt(call: RoutedCall): CairnError {
+    const tried = call.lastError === null ? 'no leader is known' : call.lastError.message;
+    const problem = `no leader of partition ${call.partition} took the request within ${this.#options.requestTimeoutMs} ms`;
+    return new CairnError('unavailable', `${problem}, and nothing was executed: ${tried}`, {
+      extra: { partition: call.partition },
+    });
+  }
+}

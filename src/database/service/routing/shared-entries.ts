@@ -1,0 +1,135 @@
+// A batch of 100 keys has parts in some 50 partitions, and an entry costs more than its two rows. So
+// small batches wait for the end of the loop turn, and their operations on one partition become one
+// entry, with one revision. More batches arrive while those of a turn are parsed, so they wait for a
+// few further turns as long as each brings some. No timer is involved: an empty turn ends the wait.
+//
+// No batch may notice the others (rule shared-entries-change-nothing). So an entry is shared only
+// if no key is in it twice, and only if it is appended in this step. A part that meets a lock, a
+// limit or another leader is written as if it had come alone.
+
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { batchAnswer, roomForResults, type Batch, type BatchOperation } from '../../commands/batch.js';
+import type { Done, Outcome } from '../../commands/command.js';
+import { partsOf } from '../../commands/parts.js';
+import { repeatedKeys } from '../../commands/repeated-keys.js';
+import type { Clock } from '../../../ports/clock.js';
+
+/** A larger batch fills its entries by itself. */
+const MAX_OPERATIONS = 512;
+/** Fewer operations are parsed so quickly that another turn seldom brings more. */
+const MIN_OPERATIONS_OF_TURN = 32;
+/** So many operations fill their entries well enough. */
+const MAX_GATHERED_OPERATIONS = 2048;
+const MAX_EXTRA_TURNS = 3;
+
+export interface SharedEntriesOptions {
+  readonly clock: Pick<Clock, 'defer'>;
+  /** Makes a batch an entry in this step. Returns false if nothing has happened. */
+  readonly append: (partition: number, batch: Batch, done: Done) => boolean;
+  /** Writes a batch by itself. */
+  readonly write: (batch: Batch, done: Done) => void;
+}
+
+/** One batch, until all its operations have their results. */
+class Sharer {
+  readonly batch: Batch;
+  /** Where its operations begin among those of the turn. */
+  readonly first: number;
+  /** The positions of the operations that are in no shared entry. */
+  readonly alone: number[] = [];
+  readonly #done: Done;
+  readonly #results: Outcome[];
+  #missing: number;
+
+  constructor(batch: Batch, first: number, done: Done) {
+    this.batch = batch;
+    this.first = first;
+    this.#done = done;
+    this.#missing = batch.operations.length;
+    this.#results = roomForResults(batch.operations);
+  }
+
+  /** The operation at `position` was the one at `index` in the batch that has this outcome. */
+  settle(position: number, outcome: Outcome, index: number): void {
+    this.#results[position] = outcome instanceof CairnError ? outcome : outcome.results![index]!;
+    if (--this.#missing === 0) this.#done(batchAnswer(this.#results));
+  }
+}
+
+export class SharedEntries {
+  readonly #options: SharedEntriesOptions;
+  #waiting: { readonly batch: Batch; readonly done: Done }[] = [];
+  /** The waiting operations that came in this turn, and in earlier ones. */
+  #arrived = 0;
+  #gathered = 0;
+  #extraTurns = 0;
+
+  constructor(options: SharedEntriesOptions) {
+    this.#options = options;
+  }
+
+  write(batch: Batch, done: Done): void {
+    const { mayShare, retry, operations } = batch;
+    const shares = mayShare === true && retry === undefined && operations.length > 0;
+    if (!shares || operations.length > MAX_OPERATIONS) {
+      this.#options.write(batch, done);
+      return;
+    }
+    this.#arrived += operations.length;
+    if (this.#waiting.push({ batch, done }) === 1) this.#options.clock.defer(this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    const expectsMore = this.#arrived >= MIN_OPERATIONS_OF_TURN;
+    this.#gathered += this.#arrived;
+    this.#arrived = 0;
+    if (expectsMore && this.#gathered < MAX_GATHERED_OPERATIONS && this.#extraTurns++ < MAX_EXTRA_TURNS) {
+      this.#options.clock.defer(this.#endTurn);
+      return;
+    }
+    this.#gathered = this.#extraTurns = 0;
+    this.#writeWaiting();
+  };
+
+  #writeWaiting(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    if (waiting.length === 1) {
+      this.#options.write(waiting[0]!.batch, waiting[0]!.done);
+      return;
+    }
+    const operations: BatchOperation[] = [];
+    const owners: Sharer[] = [];
+    const sharers = waiting.map(({ batch, done }) => {
+      const sharer = new Sharer(batch, operations.length, done);
+      for (const operation of batch.operations) {
+        operations.push(operation);
+        owners.push(sharer);
+      }
+      return sharer;
+    });
+    for (const { partition, items, positions } of partsOf(operations, ({ key }) => key.partition)) {
+      if (repeatedKeys(items).length === 0 && this.#append(partition, items, positions, owners)) continue;
+      for (const position of positions) owners[position]!.alone.push(position - owners[position]!.first);
+    }
+    for (const sharer of sharers) if (sharer.alone.length > 0) this.#writeRest(sharer);
+  }
+
+  #append(partition: number, operations: BatchOperation[], positions: number[], owners: readonly Sharer[]): boolean {
+    return this.#options.append(partition, { kind: 'batch', operations }, (outcome) => {
+      for (let i = 0; i < positions.length; i++) {
+        const owner = owners[positions[i]!]!;
+        owner.settle(positions[i]! - owner.first, outcome, bugPlanted('batch-shared-results-mixed') ? 0 : i);
+      }
+    });
+  }
+
+  #writeRest(sharer: Sharer): void {
+    const { batch, alone } = sharer;
+    const operations = alone.map((position) => batch.operations[position]!);
+    this.#options.write({ ...batch, operations }, (outcome) => {
+      alone.forEach((position, i) => sharer.settle(position, outcome, i));
+    });
+  }
+}

@@ -1,0 +1,164 @@
+// Clients reach a node by HTTP or by the binary protocol, and nodes forward requests to each other.
+// All of them need the same semantics, and none should know about Raft groups or the LSM tree.
+//
+// `Service` is the one interface between the protocols and the store: linearizable point reads,
+// MVCC snapshot reads at a read timestamp, commands and watches. Its implementations are stacked:
+// `GuardedService` (access/) checks the user's rights, `RoutedService` finds the node that can
+// serve a call, and `NodeService` serves it from this node's replicas.
+
+import type { EncryptionStatus } from '../../base/encryption-status.js';
+import type { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
+import type { Command, Done } from '../commands/command.js';
+import type { Key } from '../commands/key.js';
+import type { AnyRequest } from '../../encoding/json/query/request.js';
+import type { QueryOptions } from '../queries/query-options.js';
+import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
+import type { Watch } from '../watch/watch.js';
+import type { WatchOptions } from '../watch/watches.js';
+
+/**
+ * All that the protocols offer. HTTP and TCP adapters decode requests, call the service and encode
+ * its answers.
+ *
+ * Keys and values are views that the service reads only during the call, so adapters may pass
+ * scratch memory. Adapters have checked that keys have 1 to 4,096 bytes and that JSON is valid.
+ */
+export interface Service {
+  readonly nodeId: string;
+  /** Callers pass this to `hashKey`. */
+  readonly partitionCount: number;
+
+  /**
+   * Linearizable point read that never waits. 'found' leaves the version in `found`, valid until
+   * the current call stack returns to the event loop or calls the service again; 'blocked' means:
+   * use `get`. With `isStale` a mirror answers at its mark, if that has reached `minRevision`.
+   * `arrivedMs`, by the monotonic clock, saves it a reading of the clock.
+   */
+  tryGet(
+    key: Uint8Array,
+    start: number,
+    length: number,
+    isStale?: boolean,
+    minRevision?: Revision,
+    arrivedMs?: number,
+  ): 'found' | 'absent' | 'blocked';
+  /** The age that the last answer of `tryGet` has at most. */
+  readonly stalenessMs?: number;
+  readonly found: VersionView;
+  /** The partition of the key that `tryGet` looked up last, also if it was not found. */
+  readonly triedPartition: number;
+
+  /**
+   * Point read that may wait for the disk; null if absent. The key's bytes must not change until
+   * then. Rejects with a CairnError.
+   */
+  get(key: Key, options: ReadOptions): Promise<StoredVersion | null>;
+
+  /**
+   * Lists versions of a key, newest first. Linearizable: a write that was answered before is in the
+   * list. The key's bytes must not change until then. Rejects with a CairnError.
+   */
+  versions(key: Key, options: VersionsOptions): Promise<VersionsPage>;
+
+  /** Executes a command; a batch is answered with a result for each operation. */
+  write(command: Command, done: Done): void;
+  /** Reads all keys at one read timestamp. An absent key gives null. */
+  multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult>;
+
+  /**
+   * Starts a scan over all partitions at one read timestamp. The caller must `close` it. Rejects
+   * with a CairnError.
+   */
+  openScan(options: ScanOptions): Promise<Scan>;
+
+  /**
+   * Answers a page of a query, an aggregate, or the plan of either, at one read timestamp. Resolves
+   * with the JSON of the answer. Rejects with a CairnError.
+   */
+  query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array>;
+
+  /**
+   * Follows changes. The caller must `close` the watch. Rejects with `invalid_request` if `since`
+   * is in the future, with `overloaded` or `unavailable`.
+   */
+  openWatch(options: WatchOptions): Promise<Watch>;
+
+  /** `checks` names each check and what it found. */
+  readiness(): Readiness;
+  status(): NodeStatus;
+}
+
+/** Serves a node's own groups. */
+export interface LocalService extends Omit<Service, 'write' | 'query' | 'openWatch'> {
+  /**
+   * Executes a command in its primary partition. Returns null if it was taken, and `done` is called
+   * later. Otherwise it returns the reason: nothing was executed, and `done` is not called.
+   */
+  write(partition: number, command: Command, done: Done): CairnError | null;
+  /**
+   * Takes a command only if it becomes an entry in this step. 'later' means that it has to wait,
+   * for example for the disk, or changes nothing. Then nothing has happened, and `write` can take
+   * it.
+   */
+  writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null;
+}
+
+export interface Readiness {
+  readonly ready: boolean;
+  readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[];
+}
+
+export interface NodeStatus {
+  readonly nodeId: string;
+  readonly version: string;
+  readonly startedAtMs: number;
+  readonly httpLibrary: string;
+  readonly dataDir: string;
+  /** The host that others reach the node by, when there is one. */
+  readonly advertiseHost?: string;
+  readonly clusterId: string;
+  /** The version that the cluster runs, and the highest that this node can (base/versions.ts). */
+  readonly clusterVersion?: number;
+  readonly highestVersion?: number;
+  readonly revision: Revision;
+  readonly partitions: readonly {
+    readonly partition: number;
+    /** The leader's node, or '' when none is known. */
+    readonly leader: string;
+    /** The nodes that have a replica. */
+    readonly replicas: readonly string[];
+    /** Those of them that vote; empty while that changes. */
+    readonly voters: readonly string[];
+    /** The role of this node's replica. `none`: it has none, and the fields behind `term` are 0. */
+    readonly role: string;
+    readonly term: number;
+    readonly commitIndex: number;
+    readonly appliedIndex: number;
+    /** Elections that this replica stood in, and won, since the node started. */
+    readonly electionsStood: number;
+    readonly electionsWon: number;
+    /** How far the disks of the followers are behind the leader's log. Only the leader knows. */
+    readonly followers: readonly { readonly nodeId: string; readonly state: string; readonly lagEntries: number }[];
+  }[];
+  /** The other nodes of the cluster. */
+  readonly peers: readonly {
+    readonly nodeId: string;
+    readonly isUp: boolean;
+    /** This is absent while the node is not connected. */
+    readonly highestVersion?: number;
+    /** Present only for a node that is known to have no keys. Any other node has to be asked. */
+    readonly encryption?: EncryptionStatus;
+    /** This is null until it was measured. */
+    readonly roundTripMs: number | null;
+  }[];
+  readonly storage: {
+    readonly memtableBytes: number;
+    readonly frozenMemtables: number;
+    readonly levels: readonly { readonly files: number; readonly bytes: number }[];
+    readonly logBytes: number;
+    readonly blockCacheBytes: number;
+  };
+  readonly encryption?: EncryptionStatus;
+}

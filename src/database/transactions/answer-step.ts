@@ -1,0 +1,35 @@
+import type { CairnError } from '../../base/errors.js';
+import type { Outcome, Retry } from '../commands/command.js';
+import type { Txn } from '../commands/txn.js';
+import type { Idempotency } from '../writes/idempotency/idempotency.js';
+import type { NeedsFetch } from '../commands/state.js';
+import { Step, type Evaluation } from '../writes/step.js';
+
+/** The outcome of an `AnswerStep` for a transaction that was not answered before. */
+export const NOT_ANSWERED: Outcome = { revision: 0 };
+
+export interface AnswerStepOptions {
+  readonly txn: Txn;
+  readonly retry: Retry;
+  readonly idempotency: Idempotency;
+  /** This is recorded as the answer if there is none. */
+  readonly refusal: CairnError | null;
+}
+
+/** Finds the recorded answer to a repeated transaction, in one of its partitions. */
+export class AnswerStep extends Step {
+  readonly #options: AnswerStepOptions;
+
+  constructor(options: AnswerStepOptions) {
+    super();
+    this.#options = options;
+  }
+
+  evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
+    const { txn, retry, idempotency, refusal } = this.#options;
+    const before = idempotency.answerOf(txn, retry, evaluation.group, evaluation.state);
+    if (before !== null) return before;
+    if (refusal === null) return NOT_ANSWERED;
+    return idempotency.record(txn, retry, refusal, evaluation);
+  }
+}

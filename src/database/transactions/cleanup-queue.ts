@@ -1,0 +1,38 @@
+import { SmallMap } from '../../base/small-map.js';
+import { ATTEMPTS, type Attempt } from './attempt.js';
+
+interface OfPrimary {
+  readonly attempts: SmallMap<Attempt, Attempt>;
+  readonly sinceMs: number;
+}
+
+const NONE: readonly Attempt[] = [];
+
+/**
+ * Commit records that no participant needs any more, until an entry of their primary partition
+ * deletes them. If that entry is lost, the participants are notified again, and they come back
+ * here. They wait for the next commit in that partition, because an entry of their own costs more
+ * than the deletions in it.
+ */
+export class CleanupQueue {
+  readonly #byPrimary: (OfPrimary | undefined)[] = [];
+
+  add(attempt: Attempt, nowMs: number): void {
+    const own = (this.#byPrimary[attempt.primary] ??= { attempts: new SmallMap(ATTEMPTS), sinceMs: nowMs });
+    own.attempts.set(attempt, attempt);
+  }
+
+  of(primary: number): readonly Attempt[] {
+    return this.#byPrimary[primary]?.attempts.values ?? NONE;
+  }
+
+  /** When the first of them was added, or Infinity if there is none. */
+  sinceMs(primary: number): number {
+    return this.#byPrimary[primary]?.sinceMs ?? Infinity;
+  }
+
+  /** The list that `of` has returned stays as it is. */
+  clear(primary: number): void {
+    this.#byPrimary[primary] = undefined;
+  }
+}

@@ -1,0 +1,153 @@
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import type { Revision } from '../../base/times.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { Group } from '../../replication/groups/group.js';
+import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
+import type { Answer, Outcome } from '../commands/command.js';
+import { keysOf, type Txn } from '../commands/txn.js';
+import type { Idempotency } from '../writes/idempotency/idempotency.js';
+import type { NeedsFetch } from '../commands/state.js';
+import type { Key } from '../commands/key.js';
+import { Step, type Evaluation } from '../writes/step.js';
+import type { Age } from '../writes/step.js';
+import { tooFarAhead } from './resolve-step.js';
+import { Effort } from '../commands/effort.js';
+import { isInMemory, runAll } from '../commands/evaluate-txn.js';
+import { deleteCommitRecords } from './cleanup-step.js';
+import type { CleanupQueue } from './cleanup-queue.js';
+import { keyLocked } from '../writes/lock-table.js';
+import type { LiveAttempt } from './live-attempt.js';
+import type { PreparedPart } from './prepare-step.js';
+import { encodeCommitRecord, recordKey } from './records.js';
+import { typed } from './rpcs.js';
+import { inWhole, type TxnPart } from '../commands/txn-parts.js';
+import { answerOf, TxnView, writeChanges, type OperationResult } from '../commands/txn-view.js';
+
+/** The deletion of a commit record takes no more than this. */
+const DELETION_BYTES = 100;
+
+/** A part whose partition has written its intent. */
+export interface PreparedTxnPart {
+  readonly part: TxnPart;
+  readonly prepared: PreparedPart;
+}
+
+export interface CommitStepOptions {
+  readonly live: LiveAttempt;
+  /** The part in the primary partition. */
+  readonly primary: TxnPart;
+  readonly others: readonly PreparedTxnPart[];
+  readonly maxWaitMs: number;
+  readonly host: Pick<GroupHost, 'latestTrusted'>;
+  readonly idempotency: Idempotency;
+  /** The whole transaction. */
+  readonly txn: Txn;
+  /** The entry also cleans up the queued commit records of its partition, if it has room. */
+  readonly cleanupQueue: CleanupQueue;
+}
+
+/**
+ * The commit point of a transaction whose other partitions are prepared. When the entry commits,
+ * the transaction has taken place: all its changes have the revision of this entry.
+ */
+export class CommitStep extends Step {
+  override readonly keys: readonly Key[];
+  override readonly txn: Txn;
+  override readonly age: Age;
+  override readonly maxWaitMs: number;
+  readonly #options: CommitStepOptions;
+  #succeeded = false;
+  /** The last evaluation has deleted earlier commit records. */
+  #cleansUp = false;
+
+  constructor(options: CommitStepOptions) {
+    super();
+    this.#options = options;
+    this.keys = bugPlanted('txn-home-ignores-locks') ? [] : keysOf(options.primary.txn);
+    this.txn = options.primary.txn;
+    this.age = options.live.age;
+    this.maxWaitMs = options.maxWaitMs;
+  }
+
+  /** The commit lies above every intent, and above every reader that was told that it is open. */
+  override get above(): Revision {
+    const { live, others } = this.#options;
+    if (bugPlanted('txn-decided-below-locks')) return live.above;
+    return others.reduce((highest, { prepared }) => Math.max(highest, prepared.revision), live.above);
+  }
+
+  override refusal({ raft }: Group, revision: Revision): CairnError | null {
+    const { live, others, host } = this.#options;
+    const { term } = live.attempt;
+    if (!live.isOpen || (raft.term !== term && !bugPlanted('txn-attempt-outlives-term'))) {
+      return new CairnError('not_leader', 'the partition got another leader before the transaction was committed');
+    }
+    if (this.above > host.latestTrusted) return tooFarAhead();
+    const hasExpired = others.some(({ prepared }) => prepared.ends <= revision);
+    if (!hasExpired || bugPlanted('txn-decided-after-expiry')) return null;
+    return keyLocked('a value that the transaction has read has expired');
+  }
+
+  evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
+    const { group, state, limits, rows } = evaluation;
+    const { idempotency, txn, others, cleanupQueue } = this.#options;
+    const hasOlderSchemas = others.some(({ prepared }) => prepared.schemaEpoch < state.schemaEpoch);
+    if (hasOlderSchemas && !bugPlanted('schema-lock-outlives-set')) {
+      return keyLocked('the schemas have changed since a partition has checked its values');
+    }
+    const { retry } = txn;
+    const before = retry === undefined ? null : idempotency.answerOf(txn, retry, group, state);
+    if (before !== null) return before;
+    const outcome = this.#evaluate(evaluation);
+    if (outcome === 'needs-fetch') return outcome;
+    const answer = retry === undefined ? outcome : idempotency.record(txn, retry, outcome, evaluation);
+    const earlier = cleanupQueue.of(group.partition);
+    // Half of the entry stays free for what the writer adds.
+    this.#cleansUp = rows.count > 0 && 2 * (rows.length + earlier.length * DELETION_BYTES) <= limits.maxEntryBytes;
+    if (this.#cleansUp) deleteCommitRecords(earlier, rows);
+    return answer;
+  }
+
+  #evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
+    const { live, primary, others } = this.#options;
+    if (!isInMemory(primary.txn, state)) return 'needs-fetch';
+    const effort = new Effort();
+    const view = TxnView.over(state, limits, effort);
+    try {
+      const holdsHere = view.meets(primary.txn.compares);
+      const succeeded = holdsHere && others.every(({ prepared }) => prepared.holds);
+      const branch = succeeded ? 'success' : 'failure';
+      for (const { part, prepared } of others) {
+        const { problem } = prepared[branch];
+        if (problem !== null) return inWhole(problem, part);
+      }
+      for (const { prepared } of others) effort.take(prepared[branch].results);
+      const results: Answer[] = [];
+      const take = ({ positions, txn }: TxnPart, found: readonly OperationResult[]): void => {
+        const operations = txn[branch];
+        positions[branch].forEach(
+          (position, i) => (results[position] = answerOf(typed(found[i]!, operations[i]!), revision)),
+        );
+      };
+      take(primary, runAll(primary.txn, succeeded, view));
+      for (const { part, prepared } of others) take(part, prepared[branch].results);
+      writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
+      const partitions = others.map(({ part }) => part.partition);
+      const record = encodeCommitRecord({ succeeded, partitions });
+      rows.put(TRANSACTIONS, recordKey('decision', primary.partition, live.attempt), record, 0, '');
+      this.#succeeded = succeeded;
+      return { revision, succeeded, results };
+    } catch (error) {
+      return inWhole(errorOrThrow(error), primary);
+    }
+  }
+
+  override appended(revision: Revision): void {
+    failpoint('txn-decided');
+    const { live, cleanupQueue, primary } = this.#options;
+    if (this.#cleansUp) cleanupQueue.clear(primary.partition);
+    live.commits({ revision, succeeded: this.#succeeded });
+  }
+}

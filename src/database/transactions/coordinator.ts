@@ -1,0 +1,362 @@
+// A transaction may name keys in several partitions, and each partition is a Raft group with its
+// own log. The transaction must take effect in all of them or in none, whichever node dies.
+//
+// This is two-phase commit with a replicated coordinator. The leader of the primary partition has
+// each other partition prepare: it writes an intent, which locks the keys and holds the new values.
+// Then one entry in the primary partition stores its own changes and the commit record. That entry
+// is the commit point, and its revision is the MVCC timestamp of all changes. The intents are
+// resolved after the client has its answer. An attempt that has no commit record and no live
+// coordinator is aborted (presumed abort). Wait-die prevents deadlocks.
+//
+// Any partition of the transaction can be the primary one. Its keys are never locked, so a leader
+// that gets a transaction with a busy key hands it over to that key's leader. README.md has the
+// details.
+
+import { assert } from '../../base/assert.js';
+import { CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import type { Revision } from '../../base/times.js';
+import type { Features } from '../../base/versions.js';
+import type { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { Group } from '../../replication/groups/group.js';
+import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
+import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Random } from '../../ports/random.js';
+import type { Done, Outcome, Retry } from '../commands/command.js';
+import { commandBytes } from '../commands/command-table.js';
+import { keysOf, TXN, type Txn } from '../commands/txn.js';
+import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
+import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
+import type { Writer } from '../writes/writer.js';
+import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
+import { isSameAttempt, type Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
+import { BusyKeys } from './busy-keys.js';
+import { CommitStep, type PreparedTxnPart } from './commit-step.js';
+import { LiveAttempt } from './live-attempt.js';
+import type { OpenRecords } from './open-records.js';
+import type { Participants } from './participants.js';
+import { isUnknown, prepareAll, type NotPrepared } from './prepare-all.js';
+import { recordKey } from './records.js';
+import { COORDINATE, type AttemptOutcome, type CoordinateRequest } from './rpcs.js';
+import { partsOf, type TxnPart } from '../commands/txn-parts.js';
+
+/** The longest pause before a transaction is retried. It doubles each time. */
+const FIRST_PAUSE_MS = 10;
+const LAST_PAUSE_MS = 100;
+/** How long a partition may take to prepare, if nobody else has the keys. */
+const PREPARE_TIMEOUT_MS = 2_000;
+/**
+ * The share of the request timeout that attempts get, so that a refusal still reaches the client.
+ */
+const TIME_SHARE = 0.9;
+/** The limit for all transactions that run or wait. They stay in memory until they are answered. */
+const MAX_RUNNING_BYTES = 64 << 20;
+
+export interface CoordinatorOptions {
+  readonly host: GroupHost;
+  readonly writer: Writer;
+  readonly records: OpenRecords;
+  readonly participants: Participants;
+  readonly calls: LeaderCalls;
+  readonly features: Features;
+  readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
+  readonly random: Random;
+  readonly requestTimeoutMs: number;
+}
+
+/** What the attempts of one transaction have in common. */
+interface Run {
+  readonly group: Group;
+  readonly txn: Txn;
+  readonly primary: TxnPart;
+  readonly others: readonly TxnPart[];
+  readonly age: Age;
+  readonly deadlineMs: number;
+  /** The leader of another partition has handed it over. */
+  readonly isHandedOver: boolean;
+  /** The part at which the last attempt failed. The next one queues there before it locks others. */
+  contended: TxnPart | null;
+}
+
+const NO_PARTS: readonly PreparedTxnPart[] = [];
+
+/** Runs two-phase commit on the leader of the primary partition. */
+export class Coordinator {
+  readonly #options: CoordinatorOptions;
+  /** The attempts that are running, by their numbers. */
+  readonly #live = new Map<number, LiveAttempt>();
+  readonly #busyKeys = new BusyKeys();
+  #lastNumber = 0;
+  #runningBytes = 0;
+  /** The number of attempts since the node started. */
+  attempts = 0;
+  /** The number of transactions that were given to the partition of a busy key. */
+  handovers = 0;
+  readonly results = { committed: 0, refused: 0, failed: 0, unknown: 0 };
+  /** Gets how long each transaction took. */
+  onEnded: (durationMs: number) => void = () => undefined;
+
+  constructor(options: CoordinatorOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Takes a client's transaction, for a partition that this node leads. Returns null if `done` will
+   * be called, otherwise why nothing was executed.
+   */
+  begin(group: Group, txn: Txn, done: Done): CairnError | null {
+    const bytes = commandBytes(txn);
+    const refusal = this.#admit(bytes);
+    if (refusal !== null) return refusal;
+    const { clock, features, requestTimeoutMs } = this.#options;
+    const startedMs = clock.monotonicMs();
+    const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
+    const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
+    const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
+    const running =
+      busiest === group.partition
+        ? this.#run(group, txn, deadlineMs, false)
+        : this.#handOver(group, busiest, txn, deadlineMs);
+    void running.then((outcome) => {
+      this.#runningBytes -= bytes;
+      this.#busyKeys.ended(counted);
+      this.results[resultOf(outcome)]++;
+      this.onEnded(clock.monotonicMs() - startedMs);
+      done(outcome);
+    });
+    return null;
+  }
+
+  /** Runs a transaction that another node has handed over. It is never handed on. */
+  async takeOver(request: CoordinateRequest, timeoutMs: number): Promise<TxnAnswerFields> {
+    const { host, writer, clock } = this.#options;
+    const { partition, retry } = request;
+    const decoded = txnOf(request.txn, host.groups.length);
+    const txn = retry === undefined ? decoded : { retry, ...decoded };
+    const partitions = new Set(keysOf(txn).map((key) => key.partition));
+    if (!partitions.has(partition) || partitions.size === 1) {
+      const expected = `expected a transaction with keys in partition ${partition} and in others`;
+      throw new CairnError('protocol_error', `${expected}, found ${partitions.size} partitions`);
+    }
+    const bytes = commandBytes(txn);
+    const refusal = TXN.validate(txn, writer.limits) ?? this.#admit(bytes);
+    if (refusal !== null) throw refusal;
+    try {
+      return await this.#runHandedOver(partition, txn, clock.monotonicMs() + timeoutMs * TIME_SHARE);
+    } finally {
+      this.#runningBytes -= bytes;
+    }
+  }
+
+  /**
+   * Returns the outcome of an attempt. If it is open, it will commit only above `readTimestamp`. No
+   * ReadIndex round is needed: only this leader, or the one whose log it has taken over, can have
+   * committed it.
+   */
+  async outcomeOf(attempt: Attempt, readTimestamp: Revision): Promise<AttemptOutcome> {
+    const { host, records } = this.#options;
+    for (;;) {
+      const group = host.groups[attempt.primary];
+      if (group === undefined) throw new CairnError('protocol_error', `there is no partition ${attempt.primary}`);
+      const isLeader = group.isServing && group.raft.term >= attempt.term;
+      if ((!isLeader && !bugPlanted('txn-earlier-leader-answers')) || !records.isRead(attempt.primary))
+        return 'not-known';
+      const commitRecord = records.of(attempt.primary).commitRecords.get(attempt);
+      if (commitRecord !== undefined)
+        return { revision: commitRecord.revision, succeeded: commitRecord.read().succeeded };
+      const numbered = this.#live.get(attempt.number);
+      const live = numbered !== undefined && isSameAttempt(numbered.attempt, attempt) ? numbered : undefined;
+      if (live?.isOpen === true) {
+        if (!bugPlanted('txn-question-binds-nothing')) live.above = Math.max(live.above, readTimestamp);
+        return 'open';
+      }
+      // The client may have been told that the outcome is unknown, but the entry can still commit.
+      const isComing = group.findUnapplied(TRANSACTIONS, recordKey('decision', attempt.primary, attempt));
+      if (!isComing || bugPlanted('txn-given-up-after-deciding')) return 'over';
+      if (bugPlanted('txn-outcome-before-commit') && live?.commitRecord) return live.commitRecord;
+      const isApplied = await this.#whenDecided(group, live).then(
+        () => true,
+        () => false,
+      );
+      if (!isApplied) return 'not-known';
+    }
+  }
+
+  /**
+   * Resolves when the entry of the attempt's commit record is applied. Over slow links the entries
+   * behind it would take up to a round trip more.
+   */
+  #whenDecided(group: Group, live: LiveAttempt | undefined): Promise<void> {
+    const { host, roundTrips } = this.#options;
+    const revision = live?.commitRecord?.revision;
+    if (revision === undefined || roundTrips.longestMs === 0) return host.whenApplied(group);
+    return host.whenReached(group, group.raft.indexToCommit(revision)) ?? host.whenApplied(group);
+  }
+
+  #admit(bytes: number): CairnError | null {
+    if (this.#runningBytes + bytes > MAX_RUNNING_BYTES) {
+      const expected = `expected transactions of at most ${MAX_RUNNING_BYTES} bytes together to wait for their partitions`;
+      return new CairnError('overloaded', `${expected}, found more; retry`);
+    }
+    this.#runningBytes += bytes;
+    return null;
+  }
+
+  /** Has the leader of `partition` coordinate the transaction in place of that of `group`. */
+  async #handOver(group: Group, partition: number, txn: Txn, deadlineMs: number): Promise<Outcome> {
+    this.handovers++;
+    const request = { partition, txn: txnFields(txn), retry: txn.retry };
+    const runHere = (): Promise<TxnAnswerFields> => this.#runHandedOver(partition, txn, deadlineMs);
+    try {
+      const answer = await this.#options.calls.ask(partition, COORDINATE, request, runHere, deadlineMs);
+      return txnAnswerOf(txn, answer) ?? answerOfAnother();
+    } catch (thrown) {
+      const error = errorOrThrow(thrown);
+      // The keys here may be too much for an intent, or the busy partition may have as many
+      // idempotency records as it can keep.
+      const mayFitHere = (error.code === 'too_large' || error.code === 'overloaded') && !isUnknown(error);
+      return mayFitHere ? this.#run(group, txn, deadlineMs, false) : error;
+    }
+  }
+
+  async #runHandedOver(partition: number, txn: Txn, deadlineMs: number): Promise<TxnAnswerFields> {
+    const outcome = await this.#run(this.#options.host.groups[partition]!, txn, deadlineMs, true);
+    if (outcome instanceof CairnError) throw outcome;
+    return txnAnswerFields(outcome);
+  }
+
+  async #run(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
+    const { clock, random, host } = this.#options;
+    if (txn.retry?.by === 'session' && txn.retry.isRepeated) {
+      const before = await this.#answerOf(group, txn, txn.retry, null);
+      if (before !== NOT_ANSWERED) return before;
+    }
+    const parts = partsOf(txn, group.partition);
+    const others = parts.slice(1);
+    assert(others.length > 0, 'a coordinated transaction has keys outside of its primary partition');
+    const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
+    const run: Run = { group, txn, primary: parts[0]!, others, age, deadlineMs, isHandedOver, contended: null };
+    for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
+      const outcome = await this.#attempt(run);
+      if (!(outcome instanceof CairnError) || isVerdict(outcome.code) || isUnknown(outcome)) return outcome;
+      // Nothing was written now, but perhaps by an earlier request with the same key.
+      if (txn.retry?.by === 'key') {
+        const before = await this.#answerOf(group, txn, txn.retry, null);
+        if (before !== NOT_ANSWERED) return before;
+      }
+      if (outcome.code !== 'key_locked') return outcome;
+      const pauseMs = 1 + (random.uint32() / 2 ** 32) * (longestMs - 1);
+      if (clock.monotonicMs() + pauseMs >= deadlineMs) return outcome;
+      await sleep(clock, pauseMs);
+    }
+  }
+
+  /** After the error `key_locked` nothing was written, and another attempt may succeed. */
+  async #attempt(run: Run): Promise<Outcome> {
+    const { host, records, participants } = this.#options;
+    const { group, others, contended } = run;
+    const refusal = host.refusalFor(group) ?? records.refusal(group.partition);
+    if (refusal !== null) return refusal;
+    this.attempts++;
+    const attempt = { primary: group.partition, term: group.raft.term, number: ++this.#lastNumber };
+    const live = new LiveAttempt(attempt, run.age);
+    this.#live.set(attempt.number, live);
+    try {
+      const prepared = await (contended === null || others.length === 1
+        ? this.#prepare(run, live, others, NO_PARTS)
+        : this.#prepareAfter(run, live, contended));
+      failpoint('txn-locked');
+      if ('reason' in prepared) return await this.#notPrepared(run, prepared);
+      const outcome = (run.isHandedOver ? tooLargeIn(prepared) : null) ?? (await this.#commit(run, live, prepared));
+      // The attempt can't commit any more, so the participants may learn its outcome.
+      live.end();
+      this.#live.delete(attempt.number);
+      // An answer without a commit record is that of an earlier request with the same idempotency
+      // key.
+      if (!(outcome instanceof CairnError) && live.commitRecord !== null) {
+        failpoint('txn-committed');
+        const { revision, succeeded = false } = outcome;
+        participants.resolveAll(attempt, { revision, succeeded }, others);
+      } else if (!(outcome instanceof CairnError && isUnknown(outcome))) {
+        participants.resolveAll(attempt, null, others);
+      }
+      // If the outcome is unknown, the participants ask for it later.
+      return outcome;
+    } finally {
+      live.end();
+      this.#live.delete(attempt.number);
+    }
+  }
+
+  #prepare(
+    run: Run,
+    live: LiveAttempt,
+    parts: readonly TxnPart[],
+    held: readonly PreparedTxnPart[],
+  ): Promise<readonly PreparedTxnPart[] | NotPrepared> {
+    const { participants, clock } = this.#options;
+    // The request has to end in time, also when all partitions wait for other transactions.
+    const deadlineMs = Math.min(run.deadlineMs, clock.monotonicMs() + PREPARE_TIMEOUT_MS);
+    return prepareAll(parts, { participants, live, retry: run.txn.retry, held, deadlineMs });
+  }
+
+  /** Prepares one part alone, which lets it queue, and then the rest. */
+  async #prepareAfter(run: Run, live: LiveAttempt, first: TxnPart): Promise<readonly PreparedTxnPart[] | NotPrepared> {
+    const held = await this.#prepare(run, live, [first], NO_PARTS);
+    if ('reason' in held) return held;
+    const rest = run.others.filter((part) => part !== first);
+    return this.#prepare(run, live, rest, held);
+  }
+
+  async #notPrepared(run: Run, { part, reason }: NotPrepared): Promise<Outcome> {
+    const { group, txn } = run;
+    if (!(reason instanceof CairnError)) return recordedOutcome(txn, reason) ?? answerOfAnother();
+    run.contended = part;
+    // Only a node of release 21ecdda refuses a request that may be repeated without an intent. In
+    // its cluster nothing is handed over, so this partition alone can have the record.
+    const { retry } = txn;
+    const mayBeRepeated = retry?.by === 'key' || retry?.isRepeated === true;
+    return mayBeRepeated && isVerdict(reason.code) ? this.#answerOf(group, txn, retry, reason) : reason;
+  }
+
+  #answerOf(group: Group, txn: Txn, retry: Retry, refusal: CairnError | null): Promise<Outcome> {
+    const { writer } = this.#options;
+    return writer.execute(group.partition, new AnswerStep({ txn, retry, refusal, idempotency: writer.idempotency }));
+  }
+
+  #commit(
+    { group, txn, primary, deadlineMs }: Run,
+    live: LiveAttempt,
+    others: readonly PreparedTxnPart[],
+  ): Promise<Outcome> {
+    const { writer, clock, host, participants } = this.#options;
+    const maxWaitMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    const { cleanupQueue } = participants;
+    const options = { txn, live, primary, others, maxWaitMs, host, cleanupQueue, idempotency: writer.idempotency };
+    return writer.execute(group.partition, new CommitStep(options));
+  }
+}
+
+function resultOf(outcome: Outcome): keyof Coordinator['results'] {
+  if (!(outcome instanceof CairnError)) return outcome.succeeded === true ? 'committed' : 'refused';
+  return isUnknown(outcome) ? 'unknown' : 'failed';
+}
+
+/** Such a refusal is not recorded, as the transaction goes back to the partition that it came from. */
+function tooLargeIn(parts: readonly PreparedTxnPart[]): CairnError | null {
+  for (const { prepared } of parts) {
+    for (const { problem } of [prepared.success, prepared.failure]) if (problem?.code === 'too_large') return problem;
+  }
+  return null;
+}
+
+function answerOfAnother(): CairnError {
+  const found = 'found the recorded answer of another request';
+  return new CairnError('invalid_request', `expected a new sequence number for each write of a session, ${found}`);
+}

@@ -1,0 +1,267 @@
+// Between prepare and resolve, no write may change a key that an intent has locked (rule
+// locked-keys-stay). But if transactions simply waited for each other, they could deadlock across
+// partitions, where no node sees the cycle.
+//
+// This is the lock table of the partitions that this node leads, with the wait-die rule: a
+// transaction waits only for younger ones, and is refused and retried if an older one has a key.
+// Work that holds no lock anywhere always waits: other writes, and the first intent of an attempt
+// that asks for no other meanwhile. The table also knows intents that are not committed yet. When
+// one is resolved, the waiting writes are judged again in the order of arrival, new intents last.
+
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { SmallMap } from '../../base/small-map.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Done } from '../commands/command.js';
+import { KEY_BYTES, type Key } from '../commands/key.js';
+import { keyLocked, type LockTable, type Verdict } from '../writes/lock-table.js';
+import { workSpecOf, type Work } from '../writes/step.js';
+import { ATTEMPTS, isYounger, type Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
+import type { OpenIntent } from './open-record.js';
+import type { OpenRecords } from './open-records.js';
+import { PendingResolves } from './pending-resolves.js';
+
+/** A write that waits for locked keys. */
+interface Waiting {
+  readonly group: Group;
+  readonly work: Work;
+  readonly done: Done;
+  readonly sinceMs: number;
+  readonly bytes: number;
+  readonly timer: Timer;
+  /** It was resumed or has given up. */
+  isOver: boolean;
+}
+
+export interface LeaderLocksOptions {
+  readonly records: OpenRecords;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+}
+
+/** An intent whose entry is in this leader's log and not applied. */
+interface AppendedIntent extends Pick<OpenIntent, 'attempt' | 'age' | 'resolvingTerm'> {
+  readonly keys: readonly Key[];
+  /** The term in which the entry was appended. */
+  readonly term: number;
+}
+
+/** What this node knows of one partition as its leader. */
+class PartitionLocks {
+  readonly appended = new SmallMap<Attempt, AppendedIntent>(ATTEMPTS);
+  readonly byKey = new SmallMap<Uint8Array, AppendedIntent>(KEY_BYTES);
+  /** The writes that wait, in the order of arrival. */
+  waiting: Waiting[] = [];
+  isResuming = false;
+  /** There are appended intents, or writes that wait. */
+  isUsed = false;
+
+  forget(intent: AppendedIntent): void {
+    this.appended.delete(intent.attempt);
+    for (const { bytes } of intent.keys) if (this.byKey.get(bytes) === intent) this.byKey.delete(bytes);
+  }
+}
+
+/** The limits hold for all partitions together. More writes are refused. */
+const MAX_WAITING = 16_384;
+const MAX_WAITING_BYTES = 64 << 20;
+/** Writes that are resumed in one loop turn. */
+const RESUMED_AT_ONCE = 128;
+/** A write waits for this share of its timeout, so that the client still gets the answer. */
+export const TIMEOUT_SHARE = 0.8;
+
+export class LeaderLocks implements LockTable {
+  readonly resolves = new PendingResolves();
+  readonly maxWaitMs: number;
+  readonly #options: LeaderLocksOptions;
+  /** The index is the partition. It is filled at the partition's first intent. */
+  readonly #partitions: (PartitionLocks | undefined)[] = [];
+  #usedCount = 0;
+  #waitingBytes = 0;
+  /** Writes that wait now. */
+  waitingCount = 0;
+  /** Called when a write begins to wait. */
+  onWait: () => void = () => undefined;
+  /** Gets how long each write has waited. */
+  onWaited: (durationMs: number) => void = () => undefined;
+  resume: LockTable['resume'] = () => undefined;
+
+  constructor(options: LeaderLocksOptions) {
+    this.#options = options;
+    this.maxWaitMs = options.requestTimeoutMs * TIMEOUT_SHARE;
+  }
+
+  get isUsed(): boolean {
+    return this.#options.records.intentCount > 0 || this.#usedCount > 0;
+  }
+
+  /** Whether writes of the partition may have to wait. */
+  isLocked(partition: number): boolean {
+    return (
+      this.isUsed &&
+      (this.#options.records.of(partition).intents.size > 0 || this.#partitions[partition]?.isUsed === true)
+    );
+  }
+
+  /** Whether a write of the key would have to wait. */
+  isKeyLocked(group: Group, key: Uint8Array): boolean {
+    return this.isUsed && this.#holderOf(group, key) !== null;
+  }
+
+  /** Since when writes wait in the partition; Infinity if none does. */
+  oldestWaitMs(partition: number): number {
+    return this.#partitions[partition]?.waiting[0]?.sinceMs ?? Infinity;
+  }
+
+  judge(group: Group, work: Work): Verdict {
+    const age = work.kind === 'step' ? work.age : null;
+    let verdict: Verdict = 'free';
+    for (const { bytes } of workSpecOf(work).keys(work)) {
+      const holder = this.#holderOf(group, bytes);
+      if (holder === null) continue;
+      // Wait-die: a transaction waits only for younger ones, so there is no deadlock.
+      const mayWait = age === null || isYounger(holder, age) || bugPlanted('txn-waits-in-a-circle');
+      if (!mayWait) return 'refuse';
+      verdict = 'wait';
+    }
+    return verdict;
+  }
+
+  /** The age of the transaction that has the key, or null. */
+  #holderOf({ partition, raft }: Group, key: Uint8Array): Age | null {
+    const intent = this.#options.records.holderOf(partition, key);
+    if (intent !== null && !isResolving(intent, raft.term)) return intent.age;
+    const appended = this.#partitions[partition]?.byKey.get(key);
+    // A leader of a later term has applied the entry, or it is lost.
+    if (appended === undefined || appended.term !== raft.term) return null;
+    return isResolving(appended, raft.term) ? null : appended.age;
+  }
+
+  /**
+   * The entry of an intent is in the log. Its keys are locked from now on, also if its writer is
+   * told that the outcome is unknown: the entry may still commit.
+   */
+  appended({ partition, raft }: Group, attempt: Attempt, age: Age, keys: readonly Key[]): void {
+    const intent = { attempt, age, keys, term: raft.term, resolvingTerm: 0 };
+    const own = this.#use(partition);
+    own.appended.set(attempt, intent);
+    for (const { bytes } of keys) own.byKey.set(bytes, intent);
+  }
+
+  /**
+   * The entry that resolves an intent is in the log of this leader. From now on it evaluates writes
+   * over the rows of the transaction. A later leader finds the intent again if that entry is lost.
+   */
+  resolving(group: Group, attempt: Attempt): void {
+    const { partition, raft } = group;
+    const intent =
+      this.#options.records.of(partition).intents.get(attempt) ?? this.#partitions[partition]?.appended.get(attempt);
+    if (intent === undefined) return;
+    intent.resolvingTerm = raft.term;
+    this.#wake(group);
+  }
+
+  /** Entries have changed the intents of the partition, or it got another leader. */
+  changed(group: Group): void {
+    const own = this.#partitions[group.partition];
+    if (own?.isUsed !== true) return;
+    const { intents } = this.#options.records.of(group.partition);
+    const appended = own.appended.values;
+    // The loop runs backward, as the last element moves into the slot of a deleted one.
+    for (let i = appended.length - 1; i >= 0; i--) {
+      const intent = appended[i]!;
+      if (intents.has(intent.attempt) || intent.term !== group.raft.term) own.forget(intent);
+    }
+    this.#wake(group);
+  }
+
+  refusal({ partition }: Group): CairnError | null {
+    return this.#options.records.refusal(partition);
+  }
+
+  wait(group: Group, work: Work, done: Done, sinceMs?: number): CairnError | null {
+    const { clock } = this.#options;
+    const bytes = workSpecOf(work).bytes(work);
+    if (this.waitingCount >= MAX_WAITING || this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
+      const text = `${this.waitingCount} writes with ${this.#waitingBytes} bytes wait for locked keys; retry`;
+      return new CairnError('overloaded', text);
+    }
+    const nowMs = clock.monotonicMs();
+    const beganMs = sinceMs ?? nowMs;
+    const maxWaitMs = work.kind === 'step' ? work.maxWaitMs : this.maxWaitMs;
+    const timer = clock.setTimer(Math.max(0, beganMs + maxWaitMs - nowMs), () => {
+      this.#leave(waiting);
+      const waitedMs = Math.round(clock.monotonicMs() - beganMs);
+      done(keyLocked(`other transactions have kept the key locked for ${waitedMs} ms`));
+    });
+    const waiting: Waiting = { group, work, done, sinceMs: beganMs, bytes, timer, isOver: false };
+    const { waiting: all } = this.#use(group.partition);
+    let position = all.length;
+    while (position > 0 && all[position - 1]!.sinceMs > beganMs) position--;
+    all.splice(position, 0, waiting);
+    this.waitingCount++;
+    this.#waitingBytes += bytes;
+    this.onWait();
+    return null;
+  }
+
+  #leave(waiting: Waiting): void {
+    waiting.isOver = true;
+    waiting.timer.cancel();
+    this.waitingCount--;
+    this.#waitingBytes -= waiting.bytes;
+    this.onWaited(this.#options.clock.monotonicMs() - waiting.sinceMs);
+  }
+
+  /** Judges the waiting writes of the partition again, a part of them in each loop turn. */
+  #wake(group: Group): void {
+    const own = this.#partitions[group.partition];
+    if (own?.isUsed !== true || own.isResuming) return;
+    if (own.waiting.length > 0) this.#resumeSome(group, own);
+    if (own.waiting.length + own.appended.size > 0 || !own.isUsed) return;
+    own.isUsed = false;
+    this.#usedCount--;
+  }
+
+  #resumeSome(group: Group, own: PartitionLocks): void {
+    const waiting = own.waiting.filter(({ isOver }) => !isOver);
+    own.waiting = waiting;
+    let resumed = 0;
+    // An intent closes its keys again, so all work that only passes through goes first.
+    for (const each of [...waiting.filter((one) => !locksKeys(one)), ...waiting.filter(locksKeys)]) {
+      // A resumed write can resolve intents, which calls this again.
+      if (each.isOver) continue;
+      const { work, done, sinceMs } = each;
+      if (group.isServing && this.judge(group, work) === 'wait') continue;
+      if (resumed++ === RESUMED_AT_ONCE) {
+        own.isResuming = true;
+        this.#options.clock.defer(() => {
+          own.isResuming = false;
+          this.#wake(group);
+        });
+        break;
+      }
+      this.#leave(each);
+      this.resume(group, work, done, sinceMs);
+    }
+    own.waiting = own.waiting.filter(({ isOver }) => !isOver);
+  }
+
+  #use(partition: number): PartitionLocks {
+    const own = (this.#partitions[partition] ??= new PartitionLocks());
+    if (!own.isUsed) this.#usedCount++;
+    own.isUsed = true;
+    return own;
+  }
+}
+
+function locksKeys({ work }: Waiting): boolean {
+  return work.kind === 'step' && work.locksKeys;
+}
+
+/** Whether this leader has the resolve in its log. That of an earlier leader may be lost. */
+function isResolving({ resolvingTerm }: Pick<OpenIntent, 'resolvingTerm'>, term: number): boolean {
+  return resolvingTerm === term || (resolvingTerm > 0 && bugPlanted('txn-ended-lock-trusted'));
+}

@@ -1,0 +1,68 @@
+import type { Revision } from '../../base/times.js';
+import type { Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
+import { decodeCommitRecord, decodeLockClaim, type CommitRecord, type LockClaim } from './records.js';
+
+// Rows of the namespace TRANSACTIONS that are not deleted yet. Every replica has them in memory,
+// but only leaders and readers look into them, so they are decoded lazily.
+
+/** The intent of an attempt in one partition. */
+export class OpenIntent {
+  readonly attempt: Attempt;
+  /** The revision of the intent's entry. */
+  readonly revision: Revision;
+  /** When this node has applied or read it. */
+  readonly sinceMs: number;
+  /** The term in which this node, as leader, has appended its resolve; 0 if it has not. */
+  resolvingTerm = 0;
+  /** Until then its resolve waits for an entry to share. */
+  resolveDueMs = -Infinity;
+  /** Until then this node does not ask for the outcome of the attempt. Infinity while it asks. */
+  askDueMs = -Infinity;
+  /** Its keys are in the index of `OpenRecords`. */
+  isIndexed = false;
+  readonly #row: Uint8Array;
+  #claim: LockClaim | null = null;
+
+  /** The bytes of `row` must not change. */
+  constructor(attempt: Attempt, row: Uint8Array, revision: Revision, sinceMs: number) {
+    this.attempt = attempt;
+    this.#row = row;
+    this.revision = revision;
+    this.sinceMs = sinceMs;
+  }
+
+  get age(): Age {
+    return this.#read().age;
+  }
+
+  get keys(): readonly Uint8Array[] {
+    return this.#read().keys;
+  }
+
+  #read(): LockClaim {
+    return (this.#claim ??= decodeLockClaim(this.#row));
+  }
+}
+
+/** A committed transaction whose intents may not all be resolved. */
+export class OpenCommitRecord {
+  readonly attempt: Attempt;
+  /** The revision of the transaction. */
+  readonly revision: Revision;
+  /** When this node has applied it, or last notified its participants. Infinity while it does. */
+  notifiedMs: number;
+  readonly #row: Uint8Array;
+
+  /** The bytes of `row` must not change. */
+  constructor(attempt: Attempt, row: Uint8Array, revision: Revision, sinceMs: number) {
+    this.attempt = attempt;
+    this.#row = row;
+    this.revision = revision;
+    this.notifiedMs = sinceMs;
+  }
+
+  read(): CommitRecord {
+    return decodeCommitRecord(this.#row);
+  }
+}

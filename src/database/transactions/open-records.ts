@@ -1,0 +1,268 @@
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { SmallMap } from '../../base/small-map.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Group } from '../../replication/groups/group.js';
+import { RowReader } from '../../replication/groups/rows.js';
+import { isTombstone, recordPayloadStart } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf, TRANSACTIONS } from '../../storage/lsm/row-key.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Entry } from '../../replication/raft/entry.js';
+import { KEY_BYTES, keyName } from '../commands/key.js';
+import { ATTEMPTS, type Attempt } from './attempt.js';
+import { OpenCommitRecord, OpenIntent } from './open-record.js';
+import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
+
+/** The intents and commit records of one partition. */
+interface Records {
+  readonly intents: SmallMap<Attempt, OpenIntent>;
+  readonly byKey: SmallMap<Uint8Array, OpenIntent>;
+  /** How many intents are not in `byKey` yet. On followers nearly all are resolved unread. */
+  unindexedCount: number;
+  readonly commitRecords: SmallMap<Attempt, OpenCommitRecord>;
+  /** The row keys that entries have changed since the scan began. Null after the scan. */
+  changed: Set<string> | null;
+  /** Called when something has changed. */
+  readonly waiting: Set<() => void>;
+}
+
+export interface OpenRecordsOptions {
+  readonly groups: readonly Group[];
+  readonly engine: Pick<Engine, 'scan'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const NO_BYTES = new Uint8Array(0);
+const FIRST_PAUSE_MS = 1000;
+const LAST_PAUSE_MS = 60_000;
+
+/**
+ * The intents and commit records that the replicas here have applied, in memory. The rows are the
+ * truth: they are read at the start and after a snapshot, and followed entry by entry.
+ */
+export class OpenRecords {
+  /** The counts cover all partitions. */
+  intentCount = 0;
+  commitRecordCount = 0;
+  /** Partitions whose rows are being read. */
+  unreadCount = 0;
+  /** Called when entries have changed the intents or commit records of a partition. */
+  onChanged: (partition: number) => void = () => undefined;
+  readonly #options: OpenRecordsOptions;
+  readonly #records: readonly Records[];
+  readonly #rows = new RowReader();
+  #isClosed = false;
+
+  private constructor(options: OpenRecordsOptions) {
+    this.#options = options;
+    this.#records = options.groups.map(() => ({
+      intents: new SmallMap<Attempt, OpenIntent>(ATTEMPTS),
+      byKey: new SmallMap<Uint8Array, OpenIntent>(KEY_BYTES),
+      unindexedCount: 0,
+      commitRecords: new SmallMap<Attempt, OpenCommitRecord>(ATTEMPTS),
+      changed: null,
+      waiting: new Set<() => void>(),
+    }));
+  }
+
+  /** Returns how many keys are locked here, and the age of the oldest intent. */
+  locked(): { readonly keys: number; readonly oldestMs: number } {
+    const nowMs = this.#options.clock.monotonicMs();
+    let [keys, sinceMs] = [0, nowMs];
+    for (const [partition, { intents }] of this.#records.entries()) {
+      keys += this.lockedKeyCount(partition);
+      for (const intent of intents.values) sinceMs = Math.min(sinceMs, intent.sinceMs);
+    }
+    return { keys, oldestMs: nowMs - sinceMs };
+  }
+
+  /** Resolves when the rows on disk were read, or could not be. Then other attempts follow. */
+  static async open(options: OpenRecordsOptions): Promise<OpenRecords> {
+    const records = new OpenRecords(options);
+    for (const group of options.groups) {
+      group.onTransaction = (entry) => records.#follow(group, entry);
+      group.onApplied({ entry: () => undefined, gap: () => void records.#readAgain(group) });
+    }
+    if (bugPlanted('txn-locks-not-read')) return records;
+    const unread = options.groups.filter(({ hasOpenTransactions }) => hasOpenTransactions);
+    await Promise.all(unread.map((group) => records.#read(group)));
+    return records;
+  }
+
+  /** Ends attempts to read rows. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  of(partition: number): Pick<Records, 'intents' | 'commitRecords'> {
+    return this.#records[partition]!;
+  }
+
+  /** Whether the intents of the partition are known here. */
+  isRead(partition: number): boolean {
+    return this.#records[partition]!.changed === null;
+  }
+
+  /** Returns an error while the intents of the partition are not known here, otherwise null. */
+  refusal(partition: number): CairnError | null {
+    if (this.unreadCount === 0 || this.isRead(partition)) return null;
+    return new CairnError('not_ready', `the locks of partition ${partition} are being read`);
+  }
+
+  /** Returns the intent that locks this key, or null. */
+  holderOf(partition: number, key: Uint8Array): OpenIntent | null {
+    return this.#byKey(partition).get(key) ?? null;
+  }
+
+  lockedKeyCount(partition: number): number {
+    return this.#byKey(partition).size;
+  }
+
+  #byKey(partition: number): Records['byKey'] {
+    const records = this.#records[partition]!;
+    const { byKey } = records;
+    const intents = records.intents.values;
+    // New intents are mostly at the end.
+    for (let i = intents.length - 1; records.unindexedCount > 0; i--) {
+      const intent = intents[i]!;
+      if (intent.isIndexed) continue;
+      for (const key of intent.keys) byKey.set(key, intent);
+      intent.isIndexed = true;
+      records.unindexedCount--;
+    }
+    return byKey;
+  }
+
+  /** Calls back at the next change of the partition's records, unless `forget` is called. */
+  onNextChange(partition: number, callback: () => void): { readonly forget: () => void } {
+    const { waiting } = this.#records[partition]!;
+    waiting.add(callback);
+    return { forget: () => void waiting.delete(callback) };
+  }
+
+  // --- Rows.
+
+  #follow(group: Group, { data, revision }: Entry): void {
+    const records = this.#records[group.partition]!;
+    const rows = this.#rows.open(data, 0, data.length, revision);
+    while (rows.next()) {
+      if (rows.namespace !== TRANSACTIONS) continue;
+      const { bytes, keyStart, keyLength, recordStart, recordLength } = rows;
+      records.changed?.add(keyName(bytes.subarray(keyStart, keyStart + keyLength)));
+      const kind = kindOfRecord(bytes, keyStart);
+      const attempt = attemptOfRecord(bytes, keyStart, keyLength);
+      if (isTombstone(bytes, recordStart)) this.#remove(records, kind, attempt);
+      else {
+        const payload = recordPayloadStart(bytes, recordStart, recordLength);
+        this.#add(records, kind, attempt, bytes.subarray(payload, recordStart + recordLength), rows.revision);
+      }
+    }
+    this.#changed(group);
+  }
+
+  /** Reads the rows again after a snapshot or a new replica has replaced the old data. */
+  async #readAgain(group: Group): Promise<void> {
+    const records = this.#records[group.partition]!;
+    this.intentCount -= records.intents.size;
+    this.commitRecordCount -= records.commitRecords.size;
+    records.intents.clear();
+    records.byKey.clear();
+    records.unindexedCount = 0;
+    records.commitRecords.clear();
+    if (!bugPlanted('txn-lock-after-snapshot-lost')) await this.#read(group);
+  }
+
+  /**
+   * Resolves after the first attempt. Until one succeeds, reads and writes of the partition wait or
+   * are refused, as they could miss a transaction.
+   */
+  async #read(group: Group): Promise<void> {
+    const records = this.#records[group.partition]!;
+    if (records.changed === null) this.unreadCount++;
+    const changed = (records.changed = new Set<string>());
+    const attempt = async (pauseMs: number): Promise<void> => {
+      // If another replica comes meanwhile, the rows are read by its own call.
+      const isCurrent = (): boolean => records.changed === changed && !this.#isClosed;
+      if (!isCurrent()) return;
+      try {
+        await this.#scan(group, changed, isCurrent);
+      } catch (error) {
+        const { clock, logger } = this.#options;
+        const text = 'cannot read the intents of transactions, so the partition serves no writes; trying again';
+        logger.error({ partition: group.partition, error: (error as Error).message }, text);
+        void sleep(clock, pauseMs).then(() => attempt(Math.min(2 * pauseMs, LAST_PAUSE_MS)));
+        return;
+      }
+      if (!isCurrent()) return;
+      records.changed = null;
+      this.unreadCount--;
+      this.#changed(group);
+    };
+    await attempt(FIRST_PAUSE_MS);
+  }
+
+  async #scan(group: Group, changed: ReadonlySet<string>, isCurrent: () => boolean): Promise<void> {
+    const spaces = [spaceOf(group.replicaId, TRANSACTIONS)];
+    const cursor = this.#options.engine.scan({ spaces, startKey: NO_BYTES, endKey: null, at: LATEST });
+    try {
+      while (!cursor.seekToFirst()) await cursor.load();
+      while (cursor.valid && isCurrent()) {
+        const { value, valueStart, valueLength, revision } = cursor;
+        const { key, keyStart, keyLength } = cursor;
+        if (!changed.has(keyName(key.subarray(keyStart, keyStart + keyLength)))) {
+          const payload = recordPayloadStart(value, valueStart, valueLength);
+          const row = copyBytes(value, payload, valueStart + valueLength - payload);
+          const attempt = attemptOfRecord(key, keyStart, keyLength);
+          this.#add(this.#records[group.partition]!, kindOfRecord(key, keyStart), attempt, row, revision);
+        }
+        while (!cursor.next()) await cursor.load();
+      }
+    } finally {
+      cursor.close();
+    }
+  }
+
+  #add(records: Records, kind: RecordKind, attempt: Attempt, row: Uint8Array, revision: Revision): void {
+    const { intents, commitRecords } = records;
+    if ((kind === 'lock' ? intents : commitRecords).has(attempt)) return;
+    const sinceMs = this.#options.clock.monotonicMs();
+    if (kind === 'decision') {
+      commitRecords.set(attempt, new OpenCommitRecord(attempt, row, revision, sinceMs));
+      this.commitRecordCount++;
+      return;
+    }
+    intents.set(attempt, new OpenIntent(attempt, row, revision, sinceMs));
+    records.unindexedCount++;
+    this.intentCount++;
+  }
+
+  #remove(records: Records, kind: RecordKind, attempt: Attempt): void {
+    if (kind === 'decision') {
+      if (records.commitRecords.delete(attempt) !== undefined) this.commitRecordCount--;
+      return;
+    }
+    const intent = records.intents.delete(attempt);
+    if (intent === undefined) return;
+    this.intentCount--;
+    const { byKey } = records;
+    if (!intent.isIndexed) records.unindexedCount--;
+    else for (const key of intent.keys) if (byKey.get(key) === intent) byKey.delete(key);
+  }
+
+  #changed(group: Group): void {
+    const { partition } = group;
+    const { changed, intents, commitRecords, waiting } = this.#records[partition]!;
+    group.hasOpenTransactions = changed !== null || intents.size + commitRecords.size > 0;
+    if (waiting.size > 0) {
+      const notified = [...waiting];
+      waiting.clear();
+      for (const callback of notified) callback();
+    }
+    this.onChanged(partition);
+  }
+}

@@ -1,0 +1,75 @@
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Retry } from '../commands/command.js';
+import type { TxnPart } from '../commands/txn-parts.js';
+import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
+import { keyLocked } from '../writes/lock-table.js';
+import type { PreparedTxnPart } from './commit-step.js';
+import type { LiveAttempt } from './live-attempt.js';
+import type { Participants } from './participants.js';
+import { isPrepared } from './prepare-step.js';
+
+/** A partition that has written no intent, and why: an error, or the answer to an earlier request. */
+export interface NotPrepared {
+  readonly part: TxnPart;
+  readonly reason: CairnError | RecordedAnswer;
+}
+
+export interface PrepareAllOptions {
+  readonly participants: Pick<Participants, 'prepare' | 'resolveAll'>;
+  readonly live: LiveAttempt;
+  readonly retry: Retry | undefined;
+  /** The parts that the attempt has prepared before. */
+  readonly held: readonly PreparedTxnPart[];
+  readonly deadlineMs: number;
+}
+
+/**
+ * Prepares the parts at once, and resolves with them and the held ones. At the first that fails, it
+ * ends the attempt and has all its intents dropped.
+ */
+export function prepareAll(
+  parts: readonly TxnPart[],
+  { participants, live, retry, held, deadlineMs }: PrepareAllOptions,
+): Promise<readonly PreparedTxnPart[] | NotPrepared> {
+  // An attempt that has no other intent, and asks for none, can't be part of a deadlock.
+  const mayQueue = held.length + parts.length === 1 || bugPlanted('txn-queues-with-locks');
+  return new Promise((resolve, reject) => {
+    const all = [...held];
+    let missing = parts.length;
+    let hasFailed = false;
+    const drop = (part: TxnPart): void => participants.resolveAll(live.attempt, null, [part]);
+    const fail = (part: TxnPart, reason: NotPrepared['reason']): void => {
+      // The attempt must be unable to commit before any participant aborts it.
+      live.end();
+      if (hasFailed) return;
+      hasFailed = true;
+      all.forEach((each) => drop(each.part));
+      resolve({ part, reason });
+    };
+    parts.forEach((part, i) => {
+      participants.prepare(live, part, retry, mayQueue, deadlineMs).then(
+        (vote) => {
+          if (!isPrepared(vote)) return fail(part, vote);
+          if (hasFailed) return drop(part);
+          all[held.length + i] = { part, prepared: vote };
+          if (--missing === 0) resolve(all);
+        },
+        (error: unknown) => {
+          if (!(error instanceof CairnError)) return reject(error);
+          const hasNoAnswer = isUnknown(error) || error.code === 'unavailable';
+          fail(part, hasNoAnswer ? notAnswered(error) : error);
+          if (isUnknown(error)) drop(part);
+        },
+      );
+    });
+  });
+}
+
+export function isUnknown({ extra }: CairnError): boolean {
+  return extra?.['outcome'] === 'unknown';
+}
+
+function notAnswered({ message }: CairnError): CairnError {
+  return keyLocked(`a partition of the transaction did not answer (${message})`);
+}

@@ -1,0 +1,235 @@
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import { SmallMap } from '../../base/small-map.js';
+import type { Revision } from '../../base/times.js';
+import type { Group } from '../../replication/groups/group.js';
+import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
+import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
+import type { Outcome, Retry } from '../commands/command.js';
+import { keysOf, type Txn } from '../commands/txn.js';
+import { expiryOf } from '../commands/content.js';
+import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
+import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
+import { KEY_BYTES, type Key } from '../commands/key.js';
+import type { Idempotency } from '../writes/idempotency/idempotency.js';
+import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
+import { Step, type Evaluation } from '../writes/step.js';
+import type { Attempt } from './attempt.js';
+import type { Age } from '../writes/step.js';
+import { Effort, MAX_PART_READ_BYTES } from '../commands/effort.js';
+import { isInMemory, runAll } from '../commands/evaluate-txn.js';
+import type { LeaderLocks } from './leader-locks.js';
+import type { OpenRecords } from './open-records.js';
+import { decodeIntent, encodeIntent, recordKey } from './records.js';
+import { changesBytes, TxnView, type Change, type OperationResult } from '../commands/txn-view.js';
+
+/** The limit for one partition, over all transactions. */
+const MAX_LOCKED_KEYS = 10_000;
+
+/** What one of the lists of operations would do. */
+export interface FoundBranch {
+  /** Why the list can't be carried out, or null. */
+  readonly problem: CairnError | null;
+  readonly results: readonly OperationResult[];
+}
+
+/** What the transaction has found and locked in one partition. */
+export interface PreparedPart {
+  /** The revision of the intent's entry. */
+  readonly revision: Revision;
+  /** Whether the part's comparisons hold. */
+  readonly holds: boolean;
+  /** When the first of the values that were read expires. */
+  readonly ends: Revision;
+  /** The epoch of the schemas that its values were checked with. */
+  readonly schemaEpoch: number;
+  readonly success: FoundBranch;
+  readonly failure: FoundBranch;
+}
+
+/** A participant's vote. With the answer to an earlier request, it has written no intent. */
+export type Vote = PreparedPart | RecordedAnswer;
+
+export function isPrepared(vote: Vote): vote is PreparedPart {
+  return 'holds' in vote;
+}
+
+interface EvaluatedBranch extends FoundBranch {
+  readonly changes: readonly Change[];
+  /** When the first of the values that the branch has read expires. */
+  readonly ends: Revision;
+}
+
+const NOTHING: EvaluatedBranch = { problem: null, results: [], changes: [], ends: LATEST };
+
+export interface PrepareStepOptions {
+  readonly group: Group;
+  readonly attempt: Attempt;
+  readonly age: Age;
+  /** The part of the transaction in this partition. */
+  readonly txn: Txn;
+  /** The name of the whole transaction, if it may be repeated. */
+  readonly retry: Retry | undefined;
+  /** The attempt has no other intent, so it may wait for older transactions too. */
+  readonly mayQueue: boolean;
+  readonly maxWaitMs: number;
+  readonly idempotency: Pick<Idempotency, 'recordOf'>;
+  readonly records: OpenRecords;
+  readonly locks: LeaderLocks;
+}
+
+/**
+ * The prepare phase in one partition. It writes an intent, which locks the keys that the
+ * transaction names there and holds what it will write. The entry changes no data of users.
+ */
+export class PrepareStep extends Step {
+  override readonly keys: readonly Key[];
+  override readonly txn: Txn;
+  override readonly age: Age | null;
+  override readonly locksKeys = true;
+  override readonly maxWaitMs: number;
+  /** `evaluate` sets this. */
+  vote: Vote | null = null;
+  /** Called when the entry is in the log. */
+  onAppended: (() => void) | null = null;
+  readonly #options: PrepareStepOptions;
+
+  constructor(options: PrepareStepOptions) {
+    super();
+    this.#options = options;
+    this.txn = options.txn;
+    this.age = options.mayQueue ? null : options.age;
+    this.maxWaitMs = options.maxWaitMs;
+    const keys = new SmallMap<Uint8Array, Key>(KEY_BYTES);
+    for (const key of keysOf(options.txn)) keys.set(key.bytes, key);
+    this.keys = keys.values;
+  }
+
+  override refusal(): CairnError | null {
+    const { partition } = this.#options.group;
+    const { records } = this.#options;
+    if (records.lockedKeyCount(partition) + this.keys.length <= MAX_LOCKED_KEYS) return null;
+    const expected = `expected at most ${MAX_LOCKED_KEYS} locked keys in partition ${partition}`;
+    return new CairnError('overloaded', `${expected}, found more; retry`);
+  }
+
+  evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
+    const { state, revision } = evaluation;
+    const { txn, retry } = this.#options;
+    const recorded = this.#recorded(state);
+    if (!isInMemory(txn, state) || recorded === 'needs-fetch') return 'needs-fetch';
+    if (recorded instanceof CairnError) return recorded;
+    try {
+      this.vote = recorded ?? this.#prepare(evaluation);
+    } catch (error) {
+      if (retry === undefined) return errorOrThrow(error);
+      this.vote = this.#prepareRefusal(errorOrThrow(error), evaluation);
+    }
+    return { revision };
+  }
+
+  /** This partition may have been the primary one of an earlier request (rule decided-once). */
+  #recorded(state: State): RecordedAnswer | CairnError | NeedsFetch | null {
+    const { txn, retry, group, idempotency } = this.#options;
+    if (retry === undefined || bugPlanted('txn-record-only-in-primary')) return null;
+    const recorded = idempotency.recordOf(txn, retry, group, state);
+    // The reservation of the idempotency key decides which request may have it.
+    return recorded instanceof CairnError && recorded.code === 'idempotency_key_reused' ? null : recorded;
+  }
+
+  /** Throws if neither branch can be carried out. */
+  #prepare({ state, limits, revision, rows }: Evaluation): PreparedPart {
+    const { txn, group, attempt, age } = this.#options;
+    const effort = new Effort(MAX_PART_READ_BYTES);
+    const compared = TxnView.over(state, limits, effort);
+    const isHolding = compared.meets(txn.compares);
+    // If a comparison fails here, the other list is certain.
+    const success = isHolding ? tryBranch(txn, true, state, limits, effort) : NOTHING;
+    const failure = tryBranch(txn, false, state, limits, effort);
+    const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));
+    const record = encodeIntent({
+      indexEpoch: sizes.some(({ isIndexed }) => isIndexed) ? state.schemaEpoch : 0,
+      age,
+      keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
+      success: lasting(success.changes, revision, state.clockLag),
+      failure: lasting(failure.changes, revision, state.clockLag),
+    });
+    const key = recordKey('lock', group.partition, attempt);
+    // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
+    const own = ROW_OVERHEAD_BYTES + key.bytes.length;
+    const needed = own + Math.max(record.length, ...sizes.map(({ bytes }) => bytes));
+    const problem = entryProblem(needed, Math.max(...sizes.map(({ rowCount }) => rowCount)), limits.maxEntryBytes);
+    if (problem !== null) throw problem;
+    // A row that can't be decoded would crash every replica.
+    decodeIntent(record, 1);
+    rows.put(TRANSACTIONS, key, record, 0, '');
+    const ends = Math.min(compared.ends, success.ends, failure.ends);
+    return { revision, holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
+  }
+
+  /**
+   * A refusal becomes the recorded answer, so no other attempt of the request may commit here
+   * meanwhile (rule decided-once). One locked key ensures that, and always fits an entry.
+   */
+  #prepareRefusal(problem: CairnError, { state, revision, rows }: Evaluation): PreparedPart {
+    const { group, attempt, age } = this.#options;
+    const record = encodeIntent({ age, keys: [this.keys[0]!.bytes], success: [], failure: [], indexEpoch: 0 });
+    rows.put(TRANSACTIONS, recordKey('lock', group.partition, attempt), record, 0, '');
+    const refused = { problem, results: [] };
+    return { revision, holds: false, ends: LATEST, schemaEpoch: state.schemaEpoch, success: refused, failure: refused };
+  }
+
+  override appended(): void {
+    failpoint('txn-lock-appended');
+    const { locks, group, attempt, age } = this.#options;
+    locks.appended(group, attempt, age, this.keys);
+    this.onAppended?.();
+  }
+
+  #lockedKeys(success: EvaluatedBranch, failure: EvaluatedBranch): readonly Key[] {
+    if (!bugPlanted('txn-compared-key-not-locked')) return this.keys;
+    return [...success.changes, ...failure.changes].map(({ key }) => key);
+  }
+}
+
+function tryBranch(txn: Txn, succeeded: boolean, state: State, limits: WriteLimits, effort: Effort): EvaluatedBranch {
+  if ((succeeded ? txn.success : txn.failure).length === 0) return NOTHING;
+  const view = TxnView.over(state, limits, effort.fork());
+  try {
+    const results = runAll(txn, succeeded, view);
+    return { problem: null, results, changes: view.changes, ends: view.ends };
+  } catch (error) {
+    return { problem: errorOrThrow(error), results: [], changes: [], ends: LATEST };
+  }
+}
+
+/** The most that a resolve writes for these changes. `bytes` has all its rows. */
+function resolvedSize(
+  changes: readonly Change[],
+  { indexes }: State,
+  revision: Revision,
+): IndexRowsSize & { readonly isIndexed: boolean } {
+  const size = { rowCount: 0, bytes: changesBytes(changes), isIndexed: false };
+  for (const { key, content } of changes) {
+    const worst = indexes.worstChange(key, content, revision);
+    if (worst === null) continue;
+    size.isIndexed = true;
+    size.rowCount += worst.rowCount;
+    if (!bugPlanted('index-rows-not-in-lock-size')) size.bytes += worst.bytes;
+  }
+  return size;
+}
+
+function lasting(changes: readonly Change[], revision: Revision, clockLag: Revision): readonly Change[] {
+  return clockLag === 0 ? changes : changes.map((change) => withEnd(change, revision, clockLag));
+}
+
+/**
+ * Fixes the expiry now. The clock may have caught up when the intent is resolved, and then a ttl
+ * that counts from the commit would be over.
+ */
+function withEnd({ key, content }: Change, revision: Revision, clockLag: Revision): Change {
+  if (content === null || content.expiry === null) return { key, content };
+  return { key, content: { ...content, expiry: null, expiresAt: expiryOf(content, revision, clockLag) } };
+}

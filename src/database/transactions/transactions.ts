@@ -1,0 +1,55 @@
+import type { Revision } from '../../base/times.js';
+import { firstProblem } from '../commands/write-limits.js';
+import type { Group } from '../../replication/groups/group.js';
+import { Coordinator, type CoordinatorOptions } from './coordinator.js';
+import type { LeaderLocks } from './leader-locks.js';
+import { LockGate } from './lock-gate.js';
+import type { OpenRecords } from './open-records.js';
+import { Outcomes, type OutcomesOptions } from './outcomes.js';
+import { Participants, type ParticipantsOptions } from './participants.js';
+
+export type TransactionsOptions = Omit<
+  CoordinatorOptions & ParticipantsOptions & OutcomesOptions,
+  'participants' | 'outcomes' | 'local'
+>;
+
+/** Puts together what two-phase commit needs on one node. */
+export class Transactions {
+  readonly records: OpenRecords;
+  readonly locks: LeaderLocks;
+  readonly coordinator: Coordinator;
+  readonly participants: Participants;
+  readonly outcomes: Outcomes;
+  readonly gate: LockGate;
+
+  constructor(options: TransactionsOptions) {
+    this.records = options.records;
+    this.locks = options.locks;
+    this.outcomes = new Outcomes({
+      ...options,
+      local: (attempt, readTimestamp) => this.coordinator.outcomeOf(attempt, readTimestamp),
+    });
+    const parts = { ...options, outcomes: this.outcomes };
+    this.participants = new Participants(parts);
+    this.coordinator = new Coordinator({ ...parts, participants: this.participants });
+    this.gate = new LockGate({ ...parts, resolve: (request) => this.participants.resolve(request) });
+  }
+
+  /** The primary partitions of the intents that these groups have at or below `revision`. */
+  primariesOf(groups: readonly Group[], revision: Revision): readonly number[] {
+    const refusal = firstProblem(groups, ({ partition }) => this.records.refusal(partition));
+    if (refusal !== null) throw refusal;
+    if (this.records.intentCount === 0) return [];
+    const primaries = groups.flatMap(({ partition }) =>
+      this.records
+        .of(partition)
+        .intents.values.flatMap((intent) => (intent.revision <= revision ? [intent.attempt.primary] : [])),
+    );
+    return [...new Set(primaries)];
+  }
+
+  close(): void {
+    this.participants.close();
+    this.records.close();
+  }
+}

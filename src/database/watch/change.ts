@@ -1,0 +1,124 @@
+import { compareBytes } from '../../base/bytes.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { StoredVersion } from '../../encoding/codec/versions.js';
+import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
+
+/** A list ends after about so many bytes, but has whole revisions. */
+export const LIST_BYTES = 1 << 20;
+/** A list ends after so many changes, also if few of them are wanted. */
+export const MAX_LOOKED_AT = 20_000;
+
+/** Only a filter gives `leave`: a put has replaced a value that matched by one that does not. */
+export type ChangeKind = 'put' | 'delete' | 'expire' | 'leave';
+
+/** One change of one key, as a view of memory that stays as it is. */
+export interface Change {
+  readonly kind: ChangeKind;
+  readonly revision: Revision;
+  readonly partition: number;
+  /** The key is `bytes[keyStart .. keyStart + keyLength)`. */
+  readonly bytes: Uint8Array;
+  readonly keyStart: number;
+  readonly keyLength: number;
+  /** The record (lsm/record.ts) that was stored. Only a put needs it. */
+  readonly recordStart: number;
+  readonly recordLength: number;
+  /** The key of its row in the expiry index (commands/expiry-rows.ts); null if it was written. */
+  readonly place: Uint8Array | null;
+  /**
+   * What the key had before: null for nothing, undefined if nobody asked for it. Also undefined if
+   * it had no room in the list: one revision may replace any number of large values.
+   * `ChangeReader.previous` adds it then.
+   */
+  readonly previous?: StoredVersion | null;
+}
+
+/** The key is `bytes[start .. start + length)`. */
+export type ChangedKey = (bytes: Uint8Array, start: number, length: number, revision: Revision) => void;
+
+export interface ChangeListener {
+  /** A key has changed. The change can be read when its revision is resolved. */
+  readonly onChange: ChangedKey;
+  /** Any key may have changed up to this revision. */
+  readonly onUnknown: (revision: Revision) => void;
+}
+
+/** Changes in the order of their revisions. */
+export interface ChangeList {
+  readonly changes: readonly Change[];
+  /** The list has all changes up to this revision. */
+  readonly to: Revision;
+  /**
+   * Any number of keys may expire at the same revision. If the list ends among those that expire at
+   * `to`, this is the expiry index key of the last one. Otherwise null.
+   */
+  readonly within: Uint8Array | null;
+  /** Only on request: the changes are here, and `changes` is empty. */
+  readonly packed?: PackedChanges;
+}
+
+/**
+ * What was written to all keys, without what has expired. The changes of one partition are together,
+ * and in the order of their revisions.
+ */
+export interface PackedChanges {
+  /** Each row has a revision of its own (groups/rows.ts). The watch's next list overwrites them. */
+  readonly rows: Uint8Array;
+  readonly count: number;
+}
+
+export interface ListRequest {
+  /** The ranges are sorted and do not overlap. */
+  readonly ranges: readonly KeyRange[];
+  readonly after: Revision;
+  readonly upTo: Revision;
+  /** The list ends after about so many changes or bytes. */
+  readonly maxChanges: number;
+  readonly maxBytes: number;
+}
+
+/**
+ * What a write has done to a key. A value may expire at once: then the key is absent from there on.
+ */
+export function kindOfRecord(bytes: Uint8Array, recordStart: number, revision: Revision): ChangeKind {
+  if (isTombstone(bytes, recordStart)) return 'delete';
+  return isAbsentAt(bytes, recordStart, revision) ? 'expire' : 'put';
+}
+
+export function keyOf({ bytes, keyStart, keyLength }: Change): Uint8Array {
+  return bytes.subarray(keyStart, keyStart + keyLength);
+}
+
+export function bytesOf({ keyLength, recordLength, previous }: Change): number {
+  return keyLength + recordLength + (previous?.value.length ?? 0);
+}
+
+/** Merges lists of other keys each. What some of them do not have yet is left out. */
+export function mergeLists(lists: readonly ChangeList[]): ChangeList {
+  const [first, ...others] = lists;
+  if (first !== undefined && others.length === 0) return first;
+  let to = Infinity;
+  let within: Uint8Array | null = null;
+  for (const list of lists) {
+    if (list.to > to) continue;
+    if (list.to < to) within = null;
+    to = list.to;
+    if (list.within !== null && (within === null || compareBytes(list.within, within) < 0)) within = list.within;
+  }
+  const isCovered = ({ revision, place }: Change): boolean =>
+    revision < to || (revision === to && (within === null || place === null || compareBytes(place, within) <= 0));
+  const filled = lists.filter((list) => list.changes.length > 0);
+  // Mostly nothing has expired, and what was written is in order already.
+  if (filled.length === 1 && isCovered(filled[0]!.changes.at(-1)!)) return { changes: filled[0]!.changes, to, within };
+  const changes = ([] as Change[]).concat(...filled.map((list) => list.changes.filter(isCovered)));
+  return { changes: bugPlanted('watch-unsorted') ? changes : changes.sort(inOrder), to, within };
+}
+
+/** At one revision, what was written comes before what expires. */
+function inOrder(a: Change, b: Change): number {
+  if (a.revision !== b.revision) return a.revision - b.revision;
+  if (a.place === null || b.place === null) return Number(a.place !== null) - Number(b.place !== null);
+  return compareBytes(a.place, b.place);
+}

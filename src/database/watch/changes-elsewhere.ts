@@ -1,0 +1,131 @@
+import type { CairnError } from '../../base/errors.js';
+import { ALL_KEYS } from '../../base/key-ranges.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import { LATEST } from '../../storage/lsm/row-key.js';
+import type { PeerCall } from '../../replication/peers/rpc.js';
+import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import type { Clock } from '../../ports/clock.js';
+import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
+import { presentGroups } from '../reads/parts/part-server.js';
+import type { Failures, PartReads } from '../reads/parts/part-reads.js';
+import { mergeLists, type ChangedKey, type ChangeList } from './change.js';
+import type { ChangeFeed } from './change-feed.js';
+import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
+import { CHANGES, type ChangesResponse, type ChangesPoll } from './changes-rpc.js';
+import type { OnPolled, PolledPart } from './resolved-revision.js';
+
+export interface ChangesElsewhereOptions {
+  readonly nodeId: string;
+  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
+  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
+  /** Knows which nodes have a partition. */
+  readonly parts: PartReads;
+  readonly ask: PeerCall;
+}
+
+interface ReadPart {
+  readonly partitions: readonly number[];
+  readonly response: ChangesResponse;
+}
+
+const RESPONSE_MS = 2000;
+
+/**
+ * Gets changes of partitions that have no replica here from nodes that have one, and gives other
+ * nodes what the replicas here have.
+ */
+export class ChangesElsewhere {
+  readonly #options: ChangesElsewhereOptions;
+  #feed: ChangeFeed | null = null;
+  #reader: ChangeReader | null = null;
+
+  constructor(options: ChangesElsewhereOptions) {
+    this.#options = options;
+  }
+
+  /** Sets what the requests of other nodes are served from. */
+  serve(feed: ChangeFeed, reader: ChangeReader): void {
+    this.#feed = feed;
+    this.#reader = reader;
+  }
+
+  // --- Requests to other nodes.
+
+  /** Reads one list of changes. `here`: why this node can't read them itself. */
+  async read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList> {
+    const maxBytes = Math.min(request.maxBytes, this.#options.parts.pageBytes);
+    const failures: Failures = new Map(here === undefined ? [] : [[this.#options.nodeId, here]]);
+    const parts = await this.#call({ ...request, maxBytes, keysOnly: false }, indexOf, failures);
+    return mergeLists(parts.map(({ response }) => response));
+  }
+
+  /** Reports the keys that changed above the resolved revision of each part, up to `upTo`. */
+  async poll(parts: readonly PolledPart[], upTo: number, changed: ChangedKey, onPolled: OnPolled): Promise<void> {
+    const begins = parts.filter((part) => part.resolved === 0);
+    const goesOn = parts.filter((part) => part.resolved > 0);
+    await Promise.all(
+      [begins, goesOn].map(async (some) => {
+        if (some.length === 0) return;
+        const indexes = new Map(some.map(({ partition, index }) => [partition, index]));
+        const request = {
+          partitions: some.map(({ partition }) => partition),
+          ranges: [ALL_KEYS],
+          after: Math.min(...some.map((part) => part.resolved)),
+          within: null,
+          upTo,
+          withPrevious: false,
+          keysOnly: true,
+          maxBytes: this.#options.parts.pageBytes,
+        };
+        const responses = await this.#call(request, (partition) => indexes.get(partition)!);
+        for (const { partitions, response } of responses) {
+          const { changes, to: resolved, within, applied, newest } = response;
+          for (const { bytes, keyStart, keyLength, revision } of changes) changed(bytes, keyStart, keyLength, revision);
+          partitions.forEach((partition, i) =>
+            onPolled({ partition, resolved, index: applied[i]! }, within !== null, newest),
+          );
+        }
+      }),
+    );
+  }
+
+  #call(request: Omit<ChangesPoll, 'indexes'>, indexOf: IndexOf, failures?: Failures): Promise<ReadPart[]> {
+    const { nodeId: self, parts, ask } = this.#options;
+    const read = async (nodeId: string, partitions: readonly number[]): Promise<ReadPart> => {
+      const own = { ...request, partitions, indexes: partitions.map(indexOf) };
+      return {
+        partitions,
+        response: await (nodeId === self ? this.handle(own) : ask(CHANGES, nodeId, own, RESPONSE_MS)),
+      };
+    };
+    const timestamp = { revision: request.upTo, indexes: { get: indexOf } };
+    return parts.fromReplicas(timestamp, request.partitions, read, parts.deadlineMs(), failures);
+  }
+
+  // --- Requests of other nodes.
+
+  /**
+   * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind,
+   * and with `history_gone`.
+   */
+  async handle({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesResponse> {
+    const { partitions, after } = request;
+    const groups = presentGroups(this.#options.host.groups, partitions);
+    await allReached(this.#options, groups, indexes, LATEST, TIMEOUT_MS);
+    // The caller will poll again for the next changes.
+    this.#feed!.remember(partitions);
+    const replicas = {
+      applied: groups.map(({ appliedIndex }) => appliedIndex),
+      newest: Math.max(...groups.map(({ appliedRevision }) => appliedRevision)),
+    };
+    if (!keysOnly) return { ...(await this.#reader!.readHere(request)), ...replicas };
+    const { resolver } = this.#feed!;
+    const upTo = Math.min(request.upTo, ...partitions.map((partition) => resolver.belowIntents(partition)));
+    if (after === 0 || upTo <= after) return { changes: [], to: upTo, within: null, ...replicas };
+    const list = await this.#reader!.readHere({ ...request, upTo });
+    return { ...list, changes: list.changes.map((change) => ({ ...change, recordLength: 0 })), ...replicas };
+  }
+}

@@ -1,0 +1,113 @@
+import type { KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
+import type { StoredVersion } from '../../encoding/codec/versions.js';
+import type { Rpc } from '../../replication/peers/rpc.js';
+import { checkIndexes } from '../../encoding/codec/part-protocol.js';
+import { kindOfRecord, type Change, type ChangeList } from './change.js';
+import type { ChangesRequest } from './change-reader.js';
+
+export interface ChangesPoll extends ChangesRequest {
+  /** For each partition the index up to which a replica must have applied before it responds. */
+  readonly indexes: readonly number[];
+  readonly keysOnly: boolean;
+}
+
+export interface ChangesResponse extends ChangeList {
+  /** The applied index of the replica, for each partition. */
+  readonly applied: readonly number[];
+  /** The newest revision that these replicas had applied; 0 if the node does not send it. */
+  readonly newest: Revision;
+}
+
+type ChangeFields = Parameters<typeof peerWire.ChangeItem.encode>[0];
+const NO_BYTES = new Uint8Array(0);
+
+/** Requests the changes that the replicas of a node have applied. */
+export const CHANGES: Rpc<ChangesPoll, ChangesResponse> = {
+  number: peerWire.Rpc.CHANGES,
+  request: { encode: encodeRequest, decode: decodeRequest },
+  response: { encode: encodeResponse, decode: decodeResponse },
+};
+
+function encodeRequest({ withPrevious: previous, needsAllPrevious, within, ...request }: ChangesPoll): Uint8Array {
+  return peerWire.ChangesRequest.encode({
+    ...request,
+    partitions: [...request.partitions],
+    indexes: [...request.indexes],
+    ranges: [...request.ranges],
+    within: within ?? NO_BYTES,
+    previous,
+    previousInParts: previous && needsAllPrevious !== true,
+  }).finish();
+}
+
+function decodeRequest(bytes: Uint8Array): ChangesPoll {
+  const fields = decodePeerMessage(peerWire.ChangesRequest, bytes);
+  const { partitions, indexes, after, upTo, keysOnly, maxBytes, previous: withPrevious } = fields;
+  checkIndexes(partitions, indexes);
+  const ranges = fields.ranges.map(({ startKey, endKey }): KeyRange => {
+    return { startKey: startKey ?? NO_BYTES, endKey: endKey ?? null };
+  });
+  const previous = { withPrevious, needsAllPrevious: !fields.previousInParts };
+  return { partitions, indexes, ranges, after, within: orNull(fields.within), upTo, ...previous, keysOnly, maxBytes };
+}
+
+function encodeResponse({ changes, to, within, applied, newest }: ChangesResponse): Uint8Array {
+  return peerWire.ChangesAnswer.encode({
+    changes: changes.map(fieldsOf),
+    to,
+    within: within ?? NO_BYTES,
+    indexes: [...applied],
+    newest,
+  }).finish();
+}
+
+function decodeResponse(bytes: Uint8Array): ChangesResponse {
+  const { changes, to, within, indexes, newest } = decodePeerMessage(peerWire.ChangesAnswer, bytes);
+  return { changes: changes.map(changeOf), to, within: orNull(within), applied: indexes, newest };
+}
+
+function fieldsOf(change: Change): ChangeFields {
+  const { revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place, previous } = change;
+  return {
+    revision,
+    partition,
+    key: bytes.subarray(keyStart, keyStart + keyLength),
+    record: bytes.subarray(recordStart, recordStart + recordLength),
+    place: place ?? NO_BYTES,
+    ...(previous !== undefined && { previous: previous ?? {} }),
+  };
+}
+
+/** Copies the key and the record, as the message has much else. */
+function changeOf({ revision, partition, key, record, place, previous }: ChangeFields): Change {
+  const keyBytes = key ?? NO_BYTES;
+  const recordBytes = record ?? NO_BYTES;
+  const bytes = new Uint8Array(keyBytes.length + recordBytes.length);
+  bytes.set(keyBytes);
+  bytes.set(recordBytes, keyBytes.length);
+  const recordStart = keyBytes.length;
+  return {
+    kind: recordBytes.length === 0 ? 'expire' : kindOfRecord(bytes, recordStart, revision ?? 0),
+    revision: revision ?? 0,
+    partition: partition ?? 0,
+    bytes,
+    keyStart: 0,
+    keyLength: keyBytes.length,
+    recordStart,
+    recordLength: recordBytes.length,
+    place: orNull(place),
+    ...(previous && { previous: versionOf(previous) }),
+  };
+}
+
+function versionOf(fields: NonNullable<ChangeFields['previous']>): StoredVersion | null {
+  const { value, revision, expiresAtMs, contentType } = fields;
+  if (!revision) return null;
+  return { value: value ?? NO_BYTES, revision, expiresAtMs: expiresAtMs ?? 0, contentType: contentType ?? '' };
+}
+
+function orNull(bytes: Uint8Array | null | undefined): Uint8Array | null {
+  return bytes && bytes.length > 0 ? Uint8Array.from(bytes) : null;
+}

@@ -1,0 +1,106 @@
+// Finds the keys that expire while a partition is watched.
+//
+// Nothing is written when a key expires, so the change feed cannot hear of it. But each value with
+// an expiry has a row in the expiry index, ordered by time. Before the resolved revision of a
+// partition advances, the index is scanned between the old and the new one. The earliest expiry
+// that is still to come is remembered, so most rounds scan nothing.
+
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import { LATEST } from '../../storage/lsm/row-key.js';
+import type { ChangeListener } from './change.js';
+import type { StoredChanges } from './stored-changes.js';
+
+/** If more keys per topic expire in one round, each topic looks for its own. */
+const MAX_EXPIRING = 10_000;
+
+export interface ExpiryScanOptions extends ChangeListener {
+  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly stored: StoredChanges;
+}
+
+/** What the scans know of the expiries in one partition. */
+export class Expiries {
+  /** Nothing expires between the resolved revision and this one. 0: not known. */
+  next: Revision = 0;
+  /** The latest expiry above `knownFrom`. */
+  last: Revision = 0;
+  knownFrom: Revision = LATEST;
+  /** How many scans are running. */
+  scans = 0;
+
+  /** The replica here did not see all that expired. */
+  forget(): void {
+    this.next = 0;
+    this.knownFrom = LATEST;
+  }
+
+  /** False if certainly nothing expires in (after, upTo]. */
+  mayBeIn(after: Revision, upTo: Revision, resolved: Revision): boolean {
+    if (this.scans > 0 || after < this.knownFrom || this.last > after) return true;
+    return upTo > resolved && upTo >= this.next;
+  }
+}
+
+/** The resolved revision of a partition is about to advance to `to`. */
+export interface Advance {
+  readonly followed: {
+    readonly group: { readonly partition: number };
+    readonly resolved: Revision;
+    readonly topics: number;
+    readonly expiries: Expiries;
+  };
+  readonly to: Revision;
+}
+
+/** Reports the keys that expire during these advances. Null if there are certainly none. */
+export function reportExpiries(options: ExpiryScanOptions, advances: readonly Advance[]): Promise<void> | null {
+  const floor = options.engine.historyFloor;
+  for (const { followed, to } of advances) {
+    if (followed.resolved === 0 || followed.resolved >= floor || followed.expiries.next > floor) continue;
+    // A compaction may have dropped what expired up to the history floor. So each topic reads for
+    // itself, and a watch that needs this history ends.
+    followed.expiries.forget();
+    options.onUnknown(to);
+  }
+  // Two rounds may have the same partition. While one scans, `next` tells the other nothing.
+  const isDue = advances.some(({ followed: { expiries }, to }) => expiries.scans > 0 || expiries.next <= to);
+  return isDue && !bugPlanted('watch-expiry-forgotten') ? scan(options, advances) : null;
+}
+
+async function scan({ stored, onChange, onUnknown }: ExpiryScanOptions, advances: readonly Advance[]): Promise<void> {
+  const byPartition = new Map(advances.map((each) => [each.followed.group.partition, each]));
+  const after = Math.min(...advances.map(({ followed, to }) => followed.resolved || to));
+  const last = Math.max(...advances.map(({ to }) => to));
+  const all = advances.map(({ followed }) => followed.expiries);
+  for (const expiries of all) {
+    // Writes that are applied during the scan lower it.
+    expiries.next = LATEST;
+    expiries.scans++;
+  }
+  // With few topics it is cheaper when each looks for its own keys.
+  const limit = MAX_EXPIRING * Math.max(1, ...advances.map(({ followed }) => followed.topics));
+  try {
+    const next = await stored.eachExpiring([...byPartition.keys()], after, last, limit, (partition, key, expiry) => {
+      const { followed, to } = byPartition.get(partition)!;
+      const { expiries } = followed;
+      if (expiry > to) expiries.next = Math.min(expiries.next, expiry);
+      else if (expiry > followed.resolved) {
+        expiries.last = Math.max(expiries.last, expiry);
+        onChange(key, 0, key.length, expiry);
+      }
+    });
+    const areTooMany = next <= last;
+    if (areTooMany) onUnknown(last);
+    for (const { followed, to } of advances) {
+      if (areTooMany) followed.expiries.last = to;
+      followed.expiries.next = Math.min(followed.expiries.next, Math.max(next, to + 1));
+    }
+  } catch (error) {
+    for (const expiries of all) expiries.next = 0;
+    throw error;
+  } finally {
+    for (const expiries of all) expiries.scans--;
+  }
+}

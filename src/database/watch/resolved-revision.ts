@@ -1,0 +1,191 @@
+// Advances the resolved revision (resolved timestamp, watermark) of watched partitions.
+//
+// Each partition has its own log, so a change with revision 8 may be applied after one with
+// revision 9. A watch can deliver changes in order only up to a revision below which nothing more
+// can come. A round has the leaders close a timestamp, waits until the replicas have applied all
+// entries below it, and stops before the oldest open intent of a transaction. For a partition
+// without a current replica here, it polls a node that has one.
+
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Group } from '../../replication/groups/group.js';
+import { LATEST } from '../../storage/lsm/row-key.js';
+import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Mark } from '../reads/mirror-view.js';
+import { allReached, TIMEOUT_MS, type ReachingHost } from '../reads/timestamps/all-reached.js';
+import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
+import type { OpenRecords } from '../transactions/open-records.js';
+import type { ChangedKey } from './change.js';
+import { Expiries, reportExpiries, type ExpiryScanOptions } from './expiry-scan.js';
+
+/** A partition that takes longer than this is resolved alone, so that it delays no other. */
+export const ALONE_AFTER_MS = 1000;
+/** A round closes a timestamp at the leaders, waits for a replica and polls it: up to four round trips. */
+const ROUND_TRIPS = 4;
+
+/** A partition whose changes another node knows. */
+export interface PolledPart {
+  readonly partition: number;
+  readonly resolved: Revision;
+  /** A replica that has applied this index has all changes up to `resolved`. */
+  readonly index: number;
+}
+
+/**
+ * Reports the new resolved revision of a part. `isUnknown`: keys that were not reported may have
+ * changed too. `newest`: the newest revision that the other node has applied.
+ */
+export type OnPolled = (part: PolledPart, isUnknown: boolean, newest: Revision) => void;
+
+export interface ResolverOptions extends ExpiryScanOptions, Pick<ReachingHost, 'host'> {
+  readonly timestamps: Pick<ReadTimestamps, 'closeTimestamp' | 'completeUpTo'>;
+  readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
+  readonly elsewhere: {
+    /** Reports the keys that changed on other nodes above the resolved revision of each part. */
+    poll(parts: readonly PolledPart[], upTo: Revision, changed: ChangedKey, onPolled: OnPolled): Promise<void>;
+  };
+  readonly clock: Clock;
+  readonly roundTrips: RoundTrips;
+}
+
+/** A partition that the change feed follows. */
+export class Followed {
+  readonly group: Group;
+  readonly expiries = new Expiries();
+  /** How many topics have keys in it. */
+  topics = 0;
+  /** When a topic last ended, or another node last read its changes. */
+  leftMs = -Infinity;
+  /** Only consumers read its changes, so those of other keys need no copy. */
+  isSelective = false;
+  /**
+   * All changes that will ever be at or below it are in the first `index` entries. 0: not known.
+   */
+  resolved: Revision = 0;
+  index = 0;
+  /** When `resolved` last advanced. */
+  advancedMs = 0;
+  /** When the running round began; -Infinity if there is none. */
+  roundMs = -Infinity;
+  /** A second round runs, for this partition alone. */
+  isAlone = false;
+
+  constructor(group: Group) {
+    this.group = group;
+  }
+}
+
+export class Resolver {
+  /** The newest change on other nodes. The clocks of their leaders may be ahead of this one. */
+  newestElsewhere: Revision = 0;
+  readonly #options: ResolverOptions;
+
+  constructor(options: ResolverOptions) {
+    this.#options = options;
+  }
+
+  /** The time that a round may spend on the network. */
+  get travelMs(): number {
+    return ROUND_TRIPS * this.#options.roundTrips.longestMs;
+  }
+
+  /**
+   * Advances these partitions towards `upTo`. Resolves to true if other nodes have more changes
+   * than fit into their responses. On a mirror `upTo` is the revision of `mark`, and no leader is asked.
+   */
+  async resolve(part: readonly Followed[], upTo: Revision, mark: Mark | null = null): Promise<boolean> {
+    const { timestamps, clock } = this.#options;
+    if (bugPlanted('watch-unconfirmed')) return this.#resolveHere(part, upTo).then(() => false);
+    const partitions = part.map(({ group }) => group.partition);
+    const indexes = await (mark === null ? timestamps.closeTimestamp(upTo, partitions) : this.#awaitMark(part, mark));
+    const isHere = ({ group: { partition, appliedIndex } }: Followed): boolean =>
+      mark === null ? timestamps.completeUpTo(partition) >= upTo : appliedIndex >= mark.indexes[partition]!;
+    await this.#resolveHere(part.filter(isHere), upTo);
+    const others = part.filter((followed) => !isHere(followed));
+    // A response goes only as far as the slowest of its partitions.
+    const slowMs = clock.monotonicMs() - ALONE_AFTER_MS - this.travelMs;
+    const isSlow = ({ advancedMs }: Followed): boolean => advancedMs < slowMs;
+    const polls = others.filter(isSlow).map((each) => [each]);
+    if (polls.length < others.length) polls.push(others.filter((each) => !isSlow(each)));
+    return (await Promise.all(polls.map((some) => this.#poll(some, upTo, indexes)))).includes(true);
+  }
+
+  /** The replicas here get a moment to apply what the mark names. Those that don't are polled elsewhere. */
+  async #awaitMark(part: readonly Followed[], { indexes }: Mark): Promise<CompleteIndexes> {
+    const groups = part.map(({ group }) => group).filter(({ isCurrent }) => isCurrent);
+    const needed = groups.map(({ partition }) => indexes[partition]!);
+    await allReached(this.#options, groups, needed, LATEST, TIMEOUT_MS)?.catch(errorOrThrow);
+    return { get: (partition) => indexes[partition] };
+  }
+
+  /**
+   * The write of a transaction gets a revision above its intent, but is applied only when the
+   * intent is resolved. So the changes of the partition are complete only up to this revision (rule
+   * watches-stop-at-locks).
+   */
+  belowIntents(partition: number): Revision {
+    const { records } = this.#options;
+    if (bugPlanted('watch-passes-lock')) return LATEST;
+    if (!records.isRead(partition)) return 0;
+    let lowest = LATEST;
+    for (const { revision } of records.of(partition).intents.values) lowest = Math.min(lowest, revision - 1);
+    return lowest;
+  }
+
+  /** The replicas here have applied everything up to `closed`. */
+  async #resolveHere(part: readonly Followed[], closed: Revision): Promise<void> {
+    const advances = part.map((followed) => {
+      const { partition, appliedIndex: index, replicaId } = followed.group;
+      return { followed, to: Math.min(closed, this.belowIntents(partition)), index, replicaId };
+    });
+    const scanning = reportExpiries(this.#options, advances);
+    if (scanning !== null) await scanning;
+    for (const { followed, to, index, replicaId } of advances) {
+      // The replica has left, perhaps before all its expiries were found.
+      if (followed.group.replicaId !== replicaId) this.#options.onUnknown(to);
+      this.#advance(followed, to, index);
+    }
+  }
+
+  async #poll(others: readonly Followed[], upTo: Revision, indexes: CompleteIndexes): Promise<boolean> {
+    const { elsewhere, onChange, onUnknown } = this.#options;
+    const byPartition = new Map(others.map((followed) => [followed.group.partition, followed]));
+    const parts = others.map(({ group: { partition }, resolved }) => {
+      return { partition, resolved, index: indexes.get(partition)! };
+    });
+    let isBehind = false;
+    const onPolled: OnPolled = ({ partition, resolved, index }, isUnknown, newest) => {
+      const followed = byPartition.get(partition)!;
+      this.newestElsewhere = Math.max(this.newestElsewhere, newest);
+      if (resolved < upTo && resolved > followed.resolved) isBehind = true;
+      if (isUnknown) onUnknown(resolved);
+      followed.expiries.forget();
+      this.#advance(followed, resolved, index);
+    };
+    try {
+      await elsewhere.poll(parts, upTo, onChange, (polled, isUnknown, newest) => {
+        const isFirst = parts.find(({ partition }) => partition === polled.partition)!.resolved === 0;
+        // Another poll may have begun to follow the partition meanwhile.
+        if (isFirst && byPartition.get(polled.partition)!.resolved > 0) return;
+        // A first poll reports no keys, and may pass the horizon of the watches that wait for it.
+        onPolled(polled, isUnknown || isFirst, newest);
+      });
+    } catch (error) {
+      if (!(error instanceof CairnError) || error.code !== 'history_gone') throw error;
+      // The feed starts over. A watch that needs the lost history finds that out when it reads.
+      const anew = parts.map((part) => ({ ...part, resolved: 0 }));
+      await elsewhere.poll(anew, upTo, onChange, (polled, _isUnknown, newest) => onPolled(polled, true, newest));
+    }
+    return isBehind;
+  }
+
+  #advance(followed: Followed, resolved: Revision, index: number): void {
+    if (resolved <= followed.resolved) return;
+    followed.resolved = resolved;
+    followed.index = index;
+    followed.advancedMs = this.#options.clock.monotonicMs();
+    if (followed.expiries.knownFrom === LATEST) followed.expiries.knownFrom = resolved;
+  }
+}

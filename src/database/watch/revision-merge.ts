@@ -1,0 +1,79 @@
+import type { Revision } from '../../base/times.js';
+
+/**
+ * Goes through several sorted lists of revisions in one order. Of equal ones, those of an earlier
+ * list come first.
+ */
+export class RevisionMerge {
+  /** Where the merge stands: `lists[list][index]`. The revision is Infinity at the end. */
+  revision: Revision = Infinity;
+  list = 0;
+  index = 0;
+  readonly #lists: readonly ArrayLike<Revision>[];
+  /** For each list: the index of its next revision, and that revision. */
+  readonly #nexts: number[];
+  readonly #heads: Revision[];
+  /** The lists as a binary heap, by their heads. There are 64 partitions, each with several runs. */
+  readonly #heap: number[];
+
+  /** Begins at the first revision above `after`. */
+  constructor(lists: readonly ArrayLike<Revision>[], after: Revision) {
+    this.#lists = lists;
+    this.#nexts = lists.map((revisions) => firstAbove(revisions, after));
+    this.#heads = lists.map((revisions, i) => revisionAt(revisions, this.#nexts[i]!));
+    this.#heap = lists.map((_, i) => i);
+    for (let at = (lists.length >> 1) - 1; at >= 0; at--) this.#sink(at);
+    if (lists.length > 0) this.#toLowest();
+  }
+
+  next(): void {
+    const index = ++this.index;
+    const head = revisionAt(this.#lists[this.list]!, index);
+    if (head === this.revision) return;
+    this.#nexts[this.list] = index;
+    this.#heads[this.list] = head;
+    this.#sink(0);
+    this.#toLowest();
+  }
+
+  #toLowest(): void {
+    const list = this.#heap[0]!;
+    this.revision = this.#heads[list]!;
+    this.list = list;
+    this.index = this.#nexts[list]!;
+  }
+
+  #sink(from: number): void {
+    const heap = this.#heap;
+    const list = heap[from]!;
+    let at = from;
+    for (let child = 2 * at + 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && this.#isBefore(heap[child + 1]!, heap[child]!)) child++;
+      if (!this.#isBefore(heap[child]!, list)) break;
+      heap[at] = heap[child]!;
+      at = child;
+    }
+    heap[at] = list;
+  }
+
+  #isBefore(a: number, b: number): boolean {
+    const heads = this.#heads;
+    return heads[a]! < heads[b]! || (heads[a] === heads[b] && a < b);
+  }
+}
+
+function revisionAt(revisions: ArrayLike<Revision>, index: number): Revision {
+  return index < revisions.length ? revisions[index]! : Infinity;
+}
+
+/** The index of the first of the sorted revisions that is above `revision`. */
+export function firstAbove(revisions: ArrayLike<Revision>, revision: Revision): number {
+  let low = 0;
+  let high = revisions.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (revisions[middle]! <= revision) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

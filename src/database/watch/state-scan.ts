@@ -1,0 +1,118 @@
+import type { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import type { ItemView } from '../../encoding/codec/versions.js';
+import type { ItemSource, Scan, ScanOptions, TakeItem } from '../reads/scan.js';
+import type { WatchFilter } from './watch-filters.js';
+
+type OpenScan = (options: ScanOptions) => Promise<Scan>;
+
+/** What several ranges hold at one read timestamp. */
+export class StateScan implements ItemSource {
+  readonly revision: Revision;
+  readonly #openScan: OpenScan;
+  readonly #filter: WatchFilter | null;
+  /** Stays open until the end, as it keeps the timestamp readable. */
+  readonly #first: Scan;
+  #scan: Scan;
+  #later: readonly KeyRange[];
+  #isClosed = false;
+  #refusal: CairnError | null = null;
+
+  private constructor(first: Scan, later: readonly KeyRange[], openScan: OpenScan, filter: WatchFilter | null) {
+    this.#filter = filter;
+    this.revision = first.revision;
+    this.#first = this.#scan = first;
+    this.#later = later;
+    this.#openScan = openScan;
+  }
+
+  /** `at` 0: now. */
+  static async open(
+    [first, ...later]: readonly KeyRange[],
+    openScan: OpenScan,
+    at: Revision = 0,
+    filter: WatchFilter | null = null,
+  ): Promise<StateScan> {
+    const scan = await openScan({ ...first!, reverse: false, keysOnly: false, at, everywhere: later.length > 0 });
+    return new StateScan(scan, later, openScan, filter);
+  }
+
+  get done(): boolean {
+    return this.#scan.done && this.#later.length === 0;
+  }
+
+  /** With a filter the limits count what is looked at, and there may be no item before the end. */
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    if (this.#filter === null) return this.#readAll(limit, maxBytes, take);
+    // A scan's callback can't wait for the next loop turn, as a costly filter must.
+    const items: ItemView[] = [];
+    await this.#readAll(limit, maxBytes, (item) => items.push(copyOf(item)));
+    const matches = await this.#filter.items(items);
+    if (this.#refusal !== null) throw this.#refusal;
+    for (const item of matches) take(item);
+  }
+
+  async #readAll(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+    let isEmpty = true;
+    // A scan that was closed meanwhile gives nothing, and is not done.
+    while (isEmpty && !this.done && !this.#isClosed) {
+      if (this.#scan.done) await this.#openNext();
+      await this.#scan.read(limit, maxBytes, (item) => {
+        isEmpty = false;
+        take(item);
+      });
+    }
+    // Otherwise the reader would ask again and again, as the state is not done.
+    if (this.#refusal !== null) throw this.#refusal;
+  }
+
+  /** The client may not read on. */
+  end(refusal: CairnError): void {
+    this.#refusal ??= refusal;
+    this.close();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#later = [];
+    this.#scan.close();
+    this.#first.close();
+  }
+
+  async #openNext(): Promise<void> {
+    const [next, ...later] = this.#later;
+    this.#later = later;
+    const scan = await this.#openScan({ ...next!, reverse: false, keysOnly: false, at: this.revision });
+    if (this.#scan !== this.#first) this.#scan.close();
+    this.#scan = scan;
+    if (this.#isClosed) scan.close();
+  }
+}
+
+function copyOf({
+  key,
+  keyStart,
+  keyLength,
+  bytes,
+  start,
+  length,
+  revision,
+  expiresAtMs,
+  contentType,
+}: ItemView): ItemView {
+  const copy = Buffer.allocUnsafe(keyLength + length);
+  copy.set(key.subarray(keyStart, keyStart + keyLength));
+  copy.set(bytes.subarray(start, start + length), keyLength);
+  return {
+    key: copy,
+    keyStart: 0,
+    keyLength,
+    bytes: copy,
+    start: keyLength,
+    length,
+    revision,
+    expiresAtMs,
+    contentType,
+  };
+}

@@ -1,0 +1,363 @@
+import { compareRanges, copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { xxHash32 } from '../../base/hash.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { PayloadSlabs } from '../../base/payload-slabs.js';
+import type { Revision } from '../../base/times.js';
+import { FOUND, type Engine } from '../../storage/engine/engine.js';
+import type { RevisionPin } from '../../storage/engine/tree/history.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.js';
+import { EXPIRIES, LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Clock } from '../../ports/clock.js';
+import { firstExpiryKey, readExpiryKey } from '../commands/expiry-rows.js';
+import { historyGone } from '../reads/history-gone.js';
+import { storedVersion } from '../reads/record-view.js';
+import { keyAfter } from '../reads/user-keys.js';
+import { Slice } from '../../ports/slice.js';
+import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList } from './change.js';
+import { firstRangeFrom, isInRanges } from './range-index.js';
+import type { IndexedVersion, VersionIndex } from './version-index.js';
+import { VersionIndexes } from './version-indexes.js';
+import type { SpillOptions } from './version-spills.js';
+
+/** A list has at most one change for each of so many bytes that it may have. */
+const BYTES_OF_CHANGE = 256;
+/** So many records are read at the same time, as each may need a block from the disk. */
+const READ_AT_ONCE = 64;
+const SLAB_BYTES = 128 << 10;
+const MAX_EXPIRIES = 2_000;
+const EMPTY = new Uint8Array(0);
+
+export interface StoredRequest {
+  readonly ranges: readonly KeyRange[];
+  readonly after: Revision;
+  /** As in the list before; null for all that expires after `after`. */
+  readonly within: Uint8Array | null;
+  readonly upTo: Revision;
+  /** The list ends after about so many bytes, but has whole revisions. */
+  readonly maxBytes: number;
+  /** The same for the number of written changes. By default it follows from `maxBytes`. */
+  readonly maxChanges?: number;
+}
+
+export interface StoredChangesOptions extends SpillOptions {
+  readonly engine: Engine;
+  /** The memory of all version indexes. */
+  readonly indexBytes?: number;
+  /** The index is the partition. */
+  readonly groups: readonly Group[];
+}
+
+/** Reads changes from memtables and tables. Rejects with `history_gone`. */
+export class StoredChanges {
+  readonly indexes: VersionIndexes;
+  /** Versions and expiry rows that were looked at, since the start. */
+  rowsRead = 0;
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #groups: readonly Group[];
+  #readers = 0;
+
+  constructor(options: StoredChangesOptions) {
+    const { engine, clock, groups, indexBytes } = options;
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#groups = groups;
+    this.indexes = new VersionIndexes(options, indexBytes);
+  }
+
+  /**
+   * What was written. The oldest changes come first, so a later list can have the others. This one
+   * ends at `listUpTo` at the latest.
+   */
+  versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
+    const { ranges, after, upTo, maxBytes, maxChanges = maxBytes / BYTES_OF_CHANGE } = request;
+    return this.#pinning(after, async (pin) => {
+      if (upTo <= after) return { changes: [], to: upTo, within: null };
+      const replicas = new Map(partitions.map((partition) => [partition, this.#groups[partition]!.replicaId]));
+      const slice = this.#slice();
+      const fill = async (empty: VersionIndex): Promise<void> => {
+        for (const partition of partitions) if (empty.to > after) await this.#addVersions(partition, empty, slice, pin);
+      };
+      const scope = { replicas, ranges, after, upTo };
+      let index = await this.indexes.covering(scope, maxBytes, fill);
+      // The pass of another reader may have halved it meanwhile, or its spill has failed.
+      while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
+      const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, maxChanges, maxBytes });
+      await this.#complete(versions, slice, pin);
+      return { changes: versions, to, within: null };
+    });
+  }
+
+  async #addVersions(partition: number, index: VersionIndex, slice: Slice, pin: RevisionPin): Promise<void> {
+    const { replicas, ranges, after } = index.scope;
+    const space = spaceOf(replicas.get(partition)!, USER_DATA);
+    const { endKey } = ranges.at(-1)!;
+    const lower = makeRowKey(space, ranges[0]!.startKey);
+    const upper = endKey === null ? makeRowKey(space + 1, EMPTY) : makeRowKey(space, endKey);
+    const cursor = this.#engine.cursor({ lower, upper, above: after });
+    try {
+      while (!cursor.seek(lower, LATEST)) await cursor.load();
+      while (cursor.valid && compareRanges(cursor.key, cursor.keyStart, cursor.keyLength, upper, 0, upper.length) < 0) {
+        this.rowsRead++;
+        const { key, revision } = cursor;
+        const start = cursor.keyStart + SPACE_BYTES;
+        const length = cursor.keyLength - SPACE_BYTES;
+        const { startKey } = ranges[firstRangeFrom(ranges, key, start, length)]!;
+        if (compareRanges(key, start, length, startKey, 0, startKey.length) < 0) {
+          const next = makeRowKey(space, startKey);
+          while (!cursor.seek(next, LATEST)) await cursor.load();
+        } else {
+          if (revision > after && revision <= index.to && index.add(cursor))
+            await this.indexes.endRun(index, partition);
+          while (!cursor.next()) await cursor.load();
+        }
+        if (slice.step()) {
+          await slice.turn();
+          this.#mustKeep(pin);
+        }
+      }
+      await this.indexes.endRun(index, partition);
+    } finally {
+      cursor.close();
+    }
+  }
+
+  /** Copies the bytes of the versions, so that a list does not keep the memory of its index. */
+  async #complete(versions: readonly IndexedVersion[], slice: Slice, pin: RevisionPin): Promise<void> {
+    const memory = new PayloadSlabs(versions.length < READ_AT_ONCE ? 0 : SLAB_BYTES);
+    /** The versions whose record needs a block from the disk. */
+    const missing: IndexedVersion[] = [];
+    const readMissing = async (): Promise<void> => {
+      const reads = missing.splice(0).map(async (version) => {
+        moveTo(memory, version, await this.#readRecord(version, pin));
+      });
+      await Promise.all(reads);
+    };
+    for (let i = 0; i < versions.length; i++) {
+      const version = versions[i]!;
+      const record = version.recordLength > 0 ? null : this.#recordInMemory(version);
+      if (version.recordLength > 0 || record !== null) moveTo(memory, version, record);
+      else if (missing.push(version) >= READ_AT_ONCE) await readMissing();
+      if (slice.step()) await slice.turn();
+    }
+    await readMissing();
+  }
+
+  /**
+   * A view that is valid until the next read. It saves the copy and the promise of `#readRecord`.
+   */
+  #recordInMemory({ partition, bytes, keyStart, keyLength, revision }: IndexedVersion): Uint8Array | null {
+    const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
+    const found = this.#engine.lookup(
+      space,
+      bytes,
+      keyStart,
+      keyLength,
+      xxHash32(bytes, keyStart, keyLength),
+      revision,
+    );
+    const { hit } = this.#engine;
+    return found === FOUND && hit.revision === revision ? hit.bytes.subarray(hit.start, hit.start + hit.length) : null;
+  }
+
+  async #readRecord(version: IndexedVersion, pin: RevisionPin): Promise<Uint8Array> {
+    const { partition, revision } = version;
+    const found = await this.#read(partition, keyOf(version), revision);
+    if (found?.revision === revision) return found.record;
+    this.#mustKeep(pin);
+    throw replicaLeft();
+  }
+
+  /** What has expired. Nothing was written at that moment, so these changes have no other trace. */
+  async expiries(partitions: readonly number[], request: StoredRequest): Promise<ChangeList> {
+    const { ranges, after, within, upTo, maxBytes } = request;
+    const changes: Change[] = [];
+    let bytes = 0;
+    const slice = this.#slice();
+    let list: ChangeList = { changes, to: upTo, within: null };
+    // What expires at `after` itself is gone when the history begins there.
+    await this.#pinning(within === null ? after : after - 1, async (pin) => {
+      const cursor = this.#openExpiries(partitions, within === null ? firstExpiryKey(after + 1) : keyAfter(within));
+      try {
+        let last = within;
+        let lastExpiry = after;
+        while (!cursor.seekToFirst()) await cursor.load();
+        for (let count = 0; cursor.valid; count++) {
+          const { expiry, written, partition } = readExpiryKey(cursor.key, cursor.keyStart);
+          if (expiry > upTo) return;
+          if (count >= MAX_EXPIRIES || bytes >= maxBytes) {
+            list = { changes, to: lastExpiry, within: expiry === lastExpiry ? last : null };
+            return;
+          }
+          this.rowsRead++;
+          last = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
+          lastExpiry = expiry;
+          const key = expiringKey(cursor);
+          const isWanted = isInRanges(ranges, key, 0, key.length);
+          if (isWanted && (await this.#expires(partition, key, written, expiry))) {
+            changes.push(changeOfExpiry(key, expiry, partition, last));
+            bytes += key.length;
+          }
+          while (!cursor.next()) await cursor.load();
+          if (slice.step()) {
+            await slice.turn();
+            this.#mustKeep(pin);
+          }
+        }
+      } finally {
+        cursor.close();
+      }
+    });
+    return list;
+  }
+
+  /**
+   * Calls `expire` for each key that may expire at a revision in (after, upTo], but for `most` keys
+   * only. Returns the expiry of the next one.
+   */
+  async eachExpiring(
+    partitions: readonly number[],
+    after: Revision,
+    upTo: Revision,
+    limit: number,
+    expire: (partition: number, key: Uint8Array, expiry: Revision) => void,
+  ): Promise<Revision> {
+    const cursor = this.#openExpiries(partitions, firstExpiryKey(after + 1));
+    const slice = this.#slice();
+    try {
+      while (!cursor.seekToFirst()) await cursor.load();
+      for (let count = 0; cursor.valid; count++) {
+        const { expiry, partition } = readExpiryKey(cursor.key, cursor.keyStart);
+        if (expiry > upTo || count === limit) return expiry;
+        expire(partition, expiringKey(cursor), expiry);
+        while (!cursor.next()) await cursor.load();
+        if (slice.step()) await slice.turn();
+      }
+      return LATEST;
+    } finally {
+      cursor.close();
+    }
+  }
+
+  /**
+   * The same changes with what each key had before, as many as `maxBytes` allow. If that is in the
+   * middle of a revision, the rest of it follows: with `inParts` without what the keys had before.
+   */
+  async withPrevious(list: ChangeList, maxBytes: number, inParts: boolean): Promise<ChangeList> {
+    const [first] = list.changes;
+    if (first === undefined) return list;
+    const changes: Change[] = [];
+    let bytes = 0;
+    const slice = this.#slice();
+    await this.#pinning(first.revision - 1, async () => {
+      for (const change of list.changes) {
+        const last = changes.at(-1);
+        if (bytes >= maxBytes && (change.revision > last!.revision || last!.place !== null)) return;
+        const isLeftOut = inParts && bytes >= maxBytes && change.place === null;
+        changes.push(isLeftOut ? change : await this.#addPrevious(change));
+        bytes += bytesOf(changes.at(-1)!);
+        if (slice.step()) await slice.turn();
+      }
+    });
+    const next = list.changes[changes.length];
+    if (next === undefined) return { ...list, changes };
+    const { revision, place } = changes.at(-1)!;
+    return next.revision > revision
+      ? { changes, to: next.revision - 1, within: null }
+      : { changes, to: revision, within: place };
+  }
+
+  async #addPrevious(change: Change): Promise<Change> {
+    const before = change.revision - 1;
+    const found = await this.#read(change.partition, keyOf(change), before);
+    const isAbsent = found === null || isAbsentAt(found.record, 0, before);
+    return { ...change, previous: isAbsent ? null : storedVersion(found.record, found.revision) };
+  }
+
+  /** Whether the value that was written at `written` was there until it expired. */
+  async #expires(partition: number, key: Uint8Array, written: Revision, expiry: Revision): Promise<boolean> {
+    const found = await this.#read(partition, key, expiry);
+    return found?.revision === written || bugPlanted('watch-replaced-value-expires');
+  }
+
+  #read(partition: number, key: Uint8Array, at: Revision): ReturnType<Engine['read']> {
+    const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
+    return this.#engine.read(space, key, xxHash32(key, 0, key.length), at);
+  }
+
+  #openExpiries(partitions: readonly number[], startKey: Uint8Array): Cursor {
+    const spaces = partitions.map((partition) => spaceOf(this.#groups[partition]!.replicaId, EXPIRIES));
+    // With `expiryAt: 0` the cursor also shows what has expired.
+    return this.#engine.scan({ spaces, startKey, endKey: null, at: LATEST, expiryAt: 0 });
+  }
+
+  /** Keeps all changes above `after` from compaction while `read` runs. */
+  async #pinning<T>(after: Revision, read: (pin: RevisionPin) => Promise<T>): Promise<T> {
+    this.#mustKeep({ revision: after });
+    const pin = this.#engine.pinRevision(Math.max(after, this.#engine.historyFloor));
+    this.#readers++;
+    try {
+      const result = await read(pin);
+      this.#mustKeep(pin);
+      return result;
+    } finally {
+      this.#readers--;
+      pin.release();
+    }
+  }
+
+  #slice(): Slice {
+    return new Slice(this.#clock, () => this.#readers);
+  }
+
+  /** A snapshot from another node has no history, and waits only some seconds for readers. */
+  #mustKeep({ revision }: Pick<RevisionPin, 'revision'>): void {
+    const floor = this.#engine.historyFloor;
+    if (revision < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(revision, floor);
+  }
+}
+
+export function replicaLeft(): CairnError {
+  return new CairnError('not_ready', 'a replica left this node while its changes were read');
+}
+
+/** Copies the version into `memory`. `record` is given if the index has none. */
+function moveTo(memory: PayloadSlabs, version: IndexedVersion, record: Uint8Array | null): void {
+  const { bytes: source, keyStart: from, keyLength, recordLength: keptLength } = version;
+  const recordLength = record?.length ?? keptLength;
+  const keyStart = memory.reserve(keyLength + recordLength);
+  memory.take(keyLength + recordLength);
+  const { bytes } = memory;
+  const recordStart = keyStart + keyLength;
+  bytes.set(source.subarray(from, from + keyLength + keptLength), keyStart);
+  if (record !== null) bytes.set(record, recordStart);
+  version.bytes = bytes;
+  version.keyStart = keyStart;
+  version.recordStart = recordStart;
+  version.recordLength = recordLength;
+  version.kind = kindOfRecord(bytes, recordStart, version.revision);
+}
+
+/** The user's key in an expiry row. */
+function expiringKey({ value, valueStart, valueLength }: Cursor): Uint8Array {
+  const start = recordPayloadStart(value, valueStart, valueLength);
+  return copyBytes(value, start, valueStart + valueLength - start);
+}
+
+function changeOfExpiry(key: Uint8Array, revision: Revision, partition: number, place: Uint8Array): Change {
+  return {
+    kind: 'expire',
+    revision,
+    partition,
+    bytes: key,
+    keyStart: 0,
+    keyLength: key.length,
+    recordStart: key.length,
+    recordLength: 0,
+    place,
+  };
+}

@@ -1,0 +1,130 @@
+import type { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import type { Clock } from '../../ports/clock.js';
+import type { ChangeList } from './change.js';
+import type { RoundDemand } from './round-demand.js';
+
+/** So many watches are woken in one loop turn. Each then writes to its connection. */
+const WOKEN_AT_ONCE = 256;
+
+/** A watch that waits for the next list. */
+export interface Waiting {
+  readonly deliveredRevision: Revision;
+  wake(): void;
+  end(refusal: CairnError): void;
+  /** Delivers a progress event, if it is time for that. False if it waits no longer. */
+  tick(): boolean;
+}
+
+/**
+ * The keys that some watches have in common. Their changes are read once for all of them.
+ * `published` counts the lists, so each watch knows whether it has seen the last one.
+ */
+export class Topic {
+  readonly name: string;
+  readonly ranges: readonly KeyRange[];
+  readonly partitions: readonly number[];
+  readonly withPrevious: boolean;
+  /** The topic belongs to a named consumer, and no client shares it. */
+  readonly isConsumer: boolean;
+  /** How many changes of a consumer's topic wait for a round. */
+  gathered = 0;
+  /** A consumer has read all changes up to this revision. */
+  consumedUpTo: Revision = 0;
+  /** Only the topic of a prompt consumer has one. */
+  demand: RoundDemand | null = null;
+  /** The memory for packed lists, if its one watch takes them. */
+  room: Uint8Array | null = null;
+  /** Above this revision, `RecentChanges` has skipped no change of these keys. */
+  recordedFrom: Revision = 0;
+  watches = 0;
+  /** A key has changed, up to the revision `newest`. All changes up to `after` were published. */
+  isMarked = false;
+  newest: Revision = 0;
+  after: Revision = 0;
+  isReading = false;
+  published = 0;
+  /** The last list. Null if each watch has to read it for itself. */
+  last: ChangeList | null = null;
+  readonly #clock: Pick<Clock, 'defer'>;
+  #waiting: Waiting[] = [];
+
+  constructor(
+    clock: Pick<Clock, 'defer'>,
+    name: string,
+    {
+      ranges,
+      partitions,
+      withPrevious,
+      isConsumer,
+    }: Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isConsumer'>,
+  ) {
+    this.#clock = clock;
+    this.name = name;
+    this.ranges = ranges;
+    this.partitions = partitions;
+    this.withPrevious = withPrevious;
+    this.isConsumer = isConsumer;
+  }
+
+  publish(list: ChangeList): void {
+    this.after = list.to;
+    if (list.changes.length === 0) return;
+    this.last = list;
+    this.published++;
+    this.wake();
+  }
+
+  /** Each watch reads for itself what there is up to this revision. */
+  skipTo(revision: Revision): void {
+    this.after = revision;
+    this.last = null;
+    this.published += 2;
+    this.wake();
+  }
+
+  /** The watch has read everything, and waits for the next list. */
+  wait(watch: Waiting): void {
+    this.#waiting.push(watch);
+    if (this.demand === null) return;
+    // Without changes there is no read that would say so.
+    this.consumedUpTo = watch.deliveredRevision;
+    this.demand.waits(watch.deliveredRevision);
+  }
+
+  wake(): void {
+    const waiting = this.#waiting;
+    if (waiting.length === 0) return;
+    this.#waiting = [];
+    this.#some(waiting, 0, (watch) => watch.wake());
+  }
+
+  endWaiting(refusal: CairnError): void {
+    for (const watch of this.#waiting.splice(0)) watch.end(refusal);
+  }
+
+  /** Gives a tick to all waiting watches. Called about once a second. */
+  tick(): void {
+    // Whoever has not taken the list yet reads it again. It may keep much memory.
+    this.last = null;
+    const waiting = this.#waiting;
+    if (waiting.length > WOKEN_AT_ONCE) {
+      this.#waiting = [];
+      this.#some(waiting, 0, (watch) => {
+        if (watch.tick()) this.#waiting.push(watch);
+      });
+      return;
+    }
+    // Most topics have one watch. A new list for each, every second, would be most of the garbage.
+    let kept = 0;
+    for (const watch of waiting) if (watch.tick()) waiting[kept++] = watch;
+    waiting.length = kept;
+  }
+
+  #some(waiting: readonly Waiting[], from: number, visit: (watch: Waiting) => void): void {
+    const end = Math.min(waiting.length, from + WOKEN_AT_ONCE);
+    for (let i = from; i < end; i++) visit(waiting[i]!);
+    if (end < waiting.length) this.#clock.defer(() => this.#some(waiting, end, visit));
+  }
+}

@@ -1,0 +1,125 @@
+import { CairnError } from '../../base/errors.js';
+import type { ItemView } from '../../encoding/codec/versions.js';
+import { Matcher, withKey } from '../../encoding/json/filter/matcher.js';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
+import { keyOf, type Change } from './change.js';
+import { filteredKind, isMatch } from './change-filter.js';
+import { FilterTurns, type TurnClock } from './filter-turns.js';
+
+/**
+ * The limit for the distinct filters of a node, in characters and instructions of patterns. One of
+ * these takes up to 200 bytes when it is compiled.
+ */
+const MAX_FILTERS_SIZE = 2 << 20;
+
+/** The filters of a node's watches. Watches with the same text share one, and its work. */
+export class WatchFilters {
+  readonly #filters = new Map<string, WatchFilter>();
+  readonly #turns: FilterTurns;
+  #size = 0;
+
+  constructor(clock: TurnClock) {
+    this.#turns = new FilterTurns(clock);
+  }
+
+  /** Throws `invalid_query`, `too_large` or `overloaded`. The caller calls `leave` on the result. */
+  join(text: string, withPrevious: boolean): WatchFilter {
+    const name = `${withPrevious} ${text}`;
+    const filter = this.#filters.get(name) ?? this.#add(name, text, withPrevious);
+    filter.watches++;
+    return filter;
+  }
+
+  #add(name: string, text: string, withPrevious: boolean): WatchFilter {
+    const matcher = new Matcher(parseFilterText(text));
+    const size = text.length + matcher.instructions;
+    if (this.#size + size > MAX_FILTERS_SIZE) {
+      const expected = `expected the filters of this node's watches to have at most ${MAX_FILTERS_SIZE} characters`;
+      throw new CairnError('overloaded', `${expected}, found ${this.#size + size}; watch at another node, or later`);
+    }
+    const filter = new WatchFilter(matcher, withPrevious, this.#turns, () => {
+      this.#filters.delete(name);
+      this.#size -= size;
+    });
+    this.#filters.set(name, filter);
+    this.#size += size;
+    return filter;
+  }
+}
+
+/** Selects what a watch delivers. Its calls reject with `query_too_slow`. */
+export class WatchFilter {
+  watches = 0;
+  /** For `FilterTurns`. */
+  fullQuanta = 0;
+  readonly #matcher: Matcher;
+  /** Whether the clients want the previous values, which the filter needs in any case. */
+  readonly #withPrevious: boolean;
+  readonly #turns: FilterTurns;
+  readonly #onUnused: () => void;
+  readonly #events = new WeakMap<readonly Change[], Promise<readonly Change[]>>();
+
+  constructor(matcher: Matcher, withPrevious: boolean, turns: FilterTurns, onUnused: () => void) {
+    this.#matcher = matcher;
+    this.#withPrevious = withPrevious;
+    this.#turns = turns;
+    this.#onUnused = onUnused;
+  }
+
+  leave(): void {
+    if (--this.watches === 0) this.#onUnused();
+  }
+
+  /** The events that these changes give. The same array of changes gets the same array. */
+  events(changes: readonly Change[]): Promise<readonly Change[]> {
+    let events = this.#events.get(changes);
+    if (events === undefined) {
+      events = this.#select(changes, (change) => this.#eventOf(change), keyOf);
+      this.#events.set(changes, events);
+    }
+    return events;
+  }
+
+  /** The items that match. Their views must stay valid until then. */
+  items(items: readonly ItemView[]): Promise<readonly ItemView[]> {
+    return this.#select(
+      items,
+      (item) => (isMatch(this.#matcher, item) ? item : null),
+      ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
+    );
+  }
+
+  #eventOf(change: Change): Change | null {
+    const kind = filteredKind(this.#matcher, change);
+    if (kind === null) return null;
+    if (this.#withPrevious) return { ...change, kind };
+    const { previous: _, ...event } = change;
+    return { ...event, kind };
+  }
+
+  #select<T extends { readonly revision: number }>(
+    all: readonly T[],
+    pick: (each: T) => T | null,
+    key: (each: T) => Uint8Array,
+  ): Promise<readonly T[]> {
+    return new Promise((resolve, reject) => {
+      const picked: T[] = [];
+      let next = 0;
+      const step = (): boolean => {
+        const each = this.watches > 0 ? all[next++] : undefined;
+        try {
+          const result = each && pick(each);
+          if (result) picked.push(result);
+          if (each !== undefined && next < all.length) return true;
+          resolve(picked);
+        } catch (error) {
+          reject(withKey(error, key(each!), each!.revision));
+        }
+        // An idle filter must not keep a large value in memory.
+        this.#matcher.release();
+        return false;
+      };
+      this.#turns.add({ filter: this, step });
+    });
+  }
+}

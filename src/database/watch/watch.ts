@@ -1,0 +1,361 @@
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Change, ChangeList, PackedChanges } from './change.js';
+import type { StateScan } from './state-scan.js';
+import type { Topic, Waiting } from './topic.js';
+import type { WatchFilter } from './watch-filters.js';
+
+/** What a watch delivers to its client. */
+export type WatchEvent =
+  /** Changes in the order of their revisions. */
+  | {
+      readonly kind: 'changes';
+      readonly changes: readonly Change[];
+      /** False: more changes with the revision of the last one follow, unless a filter drops them. */
+      readonly isWhole: boolean;
+    }
+  /** Everything up to this revision was delivered. Comes once a second, and with packed changes. */
+  | { readonly kind: 'progress'; readonly revision: Revision; readonly packed?: PackedChanges }
+  /** Nothing can be delivered, because these partitions have no leader. */
+  | { readonly kind: 'stalled'; readonly partitions: readonly number[] };
+
+/** What a watch needs of `Watches`. */
+export interface WatchHost {
+  readonly clock: Clock;
+  /** Everything up to this revision can be delivered. */
+  resolvedRevision(topic: Topic): Revision;
+  /** Resolves when this revision is resolved, or after a while. */
+  whenResolved(topic: Topic, revision: Revision): Promise<void>;
+  read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList>;
+  /** Returns the change at `from`, and perhaps later ones, with their previous values. */
+  previous(changes: readonly Change[], from: number): Promise<readonly Change[]>;
+  stalled(topic: Topic): readonly number[];
+  /** Counts changes that were delivered to a client. */
+  delivered(changes: number): void;
+  ended(topic: Topic): void;
+}
+
+/**
+ * The interval of progress events. It is below a second, as the time is checked only now and then.
+ */
+const PROGRESS_MS = 850;
+/** Clients give up a watch that says nothing at all for 5 seconds. */
+const MAX_SILENCE_MS = 3000;
+const PAUSE_MS = 100;
+/** More changes are delivered in several parts. */
+const MAX_AT_ONCE = 1000;
+
+/**
+ * One client's watch. The client asks for the next event when it is ready for them, so a slow one
+ * takes no memory: it reads what it has missed from the history.
+ */
+export class Watch implements Waiting {
+  /** With `initial`: what there was at the begin. Read it first. */
+  readonly state: StateScan | null;
+  /** The watch begins behind this revision, that of the state. */
+  readonly from: Revision;
+  /** Returns the token that the client presents when it resumes (cluster/timelines.ts). */
+  timeline: (() => string) | null = null;
+  /** On a single node, no write up to `from` has a higher revision. */
+  lastChangeBefore: Revision = 0;
+  readonly #host: WatchHost;
+  readonly #topic: Topic;
+  readonly #filter: WatchFilter | null;
+  /** How many lists of the topic were read; -1 before the first. */
+  #seen = -1;
+  /** Where the last list ended. */
+  #after: Revision;
+  #within: Uint8Array | null = null;
+  /** The list that is being delivered, and the index of its next change. */
+  #list: ChangeList | null = null;
+  #next = 0;
+  /** The next changes of the list, with the `previous` that they lack there. */
+  #completed: readonly Change[] | null = null;
+  /** What the filter has left of the next changes of the list. Null until it has looked at them. */
+  #filtered: readonly Change[] | null = null;
+  /** The revision of which the client has only a part of the changes; 0 for none. */
+  #amid: Revision = 0;
+  /** Everything up to this revision was delivered. */
+  #delivered: Revision;
+  readonly #beganMs: number;
+  #progressMs = -Infinity;
+  /** The client waits to hear that everything up to this revision was delivered. 0: it does not. */
+  #awaited: Revision = 0;
+  #isHurrying = false;
+  /** A read of the history, which may take long. */
+  #reading: Promise<void> | null = null;
+  /** Ends the wait for the next list. */
+  #wake: (() => void) | null = null;
+  /**
+   * Delivers the progress while `next` waits. Returns whether it could. Most watches have nothing
+   * else to deliver, and so each second costs them no promise.
+   */
+  onProgress: ((revision: Revision) => boolean) | null = null;
+  #isStalled = false;
+  #isClosed = false;
+  #refusal: CairnError | null = null;
+
+  constructor(
+    host: WatchHost,
+    topic: Topic,
+    from: Revision,
+    state: StateScan | null,
+    filter: WatchFilter | null = null,
+  ) {
+    this.#host = host;
+    this.#filter = filter;
+    this.#topic = topic;
+    this.from = this.#after = this.#delivered = from;
+    this.#beganMs = host.clock.monotonicMs();
+    this.state = state;
+  }
+
+  /** A watch that begins behind this revision gets everything that this one has not delivered. */
+  get deliveredRevision(): Revision {
+    return this.#delivered;
+  }
+
+  /**
+   * Waits for the next event. Null when the watch was closed. Changes that have the same array in
+   * several watches are the same. Rejects with `history_gone` if no node has the missing changes
+   * any more, and with the error that has ended it.
+   */
+  async next(): Promise<WatchEvent | null> {
+    const topic = this.#topic;
+    const { clock } = this.#host;
+    while (!this.#isClosed) {
+      if (this.#list?.packed !== undefined) return this.#deliverPacked(this.#list.packed, this.#list.to);
+      const part = this.#nextPart();
+      if (part !== null && (this.#filter === null || this.#filtered !== null)) {
+        const event = this.#deliver(part, this.#filtered ?? part);
+        if (event !== null) return event;
+        continue;
+      }
+      const nowMs = clock.monotonicMs();
+      // Before the first change, silence still allows an ordinary error as the answer.
+      const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= MAX_SILENCE_MS;
+      if (hasBegun && (nowMs - this.#progressMs >= PROGRESS_MS || this.#hasReachedAwaited())) {
+        return { kind: 'progress', revision: this.#progress() };
+      }
+      const stalled = this.#isStalled ? [] : this.#host.stalled(topic);
+      if (stalled.length > 0) {
+        this.#isStalled = true;
+        return { kind: 'stalled', partitions: stalled };
+      }
+      const next = this.#seen === topic.published - 1 ? topic.last : null;
+      const isBusy = this.#reading !== null || this.#list !== null;
+      if (!isBusy && this.#seen === topic.published) await this.#nextList();
+      else if (isBusy || next === null) await this.#readOn(part);
+      else {
+        this.#seen++;
+        this.#take(next);
+      }
+    }
+    if (this.#refusal !== null) throw this.#refusal;
+    return null;
+  }
+
+  /** Asks for a progress event as soon as everything up to this revision is delivered. */
+  hurry(revision: Revision): void {
+    if (revision <= this.#awaited) return;
+    this.#awaited = revision;
+    if (!this.#isHurrying) void this.#wakeWhenResolved();
+  }
+
+  async #wakeWhenResolved(): Promise<void> {
+    this.#isHurrying = true;
+    while (!this.#isClosed && this.#host.resolvedRevision(this.#topic) < this.#awaited) {
+      await this.#host.whenResolved(this.#topic, this.#awaited);
+      // Later requests may keep raising the revision, and the earlier ones must not wait for them.
+      this.#progressMs = -Infinity;
+      this.wake();
+    }
+    this.#isHurrying = false;
+    this.wake();
+  }
+
+  /** True once for each revision that `hurry` has named. */
+  #hasReachedAwaited(): boolean {
+    if (this.#awaited === 0 || this.#list !== null || this.#seen !== this.#topic.published) return false;
+    if (this.#host.resolvedRevision(this.#topic) < this.#awaited) return false;
+    this.#awaited = 0;
+    return true;
+  }
+
+  #nextList(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+      this.#topic.wait(this);
+    });
+  }
+
+  wake(): void {
+    const wake = this.#wake;
+    this.#wake = null;
+    wake?.();
+  }
+
+  tick(): boolean {
+    if (this.#isClosed || this.#seen !== this.#topic.published) {
+      this.wake();
+      return false;
+    }
+    if (this.#host.clock.monotonicMs() - this.#progressMs < PROGRESS_MS) return true;
+    const isDelivered = this.onProgress !== null && this.#host.stalled(this.#topic).length === 0;
+    if (isDelivered && this.onProgress!(this.#progress())) return true;
+    // `next` returns it instead, so that its caller goes on.
+    this.#progressMs = -Infinity;
+    this.wake();
+    return false;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** The client may not watch any more. */
+  end(refusal: CairnError): void {
+    this.#refusal ??= refusal;
+    this.state?.end(refusal);
+    this.close();
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.state?.close();
+    this.#filter?.leave();
+    this.#host.ended(this.#topic);
+    this.wake();
+  }
+
+  #progress(): Revision {
+    const isUpToDate = this.#seen === this.#topic.published && this.#list === null;
+    const upTo =
+      isUpToDate || bugPlanted('watch-progress-ahead') ? this.#host.resolvedRevision(this.#topic) : this.#delivered;
+    if (upTo > this.#delivered) {
+      this.#isStalled = false;
+      this.#delivered = upTo;
+      if (isUpToDate) this.#after = upTo;
+    }
+    this.#progressMs = this.#host.clock.monotonicMs();
+    return this.#delivered;
+  }
+
+  /**
+   * Does what the next event waits for, but returns earlier if the client has to learn that the
+   * watch is alive. `unfiltered` are changes that lack nothing else.
+   */
+  #readOn(unfiltered: readonly Change[] | null): Promise<void> {
+    if (unfiltered !== null) this.#reading ??= this.#applyFilter(unfiltered);
+    const reading = (this.#reading ??= this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list));
+    return new Promise((resolve, reject) => {
+      const timer = this.#host.clock.setTimer(PROGRESS_MS, resolve);
+      const ended = (): void => {
+        timer.cancel();
+        this.#reading = null;
+      };
+      reading.finally(ended).then(resolve, reject);
+    });
+  }
+
+  /** Reads what the topic has published for others, or before this watch began. */
+  async #catchUp(): Promise<void> {
+    const topic = this.#topic;
+    const { published } = topic;
+    const upTo = this.#host.resolvedRevision(topic);
+    if (upTo < this.#after) {
+      await this.#host.whenResolved(topic, this.#after);
+      return;
+    }
+    if (this.#seen >= 0 && bugPlanted('watch-slow-reader-skips')) this.#after = upTo;
+    if (upTo > this.#after || this.#within !== null) {
+      try {
+        this.#take(await this.#host.read(topic, this.#after, this.#within, upTo));
+      } catch (error) {
+        await this.#pauseAfter(error);
+        return;
+      }
+    }
+    if (this.#after >= upTo && this.#within === null) this.#seen = published;
+    // Up to here the state scan has pinned the history that the first changes come from.
+    this.state?.close();
+  }
+
+  async #readPrevious({ changes }: ChangeList): Promise<void> {
+    try {
+      this.#completed = await this.#host.previous(changes, this.#next);
+    } catch (error) {
+      await this.#pauseAfter(error);
+    }
+  }
+
+  async #applyFilter(changes: readonly Change[]): Promise<void> {
+    try {
+      this.#filtered = await this.#filter!.events(changes);
+    } catch (error) {
+      this.end(errorOrThrow(error));
+    }
+  }
+
+  /** Rejects if another try can't help. */
+  async #pauseAfter(error: unknown): Promise<void> {
+    if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
+    await sleep(this.#host.clock, PAUSE_MS);
+  }
+
+  #take(list: ChangeList): void {
+    this.#after = list.to;
+    this.#within = list.within;
+    this.#next = 0;
+    if (list.changes.length > 0 || list.packed !== undefined) this.#list = list;
+    else this.#delivered = list.within === null ? list.to : list.to - 1;
+  }
+
+  /**
+   * The next changes of the list. Null if there is no list, or if `previous` has to be read first.
+   */
+  #nextPart(): readonly Change[] | null {
+    if (this.#list === null || this.#completed !== null) return this.#completed;
+    const { changes } = this.#list;
+    const last = Math.min(changes.length, this.#next + MAX_AT_ONCE);
+    let end = this.#topic.withPrevious ? this.#next : last;
+    while (end < last && changes[end]!.previous !== undefined) end++;
+    if (end === this.#next) return null;
+    return end - this.#next === changes.length ? changes : changes.slice(this.#next, end);
+  }
+
+  #deliverPacked(packed: PackedChanges, revision: Revision): WatchEvent {
+    this.#list = null;
+    this.#delivered = revision;
+    this.#host.delivered(packed.count);
+    return { kind: 'progress', revision, packed };
+  }
+
+  /** Passes `part` of the list, of which the client gets `changes`. Null if these are none. */
+  #deliver(part: readonly Change[], changes: readonly Change[]): WatchEvent | null {
+    const list = this.#list!;
+    this.#completed = this.#filtered = null;
+    this.#next += part.length;
+    if (this.#next === list.changes.length) this.#list = null;
+    this.#host.delivered(changes.length);
+    const { revision } = part.at(-1)!;
+    const next = list.changes[this.#next]?.revision ?? (list.within === null ? Infinity : list.to);
+    // What is between two changes was delivered too.
+    this.#delivered = next === Infinity ? list.to : next > revision ? revision : revision - 1;
+    if (changes.length === 0) {
+      // No change can tell the client that its last revision is whole, so a progress event does.
+      if (this.#amid > 0 && this.#delivered >= this.#amid) {
+        this.#amid = 0;
+        return { kind: 'progress', revision: this.#delivered };
+      }
+      return null;
+    }
+    const last = changes.at(-1)!.revision;
+    this.#amid = next > last ? 0 : last;
+    return { kind: 'changes', changes, isWhole: next > last };
+  }
+}

@@ -1,0 +1,106 @@
+import { compareBytes, equalRanges } from '../../base/bytes.js';
+import { xxHash32 } from '../../base/hash.js';
+import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import { keyAfter } from '../reads/user-keys.js';
+import { RangeIndex, type HasRanges } from './range-index.js';
+
+/** Ranges that are neither a key nor a prefix. They are sorted anew after one has come or gone. */
+const MAX_OTHER_RANGES = 1000;
+
+/** Watches by the hash of their key or prefix. Most have one of their own. */
+type ByHash<T> = Map<number, readonly Watched<T>[]>;
+
+interface Watched<T> {
+  readonly start: Uint8Array;
+  readonly watch: T;
+}
+
+/**
+ * Finds the watches of a key. Nearly all watch one key or a prefix. So a change costs one look-up
+ * for the key and one for each length of a prefix, however many watches there are.
+ */
+export class WatchedKeys<T extends HasRanges> {
+  readonly #keys: ByHash<T> = new Map();
+  /** The watches of prefixes, by the length of the prefix. */
+  readonly #prefixes = new Map<number, ByHash<T>>();
+  /** The same as a list, as going through a map would allocate for each write. */
+  #byLength: readonly (readonly [number, ByHash<T>])[] = [];
+  readonly #others = new Set<T>();
+  /** The interval tree of `#others`; null until a change needs it. */
+  #index: RangeIndex<T> | null = null;
+
+  /** False if there are too many ranges. */
+  add(watch: T): boolean {
+    const isOther = watch.ranges.some((range) => this.#mapOf(range) === null);
+    if (isOther && this.#others.size >= MAX_OTHER_RANGES) return false;
+    if (isOther) {
+      this.#others.add(watch);
+      this.#index = null;
+    } else for (const range of watch.ranges) addTo(this.#mapOf(range)!, range.startKey, watch);
+    return true;
+  }
+
+  remove(watch: T): void {
+    if (this.#others.delete(watch)) {
+      this.#index = null;
+      return;
+    }
+    for (const range of watch.ranges) {
+      const byHash = this.#mapOf(range)!;
+      removeFrom(byHash, range.startKey, watch);
+      if (byHash.size > 0 || byHash === this.#keys) continue;
+      this.#prefixes.delete(range.startKey.length);
+      this.#byLength = [...this.#prefixes];
+    }
+  }
+
+  /** Calls `found` for each watch of the key `bytes[start .. start + length)`. */
+  find(bytes: Uint8Array, start: number, length: number, found: (watch: T) => void): void {
+    if (this.#keys.size > 0) findIn(this.#keys, bytes, start, length, found);
+    for (const each of this.#byLength) {
+      if (each[0] <= length) findIn(each[1], bytes, start, each[0], found);
+    }
+    if (this.#others.size > 0) (this.#index ??= new RangeIndex(this.#others)).find(bytes, start, length, found);
+  }
+
+  /** Where a range belongs; null if it is neither a key nor a prefix. */
+  #mapOf({ startKey, endKey }: KeyRange): ByHash<T> | null {
+    if (endKey !== null && compareBytes(endKey, keyAfter(startKey)) === 0) return this.#keys;
+    const prefixEnd = successorOfPrefix(startKey);
+    const isPrefix =
+      endKey === null || prefixEnd === null ? endKey === prefixEnd : compareBytes(endKey, prefixEnd) === 0;
+    if (!isPrefix) return null;
+    let byHash = this.#prefixes.get(startKey.length);
+    if (byHash === undefined) {
+      this.#prefixes.set(startKey.length, (byHash = new Map()));
+      this.#byLength = [...this.#prefixes];
+    }
+    return byHash;
+  }
+}
+
+function addTo<T>(byHash: ByHash<T>, start: Uint8Array, watch: T): void {
+  const hash = xxHash32(start, 0, start.length);
+  byHash.set(hash, [...(byHash.get(hash) ?? []), { start, watch }]);
+}
+
+function removeFrom<T>(byHash: ByHash<T>, start: Uint8Array, watch: T): void {
+  const hash = xxHash32(start, 0, start.length);
+  const others = byHash.get(hash)!.filter((each) => each.watch !== watch || compareBytes(each.start, start) !== 0);
+  if (others.length > 0) byHash.set(hash, others);
+  else byHash.delete(hash);
+}
+
+function findIn<T>(
+  byHash: ByHash<T>,
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+  found: (watch: T) => void,
+): void {
+  const alike = byHash.get(xxHash32(bytes, start, length));
+  if (alike === undefined) return;
+  for (const { start: key, watch } of alike) {
+    if (key.length === length && equalRanges(bytes, start, key, 0, length)) found(watch);
+  }
+}

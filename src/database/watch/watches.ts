@@ -1,0 +1,457 @@
+// The watches of a node: streams of changes in the order of their revisions.
+//
+// A node may have 100,000 watches, and their clients read at any speed. A queue for each would take
+// unbounded memory, and a read for each would multiply the work. So watches of the same keys share
+// a topic. A change marks its topics. When the resolved revision has passed it, it is read once and
+// published as one list. Clients pull: one that has missed a list reads it from the MVCC history.
+
+import { CairnError } from '../../base/errors.js';
+import { compareBytes } from '../../base/bytes.js';
+import { ALL_KEYS, disjoint, without, type KeyRange } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { partitionOfRange } from '../../base/placement.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { PeerCall } from '../../replication/peers/rpc.js';
+import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
+import { hashKey } from '../commands/key.js';
+import { historyGone } from '../reads/history-gone.js';
+import type { MirrorView } from '../reads/mirror-view.js';
+import { TimestampPins } from '../reads/timestamp-pins.js';
+import { keyAfter } from '../reads/user-keys.js';
+import type { PartReads } from '../reads/parts/part-reads.js';
+import type { Scan, ScanOptions } from '../reads/scan.js';
+import type { OpenRecords } from '../transactions/open-records.js';
+import { nextTurn } from '../../ports/slice.js';
+import { LIST_BYTES, type Change, type ChangeList } from './change.js';
+import { ChangeFeed } from './change-feed.js';
+import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
+import { ChangesElsewhere } from './changes-elsewhere.js';
+import { RecentChanges } from './recent-changes.js';
+import { RoundDemand } from './round-demand.js';
+import { SharedReads } from './shared-reads.js';
+import { StateScan } from './state-scan.js';
+import { StoredChanges, type StoredChangesOptions } from './stored-changes.js';
+import { Topic } from './topic.js';
+import { Watch, type WatchHost } from './watch.js';
+import { WatchFilters } from './watch-filters.js';
+import { WatchedKeys } from './watched-keys.js';
+
+export interface WatchOptions {
+  readonly ranges: readonly KeyRange[];
+  /** The watch begins behind this revision; 0: now. */
+  readonly since: Revision;
+  /** The client goes on with an earlier watch, from which it has `since` (resumed-watches.ts). */
+  readonly resumed?: 'by-event-id' | { readonly timeline: string; readonly lastChange: Revision };
+  /** Begin with the state of the keys at the revision behind which the watch begins. */
+  readonly withState: boolean;
+  /** The state has only the keys from this one on: the client has the others already. */
+  readonly stateFrom?: Uint8Array;
+  /** The items of the state have their whole records as values. */
+  readonly stored?: true;
+  readonly withPrevious: boolean;
+  /** The JSON text of a filter. The watch then follows the values that match it. */
+  readonly filter?: string;
+  /**
+   * The name of the consumer that the watch belongs to. Such a watch reads old changes in long
+   * lists, so it takes more memory and catches up faster. New ones come up to half a second late.
+   */
+  readonly consumer?: string;
+  /** The consumer passes each change on at once, so it gets new ones as soon as it waits for them. */
+  readonly isPrompt?: boolean;
+  /**
+   * The prompt consumer watches all keys, and passes rows on unread. It gets recent changes packed,
+   * with its progress, and in larger batches while many are written.
+   */
+  readonly isPacked?: boolean;
+  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
+  readonly user?: string;
+}
+
+export interface WatchesOptions extends Omit<StoredChangesOptions, 'groups'> {
+  readonly host: GroupHost;
+  readonly engine: Engine;
+  readonly nodeId: string;
+  readonly timestamps: ReadTimestamps;
+  readonly mirrorView?: MirrorView;
+  readonly records: OpenRecords;
+  /** Knows which nodes have a partition. */
+  readonly parts: PartReads;
+  readonly ask: PeerCall;
+  readonly roundTrips: RoundTrips;
+  readonly openScan: (options: ScanOptions) => Promise<Scan>;
+  readonly clock: Clock;
+}
+
+const MAX_WATCHES = 100_000;
+/** So many marked topics begin to read in one loop turn. */
+const PUBLISHED_AT_ONCE = 4096;
+/** A consumer reads at most so many bytes of changes at once. */
+const CONSUMER_BYTES = 32 << 20;
+/** Dozens of prompt consumers may each hold a list of this size. */
+const PROMPT_BYTES = 4 << 20;
+/** So many changes are worth a round for a consumer. */
+const CONSUMER_CHANGES = 1024;
+/** A consumer pauses before each list, so that most requests of clients wait for at most one. */
+const CONSUMER_PAUSE_MS = 4;
+/** Each watch gets a tick once in so many sweeps, to deliver its progress. */
+const SWEEP_MS = 50;
+const SWEEPS = 18;
+const STALLED_MS = 2000;
+const TIMEOUT_MS = 200;
+
+/** All watches of the clients of this node. */
+export class Watches implements WatchHost {
+  readonly clock: Clock;
+  readonly reader: ChangeReader;
+  readonly feed: ChangeFeed;
+  readonly recent: RecentChanges = new RecentChanges();
+  readonly stored: StoredChanges;
+  readonly elsewhere: ChangesElsewhere;
+  readonly #options: WatchesOptions;
+  readonly #pins: TimestampPins;
+  readonly #indexOf: IndexOf = (partition) => this.feed.indexOf(partition);
+  /** There are two, so that no topic waits for the watches that are behind. */
+  readonly #topicReads: SharedReads;
+  readonly #watchReads: SharedReads;
+  readonly #allPartitions: readonly number[];
+  readonly #topics = new Map<string, Topic>();
+  readonly #consumerTopics = new Set<Topic>();
+  readonly #keys = new WatchedKeys<Topic>();
+  readonly #filters: WatchFilters;
+  readonly #marked = new Set<Topic>();
+  /**
+   * The marked topics are being visited, in several loop turns. `again`: the feed has advanced
+   * since that began.
+   */
+  #visit: 'none' | 'running' | 'again' = 'none';
+  /** Watches that wait until the feed has reached their begin. */
+  readonly #beginning = new Set<() => void>();
+  /** The change whose topics are being marked. A closure for each would burden every write. */
+  #changedAt: Revision = 0;
+  #isWatched = false;
+  readonly #markChanged = (topic: Topic): void => {
+    this.#isWatched = true;
+    this.#mark(topic, this.#changedAt);
+  };
+  /** Changes that were delivered, each counted for each watch. */
+  deliveredChanges = 0;
+  #count = 0;
+  #sweeps = 0;
+  #timer: Timer | null = null;
+  #isClosed = false;
+
+  constructor(options: WatchesOptions) {
+    this.#options = options;
+    this.clock = options.clock;
+    const { groups } = options.host;
+    const { recent } = this;
+    const stored = new StoredChanges({ ...options, groups });
+    const elsewhere = new ChangesElsewhere(options);
+    this.stored = stored;
+    this.elsewhere = elsewhere;
+    this.#allPartitions = groups.map(({ partition }) => partition);
+    const reads = { clock: this.clock, indexOf: this.#indexOf, read: this.#readList.bind(this) };
+    this.#topicReads = new SharedReads(reads);
+    this.#watchReads = new SharedReads(reads);
+    this.#filters = new WatchFilters(this.clock);
+    this.#pins = new TimestampPins(options);
+    this.feed = new ChangeFeed({
+      ...options,
+      elsewhere,
+      recent,
+      stored,
+      onChange: (bytes, start, length, revision) => {
+        this.#changedAt = revision;
+        this.#isWatched = false;
+        this.#keys.find(bytes, start, length, this.#markChanged);
+        return this.#isWatched;
+      },
+      onUnknown: (revision) => {
+        for (const topic of this.#topics.values()) this.#mark(topic, revision);
+      },
+      onAdvanced: () => this.#advanced(),
+      consumedUpTo: () => this.#consumedUpTo(),
+    });
+    this.reader = new ChangeReader({
+      groups,
+      recent,
+      stored,
+      elsewhere,
+      mayHaveExpired: (...range) => this.feed.mayHaveExpired(...range),
+    });
+    elsewhere.serve(this.feed, this.reader);
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.feed.close();
+    this.stored.indexes.spills.close();
+    for (const topic of this.#topics.values()) topic.wake();
+  }
+
+  /** Ends the watches that wait for changes. */
+  endAll(refusal: CairnError): void {
+    for (const topic of this.#topics.values()) topic.endWaiting(refusal);
+  }
+
+  /**
+   * Rejects with `invalid_request` if `since` is in the future, with `overloaded`, with
+   * `unavailable`, or with the errors of a filter. The caller closes the watch.
+   */
+  async open(options: WatchOptions): Promise<Watch> {
+    const { ranges, since, withPrevious } = options;
+    if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
+    const own = disjoint(ranges);
+    if (own.length === 0) throw new CairnError('invalid_request', 'expected keys to watch, found an empty range');
+    const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious);
+    let topic: Topic | null = null;
+    let state: StateScan | null = null;
+    try {
+      // Changes are recorded from here on, so that nothing is missing behind the first state.
+      topic = this.#join(own, withPrevious || filter !== null, options);
+      const unread = options.withState ? rangesFrom(topic.ranges, options.stateFrom) : [];
+      const { stored } = options;
+      const openScan = (scan: ScanOptions): Promise<Scan> =>
+        this.#options.openScan(stored ? { ...scan, stored } : scan);
+      if (unread.length > 0) state = await StateScan.open(unread, openScan, since, filter);
+      const from = state?.revision ?? (since > 0 ? await this.#past(since, topic) : await this.#now(topic));
+      return new Watch(
+        this,
+        topic,
+        bugPlanted('watch-gap-behind-state') ? await this.#now(topic) : from,
+        state,
+        filter,
+      );
+    } catch (error) {
+      state?.close();
+      filter?.leave();
+      if (topic !== null) this.ended(topic);
+      throw error;
+    }
+  }
+
+  /**
+   * A read timestamp during this call: the watch delivers every write that begins later (rule
+   * watches-miss-nothing).
+   */
+  async #now({ partitions }: Topic): Promise<Revision> {
+    const timestamp = await this.#pins.pin(0, partitions);
+    timestamp.release();
+    return timestamp.revision;
+  }
+
+  async #past(since: Revision, { partitions }: Topic): Promise<Revision> {
+    if (since > this.#pins.now) await this.#pins.untilPast('since', since, partitions);
+    return since;
+  }
+
+  #join(ranges: readonly KeyRange[], withPrevious: boolean, options: WatchOptions): Topic {
+    const { consumer = '', isPrompt, isPacked = false } = options;
+    const name = `${withPrevious} ${consumer} ${ranges.map(nameOf).join(' ')}`;
+    let topic = this.#topics.get(name);
+    if (topic === undefined) {
+      const isConsumer = consumer !== '';
+      topic = new Topic(this.clock, name, { ranges, partitions: this.#partitionsOf(ranges), withPrevious, isConsumer });
+      if (!this.#keys.add(topic)) {
+        throw new CairnError(
+          'overloaded',
+          'too many ranges are watched on this node that are neither a key nor a prefix',
+        );
+      }
+      this.#topics.set(name, topic);
+      if (isConsumer) this.#consumerTopics.add(topic);
+      if (isConsumer && isPrompt === true) topic.demand = new RoundDemand(this.feed, this.clock, isPacked);
+      if (isPacked) topic.room = Buffer.allocUnsafeSlow(LIST_BYTES);
+      topic.recordedFrom = this.recent.newestSkipped;
+    }
+    if (topic.watches++ === 0) {
+      this.feed.follow(topic.partitions);
+      // Changes that were applied before, and are not complete yet, were not marked for it.
+      if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
+    }
+    this.#count++;
+    this.#timer ??= this.clock.setTimer(SWEEP_MS, () => this.#sweep());
+    return topic;
+  }
+
+  ended(topic: Topic): void {
+    this.#count--;
+    if (--topic.watches > 0) return;
+    topic.demand?.close();
+    this.feed.unfollow(topic.partitions, topic.demand === null);
+    this.#topics.delete(topic.name);
+    this.#consumerTopics.delete(topic);
+    this.#keys.remove(topic);
+    this.#marked.delete(topic);
+  }
+
+  #consumedUpTo(): Revision | null {
+    if (this.#consumerTopics.size < this.#topics.size) return null;
+    return Math.min(...Array.from(this.#consumerTopics, ({ consumedUpTo }) => consumedUpTo));
+  }
+
+  #partitionsOf(ranges: readonly KeyRange[]): readonly number[] {
+    const { groups } = this.#options.host;
+    const own = ranges.map(({ startKey, endKey }) => {
+      const isOneKey = endKey !== null && compareBytes(endKey, keyAfter(startKey)) === 0;
+      return isOneKey ? hashKey(startKey, groups.length).partition : partitionOfRange(startKey, endKey, groups.length);
+    });
+    return own.includes(-1) ? this.#allPartitions : [...new Set(own)];
+  }
+
+  // --- For the watches.
+
+  resolvedRevision(topic: Topic): Revision {
+    return topic.isMarked ? topic.after : this.feed.resolvedRevision(topic.partitions);
+  }
+
+  whenResolved(topic: Topic, revision: Revision): Promise<void> {
+    this.feed.want(revision);
+    return new Promise((resolve) => {
+      const isReached = (): void => {
+        if (this.resolvedRevision(topic) >= revision || this.#isClosed) end();
+      };
+      const end = (): void => {
+        timer.cancel();
+        this.#beginning.delete(isReached);
+        resolve();
+      };
+      const timer = this.clock.setTimer(TIMEOUT_MS, end);
+      this.#beginning.add(isReached);
+    });
+  }
+
+  read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
+    const from = bugPlanted('watch-since-included') ? after - 1 : after;
+    if (!topic.isConsumer) return this.#watchReads.read(topic, from, within, upTo);
+    const { ranges, partitions, withPrevious, recordedFrom } = topic;
+    const request = { ranges, partitions, withPrevious, after: from, within, upTo, recordedFrom };
+    topic.consumedUpTo = after;
+    if (topic.demand !== null) {
+      // A short list is read in the time that the consumer's destination needs for the one before.
+      return this.#readList({ ...request, maxBytes: PROMPT_BYTES, isShort: true }, this.#indexOf, topic.room);
+    }
+    return sleep(this.clock, CONSUMER_PAUSE_MS).then(() =>
+      this.#readList({ ...request, maxBytes: CONSUMER_BYTES, inSlices: true }, this.#indexOf),
+    );
+  }
+
+  #readList(request: ChangesRequest, indexOf: IndexOf, room: Uint8Array | null = null): Promise<ChangeList> {
+    if (this.#isClosed) return Promise.reject(new CairnError('shutting_down', 'the node is shutting down'));
+    // Before that revision a mirror has gaps. Memory and other nodes may not know that yet.
+    const historyFrom = this.#options.mirrorView?.position.historyFrom ?? 0;
+    if (request.after < historyFrom) return Promise.reject(historyGone(request.after, historyFrom));
+    const packed = room === null ? null : this.reader.pack(request, indexOf, room);
+    return packed === null ? this.reader.read(request, indexOf) : Promise.resolve(packed);
+  }
+
+  async previous(changes: readonly Change[], from: number): Promise<readonly Change[]> {
+    // Otherwise a fast client would get all parts of a revision in one loop turn.
+    await nextTurn(this.clock);
+    return this.reader.previous(changes, from, this.#indexOf);
+  }
+
+  delivered(changes: number): void {
+    this.deliveredChanges += changes;
+  }
+
+  stalled(topic: Topic): readonly number[] {
+    return this.feed.stalled(topic.partitions, STALLED_MS);
+  }
+
+  // --- Publishing.
+
+  #mark(topic: Topic, revision: Revision): void {
+    if (!topic.isMarked) {
+      const upTo = this.feed.resolvedRevision(topic.partitions);
+      if (revision <= upTo) return;
+      topic.isMarked = true;
+      topic.after = upTo;
+      topic.newest = 0;
+      this.#marked.add(topic);
+    }
+    if (revision > topic.newest) topic.newest = revision;
+    if (topic.demand !== null) topic.demand.changed(revision);
+    else if (topic.isConsumer && ++topic.gathered < CONSUMER_CHANGES) this.feed.wantLater(revision);
+    else {
+      topic.gathered = 0;
+      this.feed.want(revision);
+    }
+  }
+
+  #advanced(): void {
+    if (this.#visit === 'none') this.#publishSome([...this.#marked], 0);
+    else this.#visit = 'again';
+    for (const isReached of this.#beginning) isReached();
+  }
+
+  #publishSome(topics: readonly Topic[], from: number): void {
+    if (from === 0) this.#visit = 'running';
+    const end = Math.min(topics.length, from + PUBLISHED_AT_ONCE);
+    for (let i = from; i < end; i++) void this.#publish(topics[i]!);
+    if (end < topics.length) this.clock.defer(() => this.#publishSome(topics, end));
+    else if (this.#visit === 'again') this.clock.defer(() => this.#publishSome([...this.#marked], 0));
+    else this.#visit = 'none';
+  }
+
+  async #publish(topic: Topic): Promise<void> {
+    if (topic.isReading) return;
+    topic.isReading = true;
+    while (this.#marked.has(topic)) {
+      const upTo = this.feed.resolvedRevision(topic.partitions);
+      if (upTo <= topic.after) break;
+      await this.#readFor(topic, upTo);
+      if (topic.after >= topic.newest) {
+        topic.isMarked = false;
+        this.#marked.delete(topic);
+      }
+    }
+    topic.isReading = false;
+  }
+
+  async #readFor(topic: Topic, upTo: Revision): Promise<void> {
+    // At the begin nobody knows yet what came before, or it was not copied. A consumer reads at its own pace.
+    if (topic.after === 0 || topic.after < topic.recordedFrom || topic.isConsumer) {
+      topic.skipTo(upTo);
+      return;
+    }
+    try {
+      const list = await this.#topicReads.read(topic, topic.after, null, upTo);
+      if (list.within === null) topic.publish(list);
+      else topic.skipTo(upTo);
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      topic.skipTo(upTo);
+    }
+  }
+
+  /** Gives a tick to a part of the watches. */
+  #sweep(): void {
+    this.#timer = this.#isClosed || this.#topics.size === 0 ? null : this.clock.setTimer(SWEEP_MS, () => this.#sweep());
+    this.#sweeps = (this.#sweeps + 1) % SWEEPS;
+    let position = 0;
+    for (const topic of this.#topics.values()) {
+      // Watches that began together are mostly of one connection, which then writes once for all.
+      if ((position++ >> 6) % SWEEPS === this.#sweeps) topic.tick();
+    }
+  }
+}
+
+function rangesFrom(ranges: readonly KeyRange[], from: Uint8Array | undefined): readonly KeyRange[] {
+  return from === undefined ? ranges : ranges.flatMap((range) => without(range, [{ ...ALL_KEYS, endKey: from }]));
+}
+
+function nameOf({ startKey, endKey }: KeyRange): string {
+  const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+  return `${text(startKey)}-${endKey === null ? '' : text(endKey)}`;
+}

@@ -1,0 +1,118 @@
+import type { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
+import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { ValueToStore } from '../commands/state.js';
+import { NOT_HERE, type State, type Version } from '../commands/state.js';
+import type { Key } from '../commands/key.js';
+import type { Fetched } from './fetched.js';
+import { IndexChanges } from './index-changes.js';
+import type { ValueValidator } from './value-validator.js';
+
+interface MissingKey {
+  readonly key: Key;
+  readonly namespace: number;
+}
+
+/**
+ * The state of a group that this node leads: what is applied, and the leader's own unapplied writes
+ * above it (rule evaluate-and-append-at-once). One object serves one evaluation after the other.
+ */
+export class EvaluationState implements State {
+  readonly indexes: IndexChanges;
+  readonly #engine: Engine;
+  readonly #host: Pick<GroupHost, 'clockLag'>;
+  readonly #validator: ValueValidator;
+  #group: Group | null = null;
+  #timestamp: Revision = 0;
+  #fetched: Fetched | null = null;
+  /** The value of a key that was read has expired. */
+  #hasExpired = false;
+  /** Something that was read is not committed yet, so an answer from it has to wait. */
+  isUnapplied = false;
+  lastChange: Revision = 0;
+  /** Keys that must be read from disk first. */
+  #missing: MissingKey[] = [];
+
+  constructor(engine: Engine, validator: ValueValidator, host: Pick<GroupHost, 'clockLag'>) {
+    this.indexes = new IndexChanges(engine);
+    this.#engine = engine;
+    this.#host = host;
+    this.#validator = validator;
+  }
+
+  /**
+   * Shows the state that the group's next entry, with the revision `timestamp`, will find. Keys
+   * that have expired by then are absent. `maxCheckSteps` limits the schema checks of all values.
+   */
+  open(group: Group, timestamp: Revision, fetched: Fetched | null, maxCheckSteps: number): this {
+    this.#group = group;
+    this.#timestamp = timestamp;
+    this.#fetched = fetched;
+    this.isUnapplied = false;
+    this.#hasExpired = false;
+    if (this.#missing.length > 0) this.#missing = [];
+    this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
+    this.indexes.open(group, this.#validator.indexes, fetched?.indexRows ?? null);
+    return this;
+  }
+
+  /** The keys that the last evaluation missed. Later evaluations do not add to the list. */
+  takeMissing(): readonly MissingKey[] {
+    return this.#missing.splice(0);
+  }
+
+  get schemaEpoch(): number {
+    return this.#validator.epoch;
+  }
+
+  get clockLag(): Revision {
+    return this.#host.clockLag;
+  }
+
+  violation(key: Key, value: ValueToStore): CairnError | null {
+    return this.#validator.violation(key, value);
+  }
+
+  /**
+   * The revision of the last write. When a key that was read has expired, it may still exist at
+   * that revision. Then this is the timestamp of the evaluation, to which the writer binds the
+   * clock before it answers.
+   */
+  get revision(): Revision {
+    return this.#hasExpired ? this.#timestamp : Math.max(this.#group!.lastRevision, 1);
+  }
+
+  read(key: Key, namespace: number = USER_DATA): Version | null {
+    const group = this.#group!;
+    const { bytes, hash } = key;
+    this.lastChange = 0;
+    if (group.findUnapplied(namespace, key)) {
+      this.isUnapplied = true;
+      return this.#show(group.foundBytes, group.foundStart, group.foundLength, group.foundRevision);
+    }
+    // A look-up of a fetched row would keep its block in the cache, at the cost of blocks that the write still needs.
+    const found = this.#fetched?.version(namespace, key);
+    if (found === null) return null;
+    if (found !== undefined) return this.#show(found.record, 0, found.record.length, found.revision);
+    const space = spaceOf(group.replicaId, namespace);
+    const code = this.#engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
+    if (code === ABSENT) return null;
+    if (code !== BLOCKED) {
+      const { hit } = this.#engine;
+      return this.#show(hit.bytes, hit.start, hit.length, hit.revision);
+    }
+    this.#missing.push({ key, namespace });
+    return NOT_HERE;
+  }
+
+  #show(bytes: Uint8Array, recordStart: number, recordLength: number, revision: Revision): Version | null {
+    this.lastChange = revision;
+    if (!isAbsentAt(bytes, recordStart, this.#timestamp)) return { revision, bytes, recordStart, recordLength };
+    if (!isTombstone(bytes, recordStart)) this.#hasExpired = true;
+    return null;
+  }
+}

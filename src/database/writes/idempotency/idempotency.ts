@@ -1,0 +1,81 @@
+// A client that gets no answer can't know whether its write took effect, and a second increment
+// would count twice. Idempotency makes it safe to retry: each write carries a name, either a user's
+// Idempotency-Key or a slot and sequence number of a client's session.
+//
+// The answer is stored under that name, as a row in the entry of the write itself. So both are
+// replicated or neither is, and every later leader returns the first answer in place of executing
+// the write again (rule retries-meet-their-record).
+
+import { CairnError } from '../../../base/errors.js';
+import type { Features } from '../../../base/versions.js';
+import type { Group } from '../../../replication/groups/group.js';
+import { specOf } from '../../commands/command-table.js';
+import type { Command, Outcome, Retry } from '../../commands/command.js';
+import type { NeedsFetch, State } from '../../commands/state.js';
+import { tooLarge } from '../../commands/write-limits.js';
+import type { Evaluation } from '../step.js';
+import { IdempotencyKeys } from './idempotency-keys.js';
+import { recordedOutcome, withFewViolations, type RecordedAnswer } from './recorded-answer.js';
+import { Sessions } from './sessions.js';
+
+/**
+ * The rows of most writes and their records need no more than this beside the key and the value.
+ */
+const RECORD_BYTES = 128;
+
+export class Idempotency {
+  readonly #keys: IdempotencyKeys;
+  readonly #sessions = new Sessions();
+
+  constructor(partitionCount: number, features: Features) {
+    this.#keys = new IdempotencyKeys(partitionCount, features);
+  }
+
+  /** Returns the recorded answer, or evaluates the command and records its answer. */
+  evaluate(command: Command, retry: Retry, evaluation: Evaluation): Outcome | NeedsFetch {
+    const { state, limits, revision, rows, group } = evaluation;
+    const before = this.answerOf(command, retry, group, state);
+    if (before !== null) return before;
+    const spec = specOf(command);
+    // The record gets room too, so that a large value is not copied once more.
+    if (command.kind === 'put') rows.reserve(spec.bytes(command) + command.contentType.length + RECORD_BYTES);
+    const evaluated = spec.evaluate(command, state, limits, revision, rows);
+    if (evaluated === 'needs-fetch') return evaluated;
+    const isTooLarge = rows.length > limits.maxEntryBytes;
+    const outcome = isTooLarge ? tooLarge(rows.length, limits.maxEntryBytes) : evaluated;
+    if (isTooLarge) rows.clear();
+    return this.record(command, retry, outcome, evaluation);
+  }
+
+  /** Returns the recorded answer, or null for a request that is new. */
+  answerOf(command: Command, retry: Retry, group: Group, state: State): Outcome | NeedsFetch | null {
+    const record = this.recordOf(command, retry, group, state);
+    if (record === null || record === 'needs-fetch' || record instanceof CairnError) return record;
+    return recordedOutcome(command, record);
+  }
+
+  /** Does what `answerOf` does without decoding, so a part of a transaction is enough. */
+  recordOf(
+    command: Command,
+    retry: Retry,
+    group: Group,
+    state: State,
+  ): RecordedAnswer | CairnError | NeedsFetch | null {
+    return retry.by === 'session'
+      ? this.#sessions.recordOf(retry, group, state)
+      : this.#keys.recordOf(command, retry, state);
+  }
+
+  /**
+   * Adds the row for an outcome, and returns what to answer: the same as later. It may be another
+   * error. Then `rows` is empty.
+   */
+  record(command: Command, retry: Retry, outcome: Outcome, evaluation: Evaluation): Outcome | NeedsFetch {
+    if (retry.by === 'key') {
+      const refusal = this.#keys.record(command, retry, outcome, evaluation);
+      return refusal ?? (outcome instanceof CairnError ? withFewViolations(outcome) : outcome);
+    }
+    this.#sessions.record(command, retry, outcome, evaluation);
+    return outcome;
+  }
+}

@@ -1,0 +1,49 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import type { Revision } from '../../../base/times.js';
+import { decodeResponse, errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
+import { outcomeOf } from '../../commands/command-codec.js';
+import { specOf } from '../../commands/command-table.js';
+import type { Command, Outcome } from '../../commands/command.js';
+
+const NO_BYTES = new Uint8Array(0);
+const MAX_VIOLATIONS = 10;
+
+/**
+ * Encodes an outcome for a record: as a Response of proto/client.proto, or as nothing if the
+ * revision of the record implies it, as for nearly all writes. `isChange` says that the entry of
+ * the record changes users' data.
+ */
+export function answerBytes(command: Command, outcome: Outcome, isChange: boolean): Uint8Array {
+  if (outcome instanceof CairnError)
+    return wire.Response.encode({ error: errorToWire(withFewViolations(outcome)) }).finish();
+  const spec = specOf(command);
+  return isChange && spec.isPlainAnswer(outcome)
+    ? NO_BYTES
+    : wire.Response.encode(spec.encodeAnswer(outcome, 0)).finish();
+}
+
+/** What a record says. `bytes` are those of `answerBytes`, and `revision` is that of its row. */
+export interface RecordedAnswer {
+  readonly bytes: Uint8Array;
+  readonly revision: Revision;
+}
+
+/** The bytes are copied, as the answer lives longer than the version. */
+export function recordedAnswer(bytes: Uint8Array, revision: Revision): RecordedAnswer {
+  return { bytes: copyBytes(bytes), revision };
+}
+
+/** Decodes the outcome in a record. Returns null if it answers another kind of command. */
+export function recordedOutcome(command: Command, { bytes, revision }: RecordedAnswer): Outcome | null {
+  if (bytes.length === 0) return specOf(command).plainAnswer(command, revision);
+  return outcomeOf(command, decodeResponse(bytes, 0, bytes.length));
+}
+
+/** The record lives for a day on every replica, so it keeps the first violations only. */
+export function withFewViolations(error: CairnError): CairnError {
+  const { code, message, extra } = error;
+  const violations = extra?.['violations'];
+  if (!Array.isArray(violations) || violations.length <= MAX_VIOLATIONS) return error;
+  return new CairnError(code, message, { extra: { ...extra, violations: violations.slice(0, MAX_VIOLATIONS) } });
+}

@@ -1,0 +1,149 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Features } from '../../../base/versions.js';
+import type { Rpc } from '../../../replication/peers/rpc.js';
+import { Backoff } from '../../../ports/backoff.js';
+import type { Clock } from '../../../ports/clock.js';
+import { hasOneKey, type Command, type KeyedCall } from '../../commands/command.js';
+import type { Batch } from '../../commands/batch.js';
+import { problemOf } from '../../commands/command-table.js';
+import { systemKey } from '../../commands/key.js';
+import type { Work } from '../step.js';
+import type { LeaderCalls, LocalAnswer } from '../../../replication/cluster/leader-rpc.js';
+import type { WriteLimits } from '../../commands/write-limits.js';
+import type { Writer } from '../writer.js';
+import { CLAIM, FIND_RECORD, WRITE_CLAIM, type Reservation } from './reservation-rpcs.js';
+import { bringsOwnReservation, reservationKeyOf, reservationPartitionOf } from './idempotency-keys.js';
+import { RecordStep } from './record-step.js';
+
+/** A leader that is silent for so long may be gone. Then the next one is asked. */
+const ATTEMPT_MS = 1000;
+const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
+
+export interface IdempotencyReservationsOptions extends WriteLimits {
+  readonly partitionCount: number;
+  readonly writer: Pick<Writer, 'execute' | 'writeAhead'>;
+  readonly features: Features;
+  readonly calls: LeaderCalls;
+  readonly clock: Clock;
+}
+
+/**
+ * Binds an idempotency key to one request (rule one-request-for-a-key).
+ *
+ * The record of a request is in a partition of its keys, so a request with other keys would not
+ * meet it. Therefore the request first reserves the idempotency key, in the partition that this key
+ * itself hashes to. A reservation ("claim" on disk and between nodes) is an empty batch with the
+ * fingerprint of the request. It does not say whether the request took effect, so the same request
+ * may reserve the key any number of times.
+ *
+ * No record may outlive its reservation in a crash. So a request waits until its reservation is
+ * committed, with two exceptions for a write of one key. If both rows belong to one partition, they
+ * share an entry. On a single node, the reservation only has to precede the write in the log, and
+ * one sync stores both.
+ *
+ * At cluster version 5, a write of one key has no reservation. Such a write keeps its answer even
+ * if another request has reserved the key since: before it is refused, its partition is asked for
+ * its record.
+ */
+export class IdempotencyReservations {
+  readonly #options: IdempotencyReservationsOptions;
+
+  constructor(options: IdempotencyReservationsOptions) {
+    this.#options = options;
+  }
+
+  /** Returns true if the command may be written at once. Otherwise it needs `reserve`. */
+  reserveNow(command: Command, retry: KeyedCall): boolean {
+    if (!hasOneKey(command)) return false;
+    const { partitionCount, writer, features } = this.#options;
+    if (!features.has('write-claims')) return true;
+    if (bringsOwnReservation(command, retry, partitionCount) || bugPlanted('idempotency-write-unclaimed')) return true;
+    if (problemOf(command, this.#options) !== null) return false;
+    const { rowKey, fingerprint } = retry;
+    return writer.writeAhead(
+      reservationPartitionOf(rowKey, partitionCount),
+      reservationBatch(rowKey.bytes, fingerprint),
+    );
+  }
+
+  /**
+   * Rejects with `idempotency_key_reused` if another request has the key. Resolves only before the
+   * deadline.
+   */
+  async reserve(command: Command, { rowKey, fingerprint }: KeyedCall, deadlineMs: number): Promise<void> {
+    // The user may correct an empty or invalid request, and send it with the same key. A batch is
+    // validated later, part by part.
+    if (command.kind === 'batch' && command.operations.length === 0) return;
+    const problem = command.kind === 'batch' ? null : problemOf(command, this.#options);
+    if (problem !== null) throw problem;
+    const reservation = { recordKey: rowKey.bytes, fingerprint };
+    const partition = reservationPartitionOf(rowKey, this.#options.partitionCount);
+    try {
+      await this.#ask(partition, hasOneKey(command) ? WRITE_CLAIM : CLAIM, reservation, this.answer, deadlineMs);
+    } catch (error) {
+      if (!hasOneKey(command) || !(error instanceof CairnError) || error.code !== 'idempotency_key_reused') throw error;
+      const primary = command.key.partition;
+      await this.#ask(primary, FIND_RECORD, { partition: primary, ...reservation }, this.findRecord, deadlineMs);
+    }
+  }
+
+  /** Calls one leader after the other. These requests are safe to repeat. */
+  async #ask(
+    partition: number,
+    rpc: Rpc<Reservation, null>,
+    reservation: Reservation,
+    local: LocalAnswer<Reservation, null>,
+    deadlineMs: number,
+  ): Promise<void> {
+    const { calls, clock } = this.#options;
+    const attempts = new Backoff(clock, deadlineMs - clock.monotonicMs(), FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    for (;;) {
+      let isAnswered = true;
+      try {
+        await calls.ask(partition, rpc, reservation, local, Math.min(deadlineMs, clock.monotonicMs() + ATTEMPT_MS));
+      } catch (error) {
+        if (!(error instanceof CairnError)) throw error;
+        if (error.code === 'unavailable' || error.extra?.['outcome'] === 'unknown') isAnswered = false;
+        else throw error;
+      }
+      if (attempts.areOver) break;
+      if (isAnswered) return;
+      await attempts.pause();
+    }
+    const text = 'the Idempotency-Key could not be stored in time, so this attempt was not executed';
+    throw new CairnError('unavailable', `${text}; send the request again with the same key`);
+  }
+
+  /** Serves CLAIM and WRITE_CLAIM, on the leader of the reservation's partition. */
+  readonly answer = ({ recordKey, fingerprint }: Reservation): Promise<null> => {
+    const partition = reservationPartitionOf(systemKey(recordKey), this.#options.partitionCount);
+    return this.#write(partition, reservationBatch(recordKey, fingerprint));
+  };
+
+  /** Serves FIND_RECORD, on the leader of the partition that it names. */
+  readonly findRecord = ({ recordKey, fingerprint, partition = 0 }: Reservation): Promise<null> => {
+    if (partition >= this.#options.partitionCount) {
+      return Promise.reject(new CairnError('protocol_error', `there is no partition ${partition}`));
+    }
+    return this.#write(partition, new RecordStep(systemKey(copyBytes(recordKey)), fingerprint));
+  };
+
+  async #write(partition: number, work: Work): Promise<null> {
+    const outcome = await this.#options.writer.execute(partition, work);
+    if (outcome instanceof CairnError) throw outcome;
+    return null;
+  }
+}
+
+function reservationBatch(recordKey: Uint8Array, fingerprint: Uint8Array): Batch {
+  const retry: KeyedCall = {
+    by: 'key',
+    name: '',
+    rowKey: reservationKeyOf(recordKey),
+    fingerprint,
+    isReservation: true,
+  };
+  return { kind: 'batch', operations: [], retry };
+}

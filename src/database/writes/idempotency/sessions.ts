@@ -1,0 +1,143 @@
+import { readUint53, writeUint53 } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { failpoint } from '../../../base/failpoints.js';
+import { errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
+import type { Group } from '../../../replication/groups/group.js';
+import { REVISIONS_PER_MS } from '../../../replication/groups/revision-clock.js';
+import { RETRIES } from '../../../storage/lsm/row-key.js';
+import type { Command, Outcome, SessionCall } from '../../commands/command.js';
+import { systemKey, type Key } from '../../commands/key.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State } from '../../commands/state.js';
+import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
+import type { Evaluation } from '../step.js';
+
+/**
+ * A slot is forgotten so long after its last write. Clients end their calls within an hour. The day
+ * is for a node alone whose clock jumps.
+ */
+const RETENTION = 25 * 3_600_000 * REVISIONS_PER_MS;
+/** The answer of a transaction contains the values that it has read. A larger one is not kept. */
+const MAX_ANSWER_BYTES = 64 << 10;
+const SEQUENCE_BYTES = 8;
+/** The keys of other rows begin with another letter. */
+const PREFIX = 's';
+const SLOT_BYTES = 2;
+/** How many slots are cached in memory, for all partitions together. */
+const MAX_KNOWN = 200_000;
+
+/** The last sequence number of each of a client's slots, as a leader knows it in one term. */
+interface Known {
+  readonly term: number;
+  readonly sequences: number[];
+}
+
+interface Client {
+  readonly name: string;
+  /** The index is the partition. */
+  readonly known: Known[];
+  /** The keys of its rows, by slot. Versions that were read from disk are looked up by identity. */
+  readonly keys: Key[];
+}
+
+/**
+ * Remembers the writes that clients repeat by themselves. Each of a client's writes under way has
+ * another slot, and each slot has one row in a partition. A row is written in the entry of its
+ * write, over that of the slot's last write, so it costs little:
+ *
+ *   sequence   u64, little endian
+ *   answer     recorded-answer.ts
+ *
+ * The first attempt of a write that changes nothing leaves no row, as it may be evaluated again.
+ * The answer to a later attempt is always recorded: the first one may still arrive, and must not
+ * take effect after the client was told that it was refused.
+ */
+export class Sessions {
+  readonly #clients = new Map<string, Client>();
+  /** The client of the last call: each write asks for it several times. */
+  #last: Client | null = null;
+  /** How many sequence numbers and keys are cached. */
+  #size = 0;
+  readonly #sequenceBytes = new Uint8Array(SEQUENCE_BYTES);
+
+  /** Returns the recorded answer, or null for a write that is new. */
+  recordOf(call: SessionCall, group: Group, state: State): RecordedAnswer | CairnError | NeedsFetch | null {
+    if (bugPlanted('session-not-asked')) return null;
+    const client = this.#clientOf(call);
+    const last = sequencesOf(client, group)[call.slot];
+    if (last !== undefined && last < call.sequence) return null;
+    const version = state.read(this.#keyOf(client, call.slot), RETRIES);
+    if (version === NOT_HERE) return 'needs-fetch';
+    if (version === null) return null;
+    const payload = payloadOf(version);
+    const sequence = readUint53(payload, 0);
+    if (sequence < call.sequence) return null;
+    if (sequence > call.sequence) {
+      if (bugPlanted('session-late-write-taken')) return null;
+      return new CairnError('deadline_exceeded', 'the client has given up this write');
+    }
+    failpoint('store-write-repeated');
+    return recordedAnswer(payload.subarray(SEQUENCE_BYTES), version.revision);
+  }
+
+  /** Adds the row for an outcome. */
+  record(command: Command, call: SessionCall, outcome: Outcome, { group, state, revision, rows }: Evaluation): void {
+    const isChange = rows.count > 0;
+    if (!isChange && (!call.isRepeated || bugPlanted('session-refusal-forgotten'))) return;
+    const whole = answerBytes(command, outcome, isChange);
+    const answer = whole.length > MAX_ANSWER_BYTES ? LOST_ANSWER : whole;
+    const payload = answer.length === 0 ? this.#sequenceBytes : new Uint8Array(SEQUENCE_BYTES + answer.length);
+    writeUint53(payload, 0, call.sequence);
+    payload.set(answer, SEQUENCE_BYTES);
+    const client = this.#clientOf(call);
+    rows.put(RETRIES, this.#keyOf(client, call.slot), payload, revision + state.clockLag + RETENTION, '');
+    const sequences = sequencesOf(client, group);
+    if (sequences[call.slot] === undefined) this.#grows();
+    // This is also right if the entry is not appended after all: then the row is read once more.
+    sequences[call.slot] = call.sequence;
+  }
+
+  #grows(): void {
+    if (++this.#size <= MAX_KNOWN) return;
+    this.#clients.clear();
+    this.#last = null;
+    this.#size = 0;
+  }
+
+  #clientOf({ client: name }: SessionCall): Client {
+    if (this.#last?.name === name) return this.#last;
+    let client = this.#clients.get(name);
+    if (client === undefined) this.#clients.set(name, (client = { name, known: [], keys: [] }));
+    this.#last = client;
+    return client;
+  }
+
+  #keyOf({ name, keys }: Client, slot: number): Key {
+    let key = keys[slot];
+    if (key === undefined) {
+      this.#grows();
+      const bytes = Buffer.alloc(PREFIX.length + name.length + SLOT_BYTES);
+      bytes.write(PREFIX + name, 'latin1');
+      bytes.writeUInt16BE(slot, bytes.length - SLOT_BYTES);
+      keys[slot] = key = systemKey(bytes);
+    }
+    return key;
+  }
+}
+
+function sequencesOf({ known }: Client, { partition, raft: { term } }: Group): number[] {
+  let before = known[partition];
+  if (before === undefined || (before.term !== term && !bugPlanted('session-term-ignored'))) {
+    known[partition] = before = { term, sequences: [] };
+  }
+  return before.sequences;
+}
+
+/** Says that the write was answered before, and not what. */
+const LOST_ANSWER = wire.Response.encode({
+  error: errorToWire(
+    new CairnError('deadline_exceeded', 'the request was answered before, but the answer was too large to keep', {
+      extra: { wasAnswered: true },
+    }),
+  ),
+}).finish();

@@ -1,0 +1,215 @@
+// A write under an indexed prefix can't be blind: it must delete the index rows of the value that
+// it replaces (rule rows-with-their-value). So the old value is read, the rows of both values are
+// computed, and those that differ join the entry. If the old value is on disk, the evaluation goes on
+// to find all such keys. The writer then drops it, has them read, and evaluates again.
+
+import { copyBytes } from '../../base/bytes.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.js';
+import { IndexSet } from '../commands/index-set.js';
+import type { Key } from '../commands/key.js';
+import type { IndexRowsSize, IndexUpkeep, ValueToStore } from '../commands/state.js';
+import { MAX_INDEX_ROWS } from '../commands/write-limits.js';
+import { ABSENT, BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { FetchedRows, FetchedValue, MissingValue } from './fetched-rows.js';
+import { hasExpired, sizeOf, StoredRows } from './stored-rows.js';
+
+/** It is above every id, and still a small integer for V8. */
+const ANY_EPOCH = 2 ** 30 - 1;
+const NO_SIZE: IndexRowsSize = { rowCount: 0, bytes: 0 };
+/** Up to this size a copy of a value costs less than a new DataView of it. */
+const COPIED_VALUE_BYTES = 2048;
+
+/** Adds index rows to the entries of a leader. One object serves one evaluation after the other. */
+export class IndexChanges implements IndexUpkeep {
+  rowCount = 0;
+  /** The index rows of all entries that were appended. */
+  rowsWritten = 0;
+  readonly #engine: Engine;
+  readonly #before = new StoredRows();
+  readonly #value = new Uint8Array(COPIED_VALUE_BYTES);
+  readonly #after = new IndexRows();
+  #set = new IndexSet();
+  #epoch = ANY_EPOCH;
+  #group: Group | null = null;
+  #fetched: FetchedRows | null = null;
+  #missing: MissingValue[] = [];
+
+  constructor(engine: Engine) {
+    this.#engine = engine;
+  }
+
+  open(group: Group, set: IndexSet, fetched: FetchedRows | null): void {
+    this.#group = group;
+    this.#set = set;
+    this.#epoch = ANY_EPOCH;
+    this.#fetched = fetched;
+    this.rowCount = 0;
+    if (this.#missing.length > 0) this.#missing = [];
+  }
+
+  /** The last evaluation lacks rows, because some old values are on disk. */
+  get isIncomplete(): boolean {
+    return this.#missing.length > 0;
+  }
+
+  /** The entry of the last evaluation is in the log. */
+  appended(): void {
+    this.rowsWritten += this.rowCount;
+  }
+
+  /** The values that the last evaluation missed. Later evaluations do not add to the list. */
+  takeMissing(): readonly MissingValue[] {
+    return this.#missing.splice(0);
+  }
+
+  change(
+    rows: RowWriter,
+    key: Key,
+    value: ValueToStore | null,
+    expiresAt: Revision,
+    revision: Revision,
+    own: Revision,
+  ): void {
+    const covering = this.#set.covering(key.bytes);
+    if (covering.length === 0) return;
+    const indexes = this.#epoch === ANY_EPOCH ? covering : createdUpTo(covering, this.#epoch);
+    // The caller refuses a write above the limit, so further rows would only take time and memory.
+    if (indexes.length === 0 || this.rowCount > MAX_INDEX_ROWS) return;
+    const json = hasExpired(expiresAt, revision) ? null : jsonOf(value);
+    const after = this.#newRows(indexes, key, json);
+    if (value !== null && bugPlanted('index-put-stays-blind')) this.#before.clear();
+    else if (!this.#readStored(indexes, key, revision, json)) return;
+    const before = this.#before.rows;
+    const isExpirySame = this.#before.expiresAt === expiresAt || bugPlanted('index-rows-keep-old-expiry');
+    const rowRevision = bugPlanted('index-rows-at-resolve') ? 0 : own;
+    // Both lists are sorted, so one merge finds what differs.
+    for (let b = 0, a = 0; b < before.count || a < after.count;) {
+      const order = b === before.count ? 1 : a === after.count ? -1 : before.compare(b, after, a);
+      if (order < 0) this.#delete(rows, before.bytes, before.start(b), before.end(b), rowRevision);
+      else if (order > 0 || !isExpirySame) this.#put(rows, after, a, key, expiresAt, rowRevision);
+      if (order <= 0) b++;
+      if (order >= 0) a++;
+    }
+  }
+
+  dropped(): void {
+    this.rowCount = 0;
+  }
+
+  leaveOutAfter(epoch: number): void {
+    this.#epoch = epoch;
+  }
+
+  worstChange(key: Key, value: ValueToStore | null, revision: Revision): IndexRowsSize | null {
+    const indexes = this.#set.covering(key.bytes);
+    if (indexes.length === 0) return null;
+    const after = sizeOf(this.#newRows(indexes, key, jsonOf(value)), key);
+    const before = this.#storedSize(indexes, key, revision);
+    return { rowCount: before.rowCount + after.rowCount, bytes: before.bytes + after.bytes };
+  }
+
+  build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean {
+    this.#after.clear();
+    this.#readStored([index], key, revision, null);
+    const { rows: stored, expiresAt } = this.#before;
+    if (rows.count > 0 && rows.length + sizeOf(stored, key).bytes > maxBytes) return false;
+    for (let row = 0; row < stored.count; row++) this.#put(rows, stored, row, key, expiresAt, 0);
+    return true;
+  }
+
+  buildRow(rows: RowWriter, row: Uint8Array, key: Uint8Array, expiresAt: Revision, revision: Revision): void {
+    rows.putDerived(INDEXES, row, 0, row.length, indexRowPayload(key), expiresAt, revision);
+    this.rowCount++;
+  }
+
+  remove(rows: RowWriter, row: Uint8Array): void {
+    this.#delete(rows, row, 0, row.length, 0);
+  }
+
+  #delete(rows: RowWriter, bytes: Uint8Array, start: number, end: number, own: Revision): void {
+    rows.deleteDerived(INDEXES, bytes, start, end, own);
+    this.rowCount++;
+  }
+
+  #put(rows: RowWriter, from: IndexRows, row: number, key: Key, expiresAt: Revision, own: Revision): void {
+    rows.putDerived(INDEXES, from.bytes, from.start(row), from.end(row), indexRowPayload(key.bytes), expiresAt, own);
+    this.rowCount++;
+  }
+
+  #newRows(indexes: readonly Index[], key: Key, json: Uint8Array | null): IndexRows {
+    const rows = this.#after;
+    rows.clear();
+    if (json === null) return rows;
+    const isCopied = json.length <= COPIED_VALUE_BYTES;
+    if (isCopied) this.#value.set(json);
+    rows.addAll(indexes, key.bytes, isCopied ? this.#value : json, 0, json.length);
+    return rows;
+  }
+
+  /**
+   * Fills `#before` with the rows of the key's value at `revision`. That is the time of a
+   * transaction's commit, not of its resolve: a value that expires in between still loses its rows.
+   * `#after` must have the rows of `successor`. Returns false if the value has to be read first.
+   */
+  #readStored(indexes: readonly Index[], key: Key, revision: Revision, successor: Uint8Array | null): boolean {
+    if (this.#readFromMemory(indexes, key, revision)) return true;
+    const fetched = this.#fromDisk(indexes, key, revision, successor);
+    if (fetched === null || hasExpired(fetched.expiresAt, revision)) this.#before.clear();
+    else fetched.restore(this.#after, this.#before);
+    return fetched !== null;
+  }
+
+  #storedSize(indexes: readonly Index[], key: Key, revision: Revision): IndexRowsSize {
+    if (this.#readFromMemory(indexes, key, revision)) return sizeOf(this.#before.rows, key);
+    const fetched = this.#fromDisk(indexes, key, revision, 'size-only');
+    return fetched === null || hasExpired(fetched.expiresAt, revision) ? NO_SIZE : fetched.size;
+  }
+
+  /** Returns false if the value is on disk. */
+  #readFromMemory(indexes: readonly Index[], key: Key, revision: Revision): boolean {
+    const group = this.#group!;
+    if (!bugPlanted('index-unapplied-ignored') && group.findUnapplied(USER_DATA, key)) {
+      this.#before.read(indexes, key, group.foundBytes, group.foundStart, group.foundLength, revision);
+      return true;
+    }
+    const engine = this.#engine;
+    const { bytes, hash } = key;
+    const space = spaceOf(group.replicaId, USER_DATA);
+    const code = engine.lookupRecent(space, bytes, hash)
+      ? FOUND
+      : engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
+    if (code === BLOCKED) return false;
+    if (code === ABSENT) this.#before.clear();
+    else this.#before.read(indexes, key, engine.hit.bytes, engine.hit.start, engine.hit.length, revision);
+    return true;
+  }
+
+  /** Returns null if the value has to be read first. */
+  #fromDisk(
+    indexes: readonly Index[],
+    key: Key,
+    revision: Revision,
+    successor: MissingValue['successor'],
+  ): FetchedValue | null {
+    const wanted = { key, replicaId: this.#group!.replicaId, set: this.#set, indexes, revision, successor };
+    const fetched = this.#fetched?.find(wanted) ?? null;
+    if (fetched !== null) return fetched;
+    // The new value may be a view that does not outlive this evaluation.
+    this.#missing.push(successor instanceof Uint8Array ? { ...wanted, successor: copyBytes(successor) } : wanted);
+    return null;
+  }
+}
+
+function createdUpTo(indexes: readonly Index[], epoch: number): readonly Index[] {
+  return indexes.filter(({ id }) => id <= epoch);
+}
+
+/** A raw value has no index rows. */
+function jsonOf(value: ValueToStore | null): Uint8Array | null {
+  return value === null || value.contentType !== '' ? null : value.value;
+}

@@ -1,0 +1,98 @@
+import type { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import type { CommandSpec } from '../commands/command-spec.js';
+import { specOf } from '../commands/command-table.js';
+import { TXN, type Txn } from '../commands/txn.js';
+import type { Command, Outcome } from '../commands/command.js';
+import type { NeedsFetch, State } from '../commands/state.js';
+import type { WriteLimits } from '../commands/write-limits.js';
+import type { Key } from '../commands/key.js';
+
+/** What work is evaluated with. */
+export interface Evaluation {
+  readonly group: Group;
+  readonly state: State;
+  readonly limits: WriteLimits;
+  /** The revision that the entry will have. */
+  readonly revision: Revision;
+  readonly rows: RowWriter;
+}
+
+/**
+ * The priority of a transaction in wait-die. It stays the same when the transaction is retried, so
+ * that it eventually becomes the oldest.
+ */
+export interface Age {
+  /** The clock of the primary partition's leader at the first attempt. */
+  readonly timestamp: Revision;
+  readonly primary: number;
+  /** The number of the first attempt. */
+  readonly number: number;
+}
+
+/**
+ * Work of the system for the leader of a partition, such as a phase of two-phase commit. The writer
+ * treats it like a command: it evaluates the step and appends its rows at once.
+ */
+export abstract class Step {
+  readonly kind = 'step';
+  /** The keys that no other transaction may have locked. */
+  readonly keys: readonly Key[] = [];
+  /** The part of a transaction that it evaluates. Of other users' keys, a step may read only the record's header. */
+  readonly txn: Txn | null = null;
+  /**
+   * The age of its transaction: it waits for younger ones, and is refused for older ones. Without
+   * an age it waits for all.
+   */
+  readonly age: Age | null = null;
+  /** Its entry locks its keys. */
+  readonly locksKeys: boolean = false;
+  /** How long it may wait for locked keys. */
+  readonly maxWaitMs: number = 0;
+  /** Its entry adopts the newest schemas, even if it changes nothing else. */
+  readonly adoptsSchemas: boolean = false;
+
+  /** The revision of its entry will be above this. */
+  get above(): Revision {
+    return 0;
+  }
+
+  /** Returns why it can't take place at `revision`, or null. After a refusal nothing happens. */
+  refusal(_group: Group, _revision: Revision): CairnError | null {
+    return null;
+  }
+
+  /** Turns the step into rows, like `CommandSpec.evaluate`. */
+  abstract evaluate(evaluation: Evaluation): Outcome | NeedsFetch;
+
+  /**
+   * Its rows are in the leader's log. This is called in the same synchronous step as `evaluate`.
+   */
+  appended(_revision: Revision): void {}
+}
+
+export type Work = Command | Step;
+
+/** What commands and steps have in common. */
+interface WorkSpec extends Pick<CommandSpec<Command>, 'isLong'> {
+  keys(work: Work): readonly Key[];
+  bytes(work: Work): number;
+  own(work: Work): Work;
+  validate(work: Work, limits: WriteLimits): CairnError | null;
+  readsValue(work: Work, key: Key): boolean;
+}
+
+const STEP: WorkSpec = {
+  isLong: true,
+  keys: (step: Step) => step.keys,
+  bytes: () => 0,
+  own: (step) => step,
+  validate: () => null,
+  readsValue: ({ txn }: Step, key) => txn !== null && TXN.readsValue(txn, key),
+};
+
+export function workSpecOf(work: Work): WorkSpec {
+  return work.kind === 'step' ? STEP : specOf(work);
+}

@@ -1,0 +1,341 @@
+// A write may depend on the state: on a condition, the old value, a lock or an earlier answer. If
+// another write came between the look at that state and the append to the log, compare-and-swap
+// would break. Yet the state may be on disk, and the event loop must not wait for it.
+//
+// So the leader evaluates and appends in one synchronous step (rule evaluate-and-append-at-once),
+// over the applied state and its own unapplied entries. It takes no latch and does not wait for
+// replication, so writes of one key are pipelined. If the evaluation misses a key or meets an
+// intent, nothing has happened: the writer fetches the key or waits for the lock, and evaluates
+// again. Each entry gets a new revision, which is the MVCC timestamp of its rows.
+
+import { AssertionFailure } from '../../base/assert.js';
+import { CairnError } from '../../base/errors.js';
+import { failpoint } from '../../base/failpoints.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Features } from '../../base/versions.js';
+import { specOf } from '../commands/command-table.js';
+import type { Command, Done, Outcome } from '../commands/command.js';
+import type { NeedsFetch } from '../commands/state.js';
+import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { EntryDone, Group } from '../../replication/groups/group.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Clock } from '../../ports/clock.js';
+import { CheckTurns, type CheckTurn } from './check-turns.js';
+import { EvaluationState } from './evaluation-state.js';
+import { FetchedRows } from './fetched-rows.js';
+import { Fetched } from './fetched.js';
+import { Idempotency } from './idempotency/idempotency.js';
+import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
+import { neededRecord } from './needed-record.js';
+import { PatchTurns } from './patch-turns.js';
+import { workSpecOf, type Work } from './step.js';
+import type { ValueValidator } from './value-validator.js';
+
+/** A write fails after so many evaluations for which it has read no further row, so that it does not loop for ever. */
+const MAX_REPEATS = 16;
+
+export interface WriterOptions extends WriteLimits {
+  readonly host: GroupHost;
+  readonly engine: Engine;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'defer' | 'setTimer'>;
+  readonly features: Features;
+  readonly locks: LockTable;
+  readonly validator: ValueValidator;
+}
+
+/** Why work was not taken. 'locked': a transaction has one of its keys. Nothing has happened. */
+type NotTaken = CairnError | NeedsFetch | 'locked';
+
+/** Executes commands and steps on partitions that this node leads. */
+export class Writer {
+  readonly idempotency: Idempotency;
+  readonly limits: WriteLimits;
+  /** On a mirror, the refusal of all work that would change users' keys anew. Open intents are still resolved. */
+  readOnly: CairnError | null = null;
+  readonly #host: GroupHost;
+  readonly #engine: Engine;
+  readonly #state: EvaluationState;
+  readonly #patchTurns: PatchTurns;
+  readonly #checkTurns: CheckTurns;
+  readonly #locks: LockTable;
+  readonly #validator: ValueValidator;
+
+  constructor({ host, engine, clock, features, locks, validator, maxValueBytes, maxEntryBytes }: WriterOptions) {
+    this.idempotency = new Idempotency(host.groups.length, features);
+    this.limits = { maxValueBytes, maxEntryBytes };
+    this.#host = host;
+    this.#engine = engine;
+    this.#state = new EvaluationState(engine, validator, host);
+    this.#patchTurns = new PatchTurns(clock);
+    this.#checkTurns = new CheckTurns(clock, locks.maxWaitMs);
+    this.#locks = locks;
+    this.#validator = validator;
+    locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
+  }
+
+  /** The index rows in all entries that this writer has appended, deletions included. */
+  get indexRowsWritten(): number {
+    return this.#state.indexes.rowsWritten;
+  }
+
+  /** Does what `write` does, and resolves with the refusal or the outcome. */
+  execute(partition: number, work: Work): Promise<Outcome> {
+    return new Promise((resolve) => {
+      const refusal = this.write(partition, work, resolve);
+      if (refusal !== null) resolve(refusal);
+    });
+  }
+
+  /**
+   * Executes work in a partition. Returns null if `done` will be called, otherwise why nothing was
+   * executed.
+   */
+  write(partition: number, work: Work, done: Done): CairnError | null {
+    const group = this.#host.groups[partition]!;
+    const spec = workSpecOf(work);
+    const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.limits);
+    if (refusal !== null) return refusal;
+    if ((!spec.isLong || this.#patchTurns.hasTime) && !this.#checkTurns.isInDemand(work)) {
+      const outcome = this.#attempt(group, work, null, done);
+      if (outcome === 'locked') return this.#locks.wait(group, spec.own(work), done);
+      if (outcome !== 'needs-fetch') return outcome;
+    }
+    void this.#fetchAndEvaluate(group, spec.own(work), done);
+    return null;
+  }
+
+  /**
+   * Takes a command only if it becomes an entry in this step, so that nobody has to copy it. After
+   * 'later' nothing has happened, and `write` can take it.
+   */
+  writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
+    const spec = specOf(command);
+    if (spec.isLong || this.#checkTurns.isInDemand(command)) return 'later';
+    const group = this.#host.groups[partition]!;
+    const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.limits);
+    if (refusal !== null) return refusal;
+    const outcome = this.#attempt(group, command, null, done, true);
+    return outcome === null || outcome instanceof CairnError ? outcome : 'later';
+  }
+
+  /**
+   * On a single node, makes the command an entry that precedes all later ones in the log, of any
+   * partition. So it is durable when they are, and nobody has to wait for it. Returns false if
+   * nothing has happened.
+   */
+  writeAhead(partition: number, command: Command): boolean {
+    const host = this.#host;
+    const group = host.groups[partition]!;
+    if (!host.leadsAlone(group) || host.refusalFor(group) !== null) return false;
+    if (this.#attempt(group, command, null, ignore, true) !== null) return false;
+    host.proposing.persistFirst(group);
+    return true;
+  }
+
+  /**
+   * Evaluates the work and appends its rows. Returns null if `done` will be called. With
+   * `onlyEntry`, work that changes nothing is not answered, and returns 'needs-fetch'.
+   */
+  #attempt(group: Group, work: Work, fetched: Fetched | null, done: Done, onlyEntry = false): NotTaken | null {
+    const revision = this.#revisionFor(group, work, fetched);
+    if (typeof revision !== 'number') return revision;
+    const state = this.#state.open(group, revision, fetched, checkStepsOf(work));
+    const unknown = this.#validator.refusal(group, state);
+    if (unknown !== null) return unknown;
+    const rows = this.#host.proposing.rowsOf(group);
+    const outcome = this.#evaluate(group, work, revision, rows);
+    if (outcome === 'needs-fetch' || this.#validator.uncheckedKeys.length > 0) return 'needs-fetch';
+    if (state.indexes.isIncomplete) return 'needs-fetch';
+    const adopts = this.#validator.adopt(group, rows, work.kind === 'step' && work.adoptsSchemas);
+    if (rows.length > this.limits.maxEntryBytes) return tooLarge(rows.length, this.limits.maxEntryBytes);
+    if (rows.count === 0) {
+      if (onlyEntry) return 'needs-fetch';
+      this.#answerFromState(group, revision, state.isUnapplied, outcome, done);
+      return null;
+    }
+    const { resolves } = this.#locks;
+    const joined = resolves.isWaiting(group.partition)
+      ? resolves.join(work, { group, state, limits: this.limits, revision, rows })
+      : null;
+    const { proposing } = this.#host;
+    // Backpressure never delays a step, as its transaction would keep its locks for longer.
+    const mayWait = work.kind !== 'step';
+    const refusal =
+      joined === null
+        ? proposing.append<Outcome>(group, revision, outcome, done, mayWait)
+        : proposing.append(group, revision, null, answerBoth(done, outcome, joined, revision), mayWait);
+    if (refusal === null) {
+      this.#validator.appended(group, adopts);
+      state.indexes.appended();
+      if (work.kind === 'step') work.appended(revision);
+    }
+    joined?.appended(refusal);
+    return refusal;
+  }
+
+  /** Returns the revision of the entry, if the work may be evaluated now. */
+  #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
+    if (this.readOnly !== null && (work.kind !== 'step' || work.txn !== null)) return this.readOnly;
+    const locks = this.#locks;
+    const unread = locks.refusal(group);
+    if (unread !== null) return unread;
+    if (locks.isUsed && !bugPlanted('txn-write-ignores-lock')) {
+      let verdict = locks.judge(group, work);
+      if (verdict !== 'free' && locks.resolves.flush(group.partition, this)) verdict = locks.judge(group, work);
+      if (verdict !== 'free') {
+        const answered = this.#answeredAt(group, work, fetched);
+        return answered ?? (verdict === 'wait' ? 'locked' : keyLocked('an older transaction has locked a key'));
+      }
+    }
+    if (work.kind !== 'step') return this.#host.nextRevision(group);
+    const revision = this.#host.nextRevision(group, work.above);
+    return work.refusal(group, revision) ?? revision;
+  }
+
+  /**
+   * A repeated command gets its recorded answer even if its keys are locked. Returns a revision at
+   * which that record exists, or null if there is none.
+   */
+  #answeredAt(group: Group, work: Work, fetched: Fetched | null): Revision | NeedsFetch | null {
+    const revision = this.#host.nextRevision(group);
+    if (work.kind === 'step' || work.retry === undefined) return null;
+    const answer = this.idempotency.answerOf(work, work.retry, group, this.#state.open(group, revision, fetched, 0));
+    return answer === null || answer === 'needs-fetch' ? answer : revision;
+  }
+
+  #evaluate(group: Group, work: Work, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
+    const state = this.#state;
+    const { limits } = this;
+    const { isLong } = workSpecOf(work);
+    let outcome: Outcome | NeedsFetch;
+    if (isLong) this.#patchTurns.begin();
+    if (work.kind === 'step') outcome = work.evaluate({ group, state, limits, revision, rows });
+    else if (work.retry === undefined) outcome = specOf(work).evaluate(work, state, limits, revision, rows);
+    else outcome = this.idempotency.evaluate(work, work.retry, { group, state, limits, revision, rows });
+    if (isLong) this.#patchTurns.end();
+    return outcome;
+  }
+
+  /**
+   * Evaluates in the same step in which the state is known. Even one microtask in between could let
+   * another write in. The first round only finds out what has to be read from disk. `waitedSinceMs`
+   * is when the work began to wait for a lock.
+   */
+  async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
+    const spec = workSpecOf(work);
+    const fetched = new Fetched(group.trackedReads);
+    let turn: CheckTurn | null = null;
+    try {
+      for (let fetches = 0, repeats = 0; repeats <= MAX_REPEATS; fetches++) {
+        const { rowCount } = fetched;
+        try {
+          const keys = fetches === 0 ? this.#checkTurns.keysInDemand(work) : this.#validator.uncheckedKeys;
+          if (keys.length > 0) turn = this.#checkTurns.take(work, keys, turn);
+          // After a wait the keys have other values, so the last evaluation is of no use.
+          if (keys.length > 0 && turn!.begun !== null) await turn!.begun;
+          else if (fetches > 0) await this.#fetch(group, work, fetched);
+          if (spec.isLong && !this.#patchTurns.hasTime) await this.#patchTurns.wait(spec.bytes(work));
+        } catch (error) {
+          done(asCairnError(error));
+          return;
+        }
+        const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, done);
+        if (refusal === null) return;
+        const failure = refusal === 'locked' ? this.#locks.wait(group, work, done, waitedSinceMs) : refusal;
+        if (failure !== 'needs-fetch') {
+          if (failure !== null) done(failure);
+          return;
+        }
+        if (fetched.rowCount === rowCount) repeats++;
+      }
+      done(new CairnError('overloaded', 'the keys change faster than they can be read from the disk; retry'));
+    } finally {
+      fetched.close();
+      this.#checkTurns.leave(turn);
+    }
+  }
+
+  /**
+   * Reads the keys that the last evaluation missed, and has the values checked that it did not
+   * check.
+   */
+  async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
+    const missing = this.#state.takeMissing();
+    const replaced = this.#state.indexes.takeMissing();
+    if (this.#validator.uncheckedKeys.length > 0)
+      fetched.checked = await this.#validator.checkInWorker(fetched.checked);
+    if (replaced.length > 0) {
+      const reads = replaced.map(({ key }) => fetched.track(USER_DATA, key));
+      await (fetched.indexRows ??= new FetchedRows(this.#engine)).fetch(replaced, reads);
+    }
+    await Promise.all(
+      missing.map(async ({ key, namespace }) => {
+        const read = fetched.track(namespace, key);
+        const found = await this.#engine.read(spaceOf(group.replicaId, namespace), key.bytes, key.hash, LATEST);
+        fetched.versions.set(read, neededRecord(work, key, namespace, found));
+      }),
+    );
+    failpoint('store-condition-read');
+  }
+
+  /**
+   * Answers a command that appends nothing. The answer may depend on writes that are not committed
+   * yet, and on expiry at `timestamp`. So it waits until the writes are applied and `timestamp` is
+   * durably bound, and becomes an error if that takes too long. With several voters, a ReadIndex
+   * round shows that this node still leads (rule state-answers-are-reads). While a scan has a
+   * commit fence at an earlier timestamp, the answer waits as a write would (rule
+   * scans-hold-later-commits).
+   */
+  #answerFromState(group: Group, timestamp: Revision, isUnapplied: boolean, outcome: Outcome, done: Done): void {
+    const host = this.#host;
+    const bound = host.rely(timestamp);
+    const answer = (late: CairnError | null): void => done(late ?? outcome);
+    const failed = (error: unknown): void => done(asCairnError(error));
+    if (!host.leadsAlone(group) && !bugPlanted('server-refusal-without-round')) {
+      const { term } = group.raft;
+      const settled = async (): Promise<CairnError | null> => {
+        await bound;
+        while ((await host.linearize(group)) < timestamp && group.raft.term === term) {
+          await host.whenNotFenced(group, timestamp);
+        }
+        if (isUnapplied && !bugPlanted('server-refusal-before-commit')) await host.whenApplied(group);
+        return group.raft.term === term ? null : host.notServing(group);
+      };
+      settled().then(answer, failed);
+    } else if (bound !== null) void bound.then(() => host.afterUnapplied(group, answer), failed);
+    else if (isUnapplied && group.pendingCount > 0) host.afterUnapplied(group, answer);
+    else queueMicrotask(() => answer(null));
+  }
+}
+
+function ignore(): void {}
+
+/** Answers a write, and the resolves that share its entry. */
+function answerBoth(done: Done, outcome: Outcome, joined: JoinedResolves, revision: Revision): EntryDone<null> {
+  return (error) => {
+    done(error ?? outcome);
+    joined.done(error ?? { revision });
+  };
+}
+
+/**
+ * How many steps the checks with schemas may take here. A small value takes some 40, and 20,000
+ * take a millisecond.
+ */
+function checkStepsOf(work: Work): number {
+  if (workSpecOf(work).isLong) return 200_000;
+  return work.kind === 'batch' ? Math.max(20_000, 50 * work.operations.length) : 20_000;
+}
+
+/**
+ * A broken invariant is not answered: it becomes an unhandled rejection, which ends the process.
+ */
+function asCairnError(error: unknown): CairnError {
+  if (error instanceof CairnError) return error;
+  if (error instanceof AssertionFailure) throw error;
+  return new CairnError('disk_error', error instanceof Error ? error.message : String(error), { cause: error });
+}

@@ -1,0 +1,29 @@
+import { CorruptionError } from '../../base/errors.js';
+import type { SyncDisk } from '../../ports/disk.js';
+import { readFileSync, replaceFileSync } from '../../ports/file-io.js';
+import { crc32c } from './crc32c.js';
+
+/** The content of small files: one line of JSON, then the CRC32C of that line in hex. */
+export function encodeCheckedJson(value: unknown): Uint8Array {
+  const line = JSON.stringify(value);
+  return Buffer.from(`${line}\n${checksumOf(line)}\n`);
+}
+
+/** Returns null when there is no file. Throws a CorruptionError when the checksum does not fit. */
+export function readCheckedJson(disk: SyncDisk, path: string): unknown {
+  if (!disk.exists(path)) return null;
+  const [line = '', checksum = ''] = Buffer.from(readFileSync(disk, path)).toString('utf8').split('\n');
+  if (checksum !== checksumOf(line)) {
+    throw new CorruptionError(path, `checksum ${checksumOf(line)}`, JSON.stringify(checksum));
+  }
+  return JSON.parse(line);
+}
+
+/** The file has the old value or the new one, whatever happens. */
+export function replaceCheckedJson(disk: SyncDisk, path: string, value: unknown): void {
+  replaceFileSync(disk, path, `${path}.new`, encodeCheckedJson(value));
+}
+
+function checksumOf(line: string): string {
+  return crc32c(Buffer.from(line)).toString(16).padStart(8, '0');
+}

@@ -1,0 +1,88 @@
+import { isUtf8 } from 'node:buffer';
+import { copyBytes } from '../../../base/bytes.js';
+import { Literal, type ByteWriter } from './byte-writer.js';
+import type { ItemView, PastVersion, VersionView } from '../versions.js';
+import { isoTime } from '../../../base/times.js';
+import { viewOf } from '../versions.js';
+
+const KEY = new Literal('{"key":"');
+const VALUE = new Literal('"value":');
+const REVISION = new Literal(',"revision":');
+
+/** `"value":...,"revision":n[,"expiresAt":...]`; a raw value as `"valueBase64","contentType"`. */
+export function writeVersionMembers(writer: ByteWriter, version: VersionView): void {
+  writeValueMembers(writer, version);
+  writeRevisionMembers(writer, version);
+}
+
+export function writeValueMembers(writer: ByteWriter, { bytes, start, length, contentType }: VersionView): void {
+  if (contentType === '') {
+    writer.literal(VALUE);
+    writer.bytes(bytes, start, length);
+  } else {
+    writer.ascii('"valueBase64":"');
+    writer.base64(bytes, start, length);
+    writer.ascii(`","contentType":${JSON.stringify(contentType)}`);
+  }
+}
+
+/** One of the versions of a key, as an object. */
+export function writePastVersion(writer: ByteWriter, { deleted, expired, ...version }: PastVersion): void {
+  writer.ascii('{');
+  if (deleted) {
+    writer.ascii('"revision":');
+    writer.integer(version.revision);
+    writer.ascii(',"deleted":true}');
+    return;
+  }
+  writeVersionMembers(writer, viewOf(version));
+  writer.ascii(expired ? ',"expired":true}' : '}');
+}
+
+/** One item of a range, as an object. */
+export function writeListItem(writer: ByteWriter, item: ItemView, keysOnly: boolean): void {
+  const start = writer.length;
+  writer.literal(KEY);
+  if (writer.plain(item.key, item.keyStart, item.keyLength)) writer.ascii('"');
+  else {
+    writer.length = start;
+    writeOddKey(writer, copyOf(item.key, item.keyStart, item.keyLength));
+  }
+  if (keysOnly) {
+    writeRevisionMembers(writer, item);
+  } else {
+    writer.ascii(',');
+    writeVersionMembers(writer, item);
+  }
+  writer.ascii('}');
+}
+
+/** What the keys of a group begin with: `{"prefix"}`, or `{"prefixBase64"}` if it is not UTF-8. */
+export function groupObject(group: Uint8Array): string {
+  const bytes = Buffer.from(group.buffer, group.byteOffset, group.length);
+  return isUtf8(bytes)
+    ? `{"prefix":${JSON.stringify(bytes.toString())}}`
+    : `{"prefixBase64":"${bytes.toString('base64')}"}`;
+}
+
+/** Encodes a group for a list of prefixes: as a string, or as an object if it is not UTF-8. */
+export function groupElement(group: Uint8Array): string {
+  const object = groupObject(group);
+  return object.startsWith('{"prefix":') ? object.slice('{"prefix":'.length, -1) : object;
+}
+
+/** Writes a key that needs escapes in JSON, or that is not UTF-8. */
+function writeOddKey(writer: ByteWriter, key: Buffer): void {
+  if (isUtf8(key)) writer.utf8(`{"key":${JSON.stringify(key.toString())}`);
+  else writer.ascii(`{"keyBase64":"${key.toString('base64')}"`);
+}
+
+function writeRevisionMembers(writer: ByteWriter, version: VersionView): void {
+  writer.literal(REVISION);
+  writer.integer(version.revision);
+  if (version.expiresAtMs !== 0) writer.ascii(`,"expiresAt":"${isoTime(version.expiresAtMs)}"`);
+}
+
+function copyOf(bytes: Uint8Array, start: number, length: number): Buffer {
+  return Buffer.from(copyBytes(bytes, start, length).buffer);
+}

@@ -1,0 +1,68 @@
+import { CairnError } from '../../base/errors.js';
+import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { FileCipher } from './cipher.js';
+import { NO_KEYS, type KeyList } from './encryption-keys.js';
+
+/** The keys of one data directory. Plain data, so that it can be sent to a thread. */
+export interface DirectoryKeys extends KeyList {
+  /** From identity.json. It gives the files of each directory other keys. */
+  readonly incarnation: string;
+}
+
+export const NO_DIRECTORY_KEYS: DirectoryKeys = { ...NO_KEYS, incarnation: '' };
+
+export type EncryptedKind = 'table' | 'log' | 'manifest';
+
+/** Ciphers that a thread keeps. Deriving one takes as long as decrypting two blocks. */
+const MAX_CACHED_CIPHERS = 4096;
+
+/** Gives one thread the ciphers of a data directory's files. */
+export class Keyring {
+  readonly keys: DirectoryKeys;
+  readonly #ciphers = new Map<string, FileCipher>();
+
+  constructor(keys: DirectoryKeys = NO_DIRECTORY_KEYS) {
+    this.keys = keys;
+  }
+
+  /** The cipher for a new file. Null if new files are plain. */
+  forWriting(kind: EncryptedKind, fileNumber: number): FileCipher | null {
+    const { writingId } = this.keys;
+    return writingId === PLAIN ? null : this.forReading(kind, fileNumber, writingId);
+  }
+
+  /**
+   * The cipher of a file that names `keyId` under a valid checksum. So a key that is missing is no
+   * damage, and throws `configuration` (rule wrong-key-is-not-damage).
+   */
+  forReading(kind: EncryptedKind, fileNumber: number, keyId: KeyId): FileCipher {
+    const name = `${kind} ${fileNumber} ${keyId}`;
+    let cipher = this.#ciphers.get(name);
+    if (cipher === undefined) {
+      const key = this.keys.keys.find(({ id }) => id === keyId);
+      if (key === undefined) throw missingKeys(`${kind} ${fileNumber}`, [keyId], this.keys);
+      cipher = new FileCipher(key, this.keys.incarnation, `${kind} ${fileNumber}`);
+      if (this.#ciphers.size === MAX_CACHED_CIPHERS) this.#ciphers.clear();
+      this.#ciphers.set(name, cipher);
+    }
+    return cipher;
+  }
+}
+
+export function missingKeys(what: string, needed: readonly KeyId[], { keys }: KeyList): CairnError {
+  const found = keys.length === 0 ? 'no key' : keysText(keys.map(({ id }) => id));
+  const missing = keysText(needed.filter((id) => keys.every((key) => key.id !== id)));
+  // A node reads one list of keys, so a second file or command would not help.
+  const remedy =
+    keys.length === 0
+      ? 'give what is missing with --encryption-key-file or --encryption-key-command'
+      : `append ${missing} to the same key file, or to the output of the key command`;
+  return new CairnError(
+    'configuration',
+    `${what} is encrypted: expected ${keysText(needed)}, found ${found}; ${remedy}`,
+  );
+}
+
+function keysText(ids: readonly KeyId[]): string {
+  return `${ids.length === 1 ? 'key' : 'keys'} ${ids.map(keyName).join(', ')}`;
+}

@@ -1,0 +1,132 @@
+import { CairnError } from '../../base/errors.js';
+import type { KeyGroups } from '../../base/key-groups.js';
+import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
+import { decodePeerMessage, peerWire } from './peer-protocol.js';
+import type { StoredItem } from './versions.js';
+
+/** The keys in [startKey, endKey) by bytes. */
+export interface PartRange {
+  readonly startKey: Uint8Array;
+  /** Null: to the end. */
+  readonly endKey: Uint8Array | null;
+  readonly reverse: boolean;
+  readonly keysOnly: boolean;
+  /** Only the number of keys matters: an item may stand for several (`count`). */
+  readonly countOnly?: true;
+  /** The value of an item is its whole record (lsm/record.ts), with the exact expiry. */
+  readonly stored?: true;
+  /**
+   * Of each group only one key matters, the first one in the direction of the range, without its
+   * value. Others may come too.
+   */
+  readonly groups?: KeyGroups;
+  /** The user for whom the range is read, if authentication is on. */
+  readonly user?: Principal;
+}
+
+/** A page of a range. */
+export interface PartPage {
+  readonly range: PartRange;
+  /** The most items of the page. */
+  readonly limit: number;
+  /** True for all pages but the first. The node then keeps the revision for the next page. */
+  readonly isLater: boolean;
+}
+
+/** See proto/peer.proto. */
+export interface PartRequest {
+  readonly revision: number;
+  readonly partitions: readonly number[];
+  readonly indexes: readonly number[];
+  readonly read: PartPage | { readonly keys: readonly Uint8Array[]; readonly user?: Principal };
+  readonly maxBytes: number;
+}
+
+export interface PartResponse {
+  /** The key is empty unless a range was asked for. A revision of 0 means absent. */
+  readonly items: StoredItem[];
+  readonly done: boolean;
+}
+
+const NO_BYTES = new Uint8Array(0);
+
+export function encodePartRequest({ revision, partitions, indexes, read, maxBytes }: PartRequest): Uint8Array {
+  const isRange = 'range' in read;
+  const reader = isRange ? read.range.user : read.user;
+  return peerWire.PartRequest.encode({
+    revision,
+    partitions: [...partitions],
+    indexes: [...indexes],
+    keys: isRange ? [] : [...read.keys],
+    range: isRange ? rangeFields(read) : null,
+    maxBytes,
+    user: userField(reader),
+    roles: rolesField(reader),
+  }).finish();
+}
+
+function rangeFields({ range, limit, isLater }: PartPage): object {
+  const { groups, user: _, ...fields } = range;
+  return { ...fields, limit, later: isLater, ...(groups && { delimiter: groups.delimiter, groupFrom: groups.from }) };
+}
+
+/** Throws `protocol_error`. Keys are views of `bytes`. */
+export function decodePartRequest(bytes: Uint8Array): PartRequest {
+  const { revision, partitions, indexes, keys, range, maxBytes, user, roles } = decodePeerMessage(
+    peerWire.PartRequest,
+    bytes,
+  );
+  const reader = user ? { user: principalOf(user, roles) } : {};
+  checkIndexes(partitions, indexes);
+  if (!range) return { revision, partitions, indexes, read: { keys, ...reader }, maxBytes };
+  const { startKey, endKey, reverse, keysOnly, limit, later, countOnly, stored, delimiter, groupFrom } = range;
+  return {
+    revision,
+    partitions,
+    indexes,
+    read: {
+      range: {
+        startKey: startKey ?? NO_BYTES,
+        endKey: endKey ?? null,
+        reverse: reverse ?? false,
+        keysOnly: keysOnly ?? false,
+        ...(countOnly && { countOnly: true }),
+        ...(stored && { stored: true }),
+        ...(delimiter?.length && { groups: { delimiter, from: groupFrom ?? 0 } }),
+        ...reader,
+      },
+      limit: limit ?? 0,
+      isLater: later ?? false,
+    },
+    maxBytes,
+  };
+}
+
+export function encodePartResponse({ items, done }: PartResponse): Uint8Array {
+  return peerWire.PartAnswer.encode({ items, done }).finish();
+}
+
+/** Throws `protocol_error`. Byte fields are views of `bytes`. */
+export function decodePartResponse(bytes: Uint8Array): PartResponse {
+  const { items, done } = decodePeerMessage(peerWire.PartAnswer, bytes);
+  return {
+    items: items.map(({ key, value, revision, expiresAtMs, contentType, count }) => ({
+      key: key ?? NO_BYTES,
+      value: value ?? NO_BYTES,
+      revision: revision ?? 0,
+      expiresAtMs: expiresAtMs ?? 0,
+      contentType: contentType ?? '',
+      ...(count && { count }),
+    })),
+    done,
+  };
+}
+
+/**
+ * Every read from the replicas of another node names partitions, and the log index that each needs.
+ */
+export function checkIndexes(partitions: readonly number[], indexes: readonly number[]): void {
+  if (partitions.length > 0 && indexes.length === partitions.length) return;
+  const found = `${partitions.length} and ${indexes.length}`;
+  throw new CairnError('protocol_error', `expected partitions and an index for each, found ${found}`);
+}

@@ -1,0 +1,60 @@
+import { equalRanges } from '../../base/bytes.js';
+import { sameNumber } from './decimal.js';
+import type { TextValue } from './draft.js';
+import type { JsonText } from './json-text.js';
+import { MemberFinder } from './member-finder.js';
+
+/**
+ * Whether two values are equal by RFC 6902 section 4.6: numbers by value, strings by characters
+ * (not by escapes), objects in any order of members. An object that has a name twice equals only
+ * one with the same members in the same order.
+ */
+export function equalValues(a: TextValue, b: TextValue): boolean {
+  return sameText(a.text, a.value, b.text, b.value) || equal(a.text, a.value, b.text, b.value);
+}
+
+function equal(a: JsonText, i: number, b: JsonText, j: number): boolean {
+  if (a.isArray(i)) return b.isArray(j) && equalArrays(a, i, b, j);
+  if (a.isObject(i)) return b.isObject(j) && equalObjects(a, i, b, j);
+  if (sameText(a, i, b, j)) return true;
+  if (a.isString(i)) return b.isString(j) && (a.hasEscapes(i) || b.hasEscapes(j)) && a.string(i) === b.string(j);
+  return a.isNumber(i) && b.isNumber(j) && sameNumber(a.source(i), b.source(j));
+}
+
+function sameText(a: JsonText, i: number, b: JsonText, j: number): boolean {
+  const [aStart, bStart] = [a.start(i), b.start(j)];
+  const length = a.end(i) - aStart;
+  return length === b.end(j) - bStart && equalRanges(a.bytes, aStart, b.bytes, bStart, length);
+}
+
+function equalArrays(a: JsonText, i: number, b: JsonText, j: number): boolean {
+  const [aEnd, bEnd] = [a.next(i), b.next(j)];
+  let [x, y] = [i + 1, j + 1];
+  for (; x < aEnd && y < bEnd; x = a.next(x), y = b.next(y)) if (!equal(a, x, b, y)) return false;
+  return x === aEnd && y === bEnd;
+}
+
+function equalObjects(a: JsonText, i: number, b: JsonText, j: number): boolean {
+  // Most objects have the same order, at least at the beginning.
+  const [aEnd, bEnd] = [a.next(i), b.next(j)];
+  let [x, y] = [i + 1, j + 1];
+  let head = 0;
+  for (; x < aEnd && y < bEnd && equal(a, x, b, y); x = a.next(x + 1), y = b.next(y + 1)) {
+    if (!equal(a, x + 1, b, y + 1)) return false;
+    head++;
+  }
+  if (x === aEnd || y === bEnd) return x === aEnd && y === bEnd;
+
+  const [names, others] = [a.children(i), b.children(j)];
+  if (names.length !== others.length) return false;
+  const finder = new MemberFinder(a, names);
+  const found = new Uint8Array(names.length);
+  for (const other of others.subarray(head)) {
+    const position = finder.findNameOf(b, other);
+    // `position` is negative when the name is absent or repeated.
+    if (position < head || found[position] === 1) return false;
+    found[position] = 1;
+    if (!equal(a, names[position]! + 1, b, other + 1)) return false;
+  }
+  return true;
+}

@@ -1,0 +1,248 @@
+import { CairnError } from '../../../base/errors.js';
+import { shortened } from '../pointer.js';
+import { conjuncts, operandText, type Comparison, type Condition, type FilterNode, type Operand } from './filter.js';
+import { NumberParts } from './number-parts.js';
+import { PathReader } from './path-reader.js';
+import type { PathValues } from './path-values.js';
+import { parsePath } from './path.js';
+import { compileRegex } from './regex.js';
+import { wordsOf } from './skip.js';
+import { StringSearch } from './string-search.js';
+import { compareStrings } from './strings.js';
+import { compareValues, kindAt, Rank, rankAt } from './values.js';
+
+/** The limit for all patterns of a filter in one value. A value above 1 MiB has so many for each MiB. */
+export const MAX_REGEX_STEPS = 1_500_000;
+/**
+ * The limit for one value, as nothing interrupts a match: 100 conditions on an array of half a
+ * million numbers would block the thread for seconds. A value above 1 MiB has so many for each MiB.
+ */
+export const MAX_COMPARISONS = 5_000_000;
+/** So many bytes that a condition may have to read count as a comparison. */
+const BYTES_PER_COMPARISON = 32;
+
+const FOUND = new NumberParts();
+const WHOLE_VALUE = parsePath('', '');
+const NULL_TEXT = Buffer.from('null');
+const EMPTY_OBJECT = Buffer.from('{}');
+
+/** Tests the value that a reader has read last. */
+type Test = () => boolean;
+/** Tests the value at a span. */
+type SpanTest = (bytes: Uint8Array, start: number, end: number) => boolean;
+type ValueCondition = Extract<Condition, { op: Comparison | '$in' | '$regex' }>;
+
+/** A filter, compiled to functions that look at the spans which a `PathReader` finds. */
+export class Matcher {
+  /** Of all compiled patterns. */
+  instructions = 0;
+  readonly #reader: PathReader;
+  /** Each `$elemMatch` has its own. */
+  readonly #elementReaders: PathReader[] = [];
+  readonly #test: Test;
+  /** A string that each match has. Most values of a scan lack it, and need no walk. */
+  readonly #required: StringSearch | null;
+  #regexStepsLeft = 0;
+  #comparisonsLeft = 0;
+
+  /** Give it the reader of the request's other paths, and one pass serves them all. */
+  constructor(filter: FilterNode, reader = new PathReader()) {
+    this.#reader = reader;
+    this.#required = requiredString(filter);
+    this.#test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
+  }
+
+  /** The value must be valid JSON. If it matches, the reader has read it. Throws `query_too_slow`. */
+  matches(bytes: Uint8Array, start: number, end: number): boolean {
+    if (this.#required?.mayBeIn(bytes, wordsOf(bytes), start, end) === false) return false;
+    const scale = end - start <= 1 << 20 ? 1 : (end - start) / (1 << 20);
+    this.#regexStepsLeft = scale * MAX_REGEX_STEPS;
+    this.#comparisonsLeft = scale * MAX_COMPARISONS;
+    this.#reader.read(bytes, start, end);
+    return this.#test();
+  }
+
+  /** Lets go of the last value. For a matcher that will be idle. */
+  release(): void {
+    this.#reader.release();
+    for (const reader of this.#elementReaders) reader.release();
+  }
+
+  /** Counts what a condition may cost, before it begins. */
+  #spend(values: PathValues, comparisonsEach: number): void {
+    const { count } = values;
+    const bytes = count === 0 ? 0 : values.end(count - 1) - values.start(0);
+    this.#comparisonsLeft -= 1 + comparisonsEach * count + ((bytes / BYTES_PER_COMPARISON) | 0);
+    if (this.#comparisonsLeft < 0) throw tooManyComparisons();
+  }
+
+  #compile(filter: FilterNode, leaf: (condition: Condition) => Test): Test {
+    switch (filter.op) {
+      case '$and':
+      case '$or': {
+        const tests = filter.children.map((child) => this.#compile(child, leaf));
+        const decisive = filter.op === '$or';
+        return () => {
+          for (let i = 0; i < tests.length; i++) if (tests[i]!() === decisive) return decisive;
+          return !decisive;
+        };
+      }
+      case '$not': {
+        const test = this.#compile(filter.child, leaf);
+        return () => !test();
+      }
+      default:
+        return leaf(filter);
+    }
+  }
+
+  #condition(condition: Condition, values: PathValues): Test {
+    switch (condition.op) {
+      case '$exists':
+        return () => values.count > 0 || values.endsInArray;
+      case '$size':
+        return () => hasArrayOfSize(values, condition.size);
+      case '$elemMatch': {
+        const fits = condition.of === 'values' ? this.#element(condition.filter) : this.#object(condition.filter);
+        return () => {
+          this.#spend(values, 1);
+          return hasElement(values, fits);
+        };
+      }
+      default: {
+        const fits = this.#valueTest(condition);
+        const fitsMissing = fits(NULL_TEXT, 0, NULL_TEXT.length);
+        const comparisonsEach = condition.op === '$in' ? 32 - Math.clz32(condition.operands.length) : 1;
+        return () => {
+          this.#spend(values, comparisonsEach);
+          for (let i = 0; i < values.count; i++) if (fits(values.bytes, values.start(i), values.end(i))) return true;
+          return fitsMissing && values.isMissing;
+        };
+      }
+    }
+  }
+
+  /** For `{"$elemMatch":{"$gt":1}}`. An element that is an array does not count as its elements. */
+  #element(filter: FilterNode): SpanTest {
+    const reader = new PathReader();
+    this.#elementReaders.push(reader);
+    const values = reader.add(WHOLE_VALUE);
+    const test = this.#compile(filter, (condition) => {
+      const holds = this.#condition(condition, values);
+      const seesArrays = condition.op === '$exists' || condition.op === '$size' || condition.op === '$elemMatch';
+      return seesArrays ? holds : () => !values.endsInArray && holds();
+    });
+    return (bytes, start, end) => {
+      reader.read(bytes, start, end);
+      return test();
+    };
+  }
+
+  /** For `{"$elemMatch":{"a":1}}`. As in MongoDB, an array counts as an object without members. */
+  #object(filter: FilterNode): SpanTest {
+    const reader = new PathReader();
+    this.#elementReaders.push(reader);
+    const test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
+    return (bytes, start, end) => {
+      if (rankAt(bytes, start) !== Rank.container) return false;
+      if (kindAt(bytes, start) === 'object') reader.read(bytes, start, end);
+      else reader.read(EMPTY_OBJECT, 0, EMPTY_OBJECT.length);
+      return test();
+    };
+  }
+
+  #valueTest(condition: ValueCondition): SpanTest {
+    if (condition.op === '$in') return isAmong(condition.operands);
+    if (condition.op !== '$regex') return comparison(condition.op, condition.operand);
+    const regex = compileRegex(condition.pattern, '/filter');
+    this.instructions += regex.instructions;
+    return (bytes, start, end) => {
+      if (rankAt(bytes, start) !== Rank.string) return false;
+      const { isMatch, steps } = regex.search(bytes, start, end, this.#regexStepsLeft);
+      if (isMatch === null) throw tooManySteps(condition.pattern);
+      this.#regexStepsLeft -= steps;
+      return isMatch;
+    };
+  }
+}
+
+/** The longest string is likely to be the rarest. */
+function requiredString(filter: FilterNode): StringSearch | null {
+  let longest = '';
+  for (const part of conjuncts(filter))
+    if (part.op === '$eq' && typeof part.operand === 'string' && part.operand.length > longest.length)
+      longest = part.operand;
+  return longest === '' ? null : new StringSearch(longest);
+}
+
+function hasArrayOfSize(values: PathValues, size: number): boolean {
+  for (let array = 0; array < values.arrayCount; array++) if (values.arraySize(array) === size) return true;
+  return false;
+}
+
+function hasElement(values: PathValues, fits: SpanTest): boolean {
+  for (let array = 0; array < values.arrayCount; array++) {
+    const first = values.firstElement(array);
+    for (let i = first; i < first + values.arraySize(array); i++)
+      if (fits(values.bytes, values.start(i), values.end(i))) return true;
+  }
+  return false;
+}
+
+function comparison(op: Comparison, operand: Operand): SpanTest {
+  const text = Buffer.from(operandText(operand));
+  const rank = rankAt(text, 0);
+  const ifLess = op === '$lt' || op === '$lte';
+  const ifGreater = op === '$gt' || op === '$gte';
+  const ifEqual = op !== '$lt' && op !== '$gt';
+  if (rank === Rank.string) {
+    return (bytes, start, end) => {
+      if (rankAt(bytes, start) !== rank) return false;
+      const order = compareStrings(bytes, start, end, text, 0, text.length);
+      return order < 0 ? ifLess : order > 0 ? ifGreater : ifEqual;
+    };
+  }
+  if (rank !== Rank.number) return (bytes, start) => rankAt(bytes, start) === rank;
+  const number = new NumberParts().read(text, 0, text.length);
+  return (bytes, start, end) => {
+    if (rankAt(bytes, start) !== rank) return false;
+    const order = FOUND.read(bytes, start, end).compare(number);
+    return order < 0 ? ifLess : order > 0 ? ifGreater : ifEqual;
+  };
+}
+
+/** A binary search among the operands. */
+function isAmong(operands: readonly Operand[]): SpanTest {
+  const texts = operands.map((operand) => Buffer.from(operandText(operand)));
+  texts.sort((a, b) => compareValues(a, 0, a.length, b, 0, b.length));
+  return (bytes, start, end) => {
+    let low = 0;
+    let high = texts.length;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      const order = compareValues(bytes, start, end, texts[middle]!, 0, texts[middle]!.length);
+      if (order === 0) return true;
+      if (order < 0) high = middle;
+      else low = middle + 1;
+    }
+    return false;
+  };
+}
+
+/** Adds to an error of `matches` which value has caused it. */
+export function withKey(error: unknown, key: Uint8Array, revision: number): Error {
+  if (!(error instanceof CairnError)) return error as Error;
+  const where = `key ${JSON.stringify(Buffer.from(key).toString())} at revision ${revision}`;
+  return new CairnError(error.code, `${where}: ${error.message}`);
+}
+
+function tooManyComparisons(): CairnError {
+  const expected = `expected a filter to need at most ${MAX_COMPARISONS} comparisons for one value, found more`;
+  return new CairnError('query_too_slow', `${expected}. Put fewer conditions on its long arrays`);
+}
+
+function tooManySteps(pattern: string): CairnError {
+  const expected = `expected at most ${MAX_REGEX_STEPS} steps for one value, found a value that needs more`;
+  const remedy = 'Use fewer patterns, or * in place of a count such as {50}. A pattern of plain text takes no steps';
+  return new CairnError('query_too_slow', `$regex ${shortened(pattern)}: ${expected}. ${remedy}`);
+}

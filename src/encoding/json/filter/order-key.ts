@@ -1,0 +1,135 @@
+// An order key is a value as bytes that compare as `sort` orders values. No key is the beginning of
+// another, so keys can be joined, and inverting a key's bytes reverses its order. Index rows store
+// these keys: README.md has the format, which must never change.
+
+import { copyBytes } from '../../../base/bytes.js';
+import { operandText, type Operand } from './filter.js';
+import { NumberParts } from './number-parts.js';
+import type { PathValues } from './path-values.js';
+import { unescapeInto } from './strings.js';
+import { Rank, rankAt } from './values.js';
+
+/** How many bytes of a string, or digits of a number, a key holds. */
+export const MAX_ORDERED_LENGTH = 256;
+/** The room that a writer needs. */
+export const MAX_ORDER_KEY_BYTES = MAX_ORDERED_LENGTH + 2;
+
+const NULL = 0x10;
+const FALSE = 0x20;
+const TRUE = 0x21;
+const NEGATIVE = 0x30;
+const ZERO = 0x31;
+const POSITIVE = 0x32;
+const STRING = 0x40;
+const CONTAINER = 0x50;
+
+/** A magnitude up to this is one byte. A larger one is a marker and `WIDE_BYTES` more. */
+const MAX_NARROW_MAGNITUDE = 126;
+const WIDE_BELOW = 0x01;
+const WIDE_ABOVE = 0xff;
+const WIDE_BYTES = 7;
+const WIDE_BIAS = 2 ** 51;
+
+/** The keys from `start` up to, but not including, `end`. */
+export interface KeyBounds {
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+}
+
+export const NULL_KEY: Uint8Array = Uint8Array.of(NULL);
+export const NUMBER_KEYS: KeyBounds = { start: Uint8Array.of(NEGATIVE), end: Uint8Array.of(POSITIVE + 1) };
+export const STRING_KEYS: KeyBounds = { start: Uint8Array.of(STRING), end: Uint8Array.of(STRING + 1) };
+
+const NUMBER = new NumberParts();
+const KEY = new Uint8Array(MAX_ORDER_KEY_BYTES);
+const CHARACTERS = new Uint8Array(MAX_ORDERED_LENGTH + 3);
+
+/** Writes the key of the value at a span to `out`, and returns the offset after it. */
+export function writeOrderKey(bytes: Uint8Array, start: number, end: number, out: Uint8Array, at: number): number {
+  const rank = rankAt(bytes, start);
+  if (rank === Rank.string) return writeString(bytes, start, end, out, at);
+  if (rank === Rank.number) return writeNumber(NUMBER.read(bytes, start, end), out, at);
+  out[at] = rank === Rank.null ? NULL : rank === Rank.false ? FALSE : rank === Rank.true ? TRUE : CONTAINER;
+  return at + 1;
+}
+
+/**
+ * Writes the key by which a path sorts. A missing value sorts as null. A path that meets an array,
+ * on its way or at its end, sorts as that array.
+ */
+export function writeSortKey(values: PathValues, isDescending: boolean, out: Uint8Array, at: number): number {
+  let end = at + 1;
+  if (values.hasArray) out[at] = CONTAINER;
+  else if (values.count === 0) out[at] = NULL;
+  else end = writeOrderKey(values.bytes, values.start(0), values.end(0), out, at);
+  if (isDescending) invert(out, at, end);
+  return end;
+}
+
+export function operandKey(operand: Operand): Uint8Array {
+  const json = Buffer.from(operandText(operand));
+  return copyBytes(KEY, 0, writeOrderKey(json, 0, json.length, KEY, 0));
+}
+
+/** The offset after the ascending key that begins at `at`. */
+export function orderKeyEnd(key: Uint8Array, at: number): number {
+  const tag = key[at];
+  if (tag === STRING) return key.indexOf(0, at) + 1;
+  if (tag !== NEGATIVE && tag !== POSITIVE) return at + 1;
+  const last = tag === NEGATIVE ? 0x0f : 0;
+  let end = digitsStart(key, at);
+  while (end < key.length && (key[end]! & 0x0f) !== last) end++;
+  return end + 1;
+}
+
+/**
+ * Whether a string or number fills its ascending key, so that others may have the same one. A range
+ * must then include the key even for `$gt` and `$lt`.
+ */
+export function isCut(key: Uint8Array, at = 0): boolean {
+  const tag = key[at];
+  if (tag === STRING) return orderKeyEnd(key, at) - at === MAX_ORDER_KEY_BYTES;
+  if (tag !== NEGATIVE && tag !== POSITIVE) return false;
+  return orderKeyEnd(key, at) - digitsStart(key, at) > MAX_ORDERED_LENGTH / 2;
+}
+
+function digitsStart(key: Uint8Array, at: number): number {
+  const magnitude = key[at] === NEGATIVE ? key[at + 1]! ^ 0xff : key[at + 1]!;
+  return at + 2 + (magnitude === WIDE_BELOW || magnitude === WIDE_ABOVE ? WIDE_BYTES : 0);
+}
+
+/** UTF-8 has no byte 0xff, so adding 1 to each byte frees 0 for the end. */
+function writeString(bytes: Uint8Array, start: number, end: number, out: Uint8Array, at: number): number {
+  const length = Math.min(unescapeInto(bytes, start + 1, end - 1, CHARACTERS, MAX_ORDERED_LENGTH), MAX_ORDERED_LENGTH);
+  out[at] = STRING;
+  for (let i = 0; i < length; i++) out[at + 1 + i] = CHARACTERS[i]! + 1;
+  out[at + 1 + length] = 0;
+  return at + length + 2;
+}
+
+function writeNumber(number: NumberParts, out: Uint8Array, at: number): number {
+  out[at] = ZERO + number.sign;
+  if (number.sign === 0) return at + 1;
+  let end = writeMagnitude(number.magnitude, out, at + 1);
+  const digits = Math.min(number.digits, MAX_ORDERED_LENGTH);
+  // Each half of a byte is a digit plus 1, and 0 is the end.
+  for (let i = 0; i <= digits; i += 2)
+    out[end++] = (i < digits ? (number.digit(i) + 1) << 4 : 0) | (i + 1 < digits ? number.digit(i + 1) + 1 : 0);
+  if (number.sign < 0) invert(out, at + 1, end);
+  return end;
+}
+
+function writeMagnitude(magnitude: number, out: Uint8Array, at: number): number {
+  if (Math.abs(magnitude) <= MAX_NARROW_MAGNITUDE) {
+    out[at] = 0x80 + magnitude;
+    return at + 1;
+  }
+  out[at] = magnitude < 0 ? WIDE_BELOW : WIDE_ABOVE;
+  for (let i = WIDE_BYTES, rest = WIDE_BIAS + magnitude; i > 0; i--, rest = Math.floor(rest / 256))
+    out[at + i] = rest % 256;
+  return at + 1 + WIDE_BYTES;
+}
+
+function invert(out: Uint8Array, start: number, end: number): void {
+  for (let at = start; at < end; at++) out[at] = out[at]! ^ 0xff;
+}

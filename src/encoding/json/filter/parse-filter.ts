@@ -1,0 +1,257 @@
+import { errorOrThrow } from '../../../base/errors.js';
+import { validateJson } from '../../codec/json-scan.js';
+import { wholeNumber } from '../decimal.js';
+import { JsonText } from '../json-text.js';
+import { pointerTo, shortened } from '../pointer.js';
+import { allOf, type FilterNode, type Operand } from './filter.js';
+import { parsePath, type Path } from './path.js';
+import { invalidQuery, queryTooLarge } from './refusal.js';
+import { compileRegex, MAX_REGEX_INSTRUCTIONS } from './regex.js';
+
+export const MAX_QUERY_BYTES = 64 * 1024;
+export const MAX_CONDITIONS = 100;
+export const MAX_IN_VALUES = 1000;
+
+const WHOLE_VALUE = parsePath('', '');
+const OPERATORS = '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $all, $size, $exists, $regex, $not or $elemMatch';
+
+/** What to write in place of an operator of MongoDB that Cairn does not have. */
+const REMEDIES: ReadonlyMap<string, string> = new Map([
+  ['$options', 'To ignore case, begin the pattern with (?i)'],
+  ['$nor', 'Write each condition with $ne, $nin or $not'],
+  ['$type', 'A range matches only values of its type: {"$gte":""} finds all strings'],
+  ['$text', 'Search a string with $regex'],
+  ['$mod', 'Use `cairn sql` to compute with values'],
+  ['$expr', 'Use `cairn sql` to compute with values'],
+  ['$where', 'Use `cairn sql` to compute with values'],
+  ['$date', 'Write a date as the values have it, such as "2026-11-01T00:00:00Z"'],
+]);
+
+interface Member {
+  readonly name: string;
+  readonly value: number;
+  readonly where: string;
+}
+
+/** Parses the filter that is at `where` in a request. Throws `invalid_query` and `too_large`. */
+export function parseFilter(text: JsonText, value: number, where: string): FilterNode {
+  return new FilterParser(text).filter(value, where);
+}
+
+/** Parses a filter that comes alone, as that of a watch does. */
+export function parseFilterText(text: string): FilterNode {
+  const where = '/filter';
+  const bytes = Buffer.from(text);
+  if (bytes.length > MAX_QUERY_BYTES)
+    throw queryTooLarge(where, `expected a filter of at most ${MAX_QUERY_BYTES} bytes, found ${bytes.length}`);
+  try {
+    validateJson(bytes, 0, bytes.length);
+  } catch (error) {
+    throw invalidQuery(where, `${errorOrThrow(error).message}. A filter is JSON, such as {"status":"open"}`);
+  }
+  return parseFilter(new JsonText(bytes), 0, where);
+}
+
+class FilterParser {
+  readonly #text: JsonText;
+  #conditions = 0;
+  #pathBytes = 0;
+  #instructions = 0;
+
+  constructor(text: JsonText) {
+    this.#text = text;
+  }
+
+  filter(value: number, where: string): FilterNode {
+    if (!this.#text.isObject(value)) throw this.#unexpected(value, where, 'a filter, such as {"status":"open"}');
+    return allOf(this.#members(value, where).map((member) => this.#clause(member)));
+  }
+
+  #clause(member: Member): FilterNode {
+    const { name, value, where } = member;
+    if (name === '$and' || name === '$or') return this.#combination(name, member);
+    if (name.startsWith('$')) {
+      const remedy =
+        REMEDIES.get(name) ??
+        'Other operators follow a path, as in {"total":{"$gt":1}}. Write a name with a "$" as a JSON pointer: "/$ref"';
+      throw invalidQuery(where, `expected a path, $and or $or, found ${shortened(name)}. ${remedy}`);
+    }
+    const path = parsePath(name, where);
+    if (this.#beginsWithOperator(value)) return this.#operators(path, value, where);
+    this.#count(where);
+    return { op: '$eq', path, operand: this.#operand(value, where) };
+  }
+
+  #combination(op: '$and' | '$or', { value, where }: Member): FilterNode {
+    const items = this.#text.isArray(value) ? [...this.#text.children(value)] : [];
+    if (items.length === 0) throw this.#unexpected(value, where, 'an array of one or more filters');
+    const children = items.map((item, i) => {
+      // An empty filter costs time for each value too.
+      if (this.#text.next(item) === item + 1) this.#count(where);
+      return this.filter(item, `${where}/${i}`);
+    });
+    return op === '$and' || children.length === 1 ? allOf(children) : { op, children };
+  }
+
+  #operators(path: Path, value: number, where: string): FilterNode {
+    return allOf(this.#members(value, where).map((member) => this.#operator(path, member)));
+  }
+
+  #operator(path: Path, { name, value, where }: Member): FilterNode {
+    this.#count(where);
+    this.#countPath(path, where);
+    switch (name) {
+      case '$eq':
+        return { op: name, path, operand: this.#operand(value, where) };
+      case '$ne':
+        return not({ op: '$eq', path, operand: this.#operand(value, where) });
+      case '$gt':
+      case '$gte':
+      case '$lt':
+      case '$lte':
+        if (!this.#text.isNumber(value) && !this.#text.isString(value))
+          throw this.#unexpected(value, where, 'a number or a string as the end of a range');
+        return { op: name, path, operand: this.#operand(value, where) };
+      case '$in':
+        return { op: name, path, operands: this.#operands(value, where) };
+      case '$nin':
+        return not({ op: '$in', path, operands: this.#operands(value, where) });
+      case '$all':
+        return this.#all(path, value, where);
+      case '$size':
+        return { op: name, path, size: this.#size(value, where) };
+      case '$exists':
+        if (!this.#text.isBoolean(value)) throw this.#unexpected(value, where, 'true or false');
+        return this.#text.source(value) === 'true' ? { op: name, path } : not({ op: name, path });
+      case '$regex':
+        return { op: name, path, pattern: this.#pattern(value, where) };
+      case '$not':
+        if (!this.#beginsWithOperator(value))
+          throw this.#unexpected(value, where, 'operators, such as {"$gt":1} or {"$eq":"open"}');
+        return not(this.#operators(path, value, where));
+      case '$elemMatch':
+        return this.#elemMatch(path, value, where);
+      default: {
+        const remedy = REMEDIES.get(name) ?? otherRemedy(name, path);
+        throw invalidQuery(where, `expected ${OPERATORS}, found ${shortened(name)}. ${remedy}`);
+      }
+    }
+  }
+
+  #all(path: Path, value: number, where: string): FilterNode {
+    const operands = this.#operands(value, where);
+    // As in MongoDB, an empty list matches nothing.
+    if (operands.length === 0) return { op: '$in', path, operands };
+    this.#count(where, operands.length - 1);
+    this.#countPath(path, where, operands.length - 1);
+    return allOf(operands.map((operand) => ({ op: '$eq', path, operand })));
+  }
+
+  #elemMatch(path: Path, value: number, where: string): FilterNode {
+    const op = '$elemMatch';
+    if (this.#beginsWithOperator(value) && !['$and', '$or'].includes(this.#text.string(value + 1)))
+      return { op, path, of: 'values', filter: this.#operators(WHOLE_VALUE, value, where) };
+    return { op, path, of: 'objects', filter: this.filter(value, where) };
+  }
+
+  #size(value: number, where: string): number {
+    const size = this.#text.isNumber(value) ? wholeNumber(this.#text.source(value)) : null;
+    if (size === null || size < 0) throw this.#unexpected(value, where, 'a whole number of elements, 0 or more');
+    return size;
+  }
+
+  #pattern(value: number, where: string): string {
+    if (!this.#text.isString(value)) throw this.#unexpected(value, where, 'a regular expression as a string');
+    const pattern = this.#text.string(value);
+    this.#instructions += compileRegex(pattern, where).instructions;
+    if (this.#instructions > MAX_REGEX_INSTRUCTIONS) {
+      const expected = `expected patterns of at most ${MAX_REGEX_INSTRUCTIONS} instructions in all`;
+      throw queryTooLarge(where, `${expected}, found ${this.#instructions}. Use fewer patterns, or shorter ones`);
+    }
+    return pattern;
+  }
+
+  #operands(value: number, where: string): Operand[] {
+    if (!this.#text.isArray(value)) throw this.#unexpected(value, where, 'an array of values');
+    const items = [...this.#text.children(value)];
+    if (items.length > MAX_IN_VALUES) {
+      const message = `expected at most ${MAX_IN_VALUES} values, found ${items.length}. Divide them among several requests`;
+      throw queryTooLarge(where, message);
+    }
+    return items.map((item, i) => this.#operand(item, `${where}/${i}`));
+  }
+
+  #operand(value: number, where: string): Operand {
+    const text = this.#text;
+    if (text.isString(value)) return text.string(value);
+    if (text.isNumber(value)) return { number: text.source(value) };
+    if (text.isBoolean(value)) return text.source(value) === 'true';
+    if (text.isNull(value)) return null;
+    const remedy = text.isArray(value)
+      ? 'Use $in for one of several values, or $all and $size for the elements of an array'
+      : objectRemedy([...text.children(value)].map((member) => text.string(member)));
+    throw this.#unexpected(value, where, 'null, a boolean, a number or a string', `. ${remedy}`);
+  }
+
+  /** A repeated name is refused: dropping one of two conditions would widen the answer. */
+  #members(object: number, where: string): Member[] {
+    const members: Member[] = [];
+    for (const child of this.#text.children(object)) {
+      const name = this.#text.string(child);
+      const member = { name, value: child + 1, where: where + pointerTo([name]) };
+      if (members.length > MAX_CONDITIONS) throw tooManyConditions(member.where);
+      if (members.some((other) => other.name === name)) {
+        const remedy = 'Put all operators of a path into one object, or use $and';
+        throw invalidQuery(member.where, `expected each name once, found ${shortened(name)} twice. ${remedy}`);
+      }
+      members.push(member);
+    }
+    return members;
+  }
+
+  #beginsWithOperator(value: number): boolean {
+    const text = this.#text;
+    return text.isObject(value) && text.next(value) > value + 1 && text.string(value + 1).startsWith('$');
+  }
+
+  #count(where: string, conditions = 1): void {
+    this.#conditions += conditions;
+    if (this.#conditions > MAX_CONDITIONS) throw tooManyConditions(where);
+  }
+
+  /** Each condition has its path, also on its way to other nodes. `$all` could make megabytes of one. */
+  #countPath({ text }: Path, where: string, conditions = 1): void {
+    this.#pathBytes += conditions * Buffer.byteLength(text);
+    if (this.#pathBytes <= MAX_QUERY_BYTES) return;
+    const expected = `expected at most ${MAX_QUERY_BYTES} bytes of paths, counted once for each of their conditions`;
+    throw queryTooLarge(where, `${expected}, found more. Put fewer conditions on long paths`);
+  }
+
+  #unexpected(value: number, where: string, expected: string, remedy = ''): Error {
+    return invalidQuery(where, `expected ${expected}, found ${shortened(this.#text.source(value))}${remedy}`);
+  }
+}
+
+function not(child: FilterNode): FilterNode {
+  return { op: '$not', child };
+}
+
+function otherRemedy(name: string, path: Path): string {
+  if (name === '$and' || name === '$or') return `${name} comes before the paths, as in {"${name}":[{"a":1},{"b":2}]}`;
+  if (name.startsWith('$')) return 'Cairn has no other operators';
+  return `Give the member a path of its own, such as ${JSON.stringify(shortened(path.canonical + pointerTo([name])))}`;
+}
+
+function tooManyConditions(where: string): Error {
+  const remedy = 'Use $in for many values of one path';
+  return queryTooLarge(where, `expected a filter of at most ${MAX_CONDITIONS} conditions, found more. ${remedy}`);
+}
+
+/** What to write in place of an operand that is an object with these members. */
+function objectRemedy(names: readonly string[]): string {
+  if (names.includes(''))
+    return 'A shell removes an operator such as $gt in double quotes: put the filter in single quotes';
+  const bare = names.find((name) => OPERATORS.split(/, | or /).includes(`$${name}`));
+  const byPath = 'Compare each member by its path, as in {"address.city":"Oslo"}';
+  return bare === undefined ? byPath : `${byPath}, or write $${bare} for the operator`;
+}

@@ -1,0 +1,159 @@
+// A scan looks at millions of values, and needs only a few members of each. Parsing them would cost
+// several times as much as reading them from the engine. So the paths of a request form a tree, and
+// the reader walks a value's bytes once: it follows the members that the tree has, skips all others,
+// and notes offsets. It allocates nothing, and checks nothing, because stored JSON is valid.
+
+import { equalRanges } from '../../../base/bytes.js';
+import { PathValues } from './path-values.js';
+import type { Path } from './path.js';
+import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, wordsOf } from './skip.js';
+import { bytesOfString, unescapeInto } from './strings.js';
+
+const QUOTE = 0x22;
+const COLON = 0x3a;
+const OPEN_BRACKET = 0x5b;
+const CLOSE_BRACKET = 0x5d;
+const OPEN_BRACE = 0x7b;
+
+/** A node of the tree of paths. */
+class Step {
+  readonly name: Uint8Array;
+  readonly children: Step[] = [];
+  /** Of the path that ends here, if there is one. */
+  values: PathValues | null = null;
+  /** Of the paths that go on from here. */
+  readonly further: PathValues[] = [];
+  /** Whether the object that is being read had this member already. */
+  isSeen = false;
+  /** Has bit n if the name of a child has n bytes, modulo 32. */
+  childLengths = 0;
+
+  constructor(name: Uint8Array) {
+    this.name = name;
+  }
+
+  child(bytes: Uint8Array, start: number, length: number): Step | null {
+    const { children } = this;
+    for (let i = 0; i < children.length; i++) {
+      const { name } = children[i]!;
+      if (name.length === length && equalRanges(name, 0, bytes, start, length)) return children[i]!;
+    }
+    return null;
+  }
+}
+
+/** Finds the values of any number of paths in one pass over a JSON text. */
+export class PathReader {
+  readonly #root = new Step(new Uint8Array(0));
+  readonly #all: PathValues[] = [];
+  /** Room for a name without its escapes, if it is no longer than the longest step. */
+  #name = new Uint8Array(4);
+
+  /** Each `read` fills the result anew. Equal paths share one. */
+  add(path: Path): PathValues {
+    const way: Step[] = [];
+    let step = this.#root;
+    for (const name of path.steps.map(bytesOfString)) {
+      way.push(step);
+      step = step.child(name, 0, name.length) ?? this.#addChild(step, name);
+    }
+    if (step.values === null) {
+      step.values = new PathValues();
+      this.#all.push(step.values);
+      for (const earlier of way) earlier.further.push(step.values);
+    }
+    return step.values;
+  }
+
+  /** The bytes must be valid JSON. `words` is a view of them, if the caller keeps one. */
+  read(bytes: Uint8Array, start: number, end: number, words?: DataView): void {
+    const all = this.#all;
+    if (all.length === 0) return;
+    for (let i = 0; i < all.length; i++) all[i]!.reset(bytes);
+    this.#value(this.#root, bytes, words ?? wordsOf(bytes), skipSpace(bytes, start, end), end);
+  }
+
+  /** Lets go of the last value and of the room that it needed. For a reader that will be idle. */
+  release(): void {
+    for (const values of this.#all) values.release();
+  }
+
+  #addChild(parent: Step, name: Uint8Array): Step {
+    const child = new Step(name);
+    parent.children.push(child);
+    parent.childLengths |= 1 << name.length;
+    if (name.length + 4 > this.#name.length) this.#name = new Uint8Array(name.length + 4);
+    return child;
+  }
+
+  /** Reads the value that `step` leads to. Like the others, it returns the offset after it. */
+  #value(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
+    const first = bytes[start];
+    if (first === OPEN_BRACKET) return this.#array(step, bytes, words, start, end);
+    let after: number;
+    if (first === OPEN_BRACE && step.children.length > 0) {
+      after = this.#object(step, bytes, words, start, end);
+    } else {
+      after = skipValue(bytes, words, start, end);
+      for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(start);
+    }
+    step.values?.addValue(start, after);
+    return after;
+  }
+
+  #array(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
+    for (let i = 0; i < step.further.length; i++) step.further[i]!.noteArrayOnWay(start);
+    let size = 0;
+    let at = skipSpace(bytes, start + 1, end);
+    while (at < end && bytes[at] !== CLOSE_BRACKET) {
+      const isEntered = bytes[at] === OPEN_BRACE && step.children.length > 0;
+      const after = isEntered ? this.#object(step, bytes, words, at, end) : skipValue(bytes, words, at, end);
+      step.values?.addValue(at, after);
+      size++;
+      at = skipComma(bytes, after, end);
+    }
+    step.values?.addArray(start, size);
+    return at + 1;
+  }
+
+  #object(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
+    let at = skipMembers(bytes, words, start + 1, end, step.childLengths);
+    while (at < end && bytes[at] === QUOTE) {
+      const name = at + 1;
+      at = quoteOrBackslash(bytes, words, name, end);
+      let child: Step | null;
+      if (bytes[at] === QUOTE) {
+        child = step.child(bytes, name, at - name);
+      } else {
+        at = skipString(bytes, words, name - 1, end) - 1;
+        child = step.child(this.#name, 0, unescapeInto(bytes, name, at, this.#name, this.#name.length - 3));
+      }
+      at = skipSpace(bytes, (bytes[at + 1] === COLON ? at + 1 : skipSpace(bytes, at + 1, end)) + 1, end);
+      if (child === null) {
+        at = skipValue(bytes, words, at, end);
+      } else {
+        if (child.isSeen) forget(child, start);
+        child.isSeen = true;
+        at = this.#value(child, bytes, words, at, end);
+      }
+      at = skipMembers(bytes, words, at, end, step.childLengths);
+    }
+    for (let i = 0; i < step.children.length; i++) {
+      const child = step.children[i]!;
+      if (!child.isSeen) noteMissing(child, start);
+      child.isSeen = false;
+    }
+    return at + 1;
+  }
+}
+
+/** Of repeated names the last one counts. */
+function forget(step: Step, objectStart: number): void {
+  step.values?.forgetFrom(objectStart);
+  for (const values of step.further) values.forgetFrom(objectStart);
+}
+
+function noteMissing(step: Step, objectStart: number): void {
+  step.values?.noteMissing(objectStart);
+  for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(objectStart);
+}

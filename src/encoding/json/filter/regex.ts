@@ -1,0 +1,115 @@
+import { equalRanges } from '../../../base/bytes.js';
+import { nameKey } from '../../../base/chosen-names.js';
+import { errorOrThrow } from '../../../base/errors.js';
+import type { Search } from '../schema/metered-dfa.js';
+import { Pattern } from '../schema/pattern.js';
+import { invalidQuery, queryTooLarge } from './refusal.js';
+import { hasEscapes, unescapeInto } from './strings.js';
+import { stringAt } from './values.js';
+
+/** The limit for all patterns of a filter. It takes some 15 ms to compile 1,000 instructions. */
+export const MAX_REGEX_INSTRUCTIONS = 2000;
+/** A request is parsed once and compiled on each thread, and clients repeat their patterns. */
+const MAX_CACHED_PATTERNS = 32;
+/** A match without a DFA can take several times its estimate, and filters run on the main thread. */
+const FALLBACK_WEIGHT = 5;
+/** In longer strings `Buffer.indexOf` is worth its call. */
+const MAX_SHORT_STRING_BYTES = 128;
+
+/** Characters that mean themselves, perhaps between `^` and `$`. */
+const LITERAL = /^(\^?)((?:[^\\^$.*+?()[\]{}|]|\\[\\^$.*+?()[\]{}|/-])*)(\$?)$/;
+const IGNORE_CASE = '(?i)';
+/** An escape, a class, a counted repetition with its bounds, or any other character. */
+const TOKEN = /\\[pPu]\{[^}]*\}|\\[^]|\[(?:\\[^]|[^\]\\])*\]?|\{(\d+)(?:,(\d*))?\}|[^]/gu;
+
+/** A `$regex`. Its spans are those of JSON strings, with their quotes. */
+export interface Regex {
+  readonly instructions: number;
+  search(bytes: Uint8Array, start: number, end: number, maxSteps: number): Search;
+}
+
+const cache = new Map<string, Regex>();
+
+/** Throws `invalid_query` for a pattern that RE2 can't run, and `too_large`. */
+export function compileRegex(source: string, where: string): Regex {
+  const literal = source.isWellFormed() ? LITERAL.exec(source) : null;
+  if (literal !== null) return new Literal(literal[2]!.replace(/\\(.)/g, '$1'), literal[1] !== '', literal[3] !== '');
+  const regex = cache.get(nameKey(source)) ?? compilePattern(source, where);
+  cache.delete(nameKey(source));
+  cache.set(nameKey(source), regex);
+  if (cache.size > MAX_CACHED_PATTERNS) cache.delete(cache.keys().next().value!);
+  return regex;
+}
+
+function compilePattern(source: string, where: string): Regex {
+  // Compiling `a{1000}` a thousand times over would block the thread before its size is known.
+  if (expandedLength(source) > MAX_REGEX_INSTRUCTIONS) {
+    const expected = `expected a pattern of at most ${MAX_REGEX_INSTRUCTIONS} characters with its repetitions written out`;
+    throw queryTooLarge(where, `${expected}, found more. Use + or * in place of a large count`);
+  }
+  try {
+    const ignoresCase = source.startsWith(IGNORE_CASE);
+    const pattern = new Pattern(ignoresCase ? source.slice(IGNORE_CASE.length) : source, ignoresCase);
+    return {
+      instructions: pattern.instructions,
+      search: (bytes, start, end, maxSteps) => pattern.search(stringAt(bytes, start, end), maxSteps, FALLBACK_WEIGHT),
+    };
+  } catch (error) {
+    throw invalidQuery(where, errorOrThrow(error).message);
+  }
+}
+
+/** How many characters and classes a pattern has when each counted repetition is written out. */
+function expandedLength(source: string): number {
+  const groupStarts: number[] = [];
+  let length = 0;
+  let last = 0;
+  for (const [token, least, most] of source.matchAll(TOKEN)) {
+    if (token === '(') groupStarts.push(length);
+    else if (token === ')') last = length - (groupStarts.pop() ?? 0);
+    else if (least !== undefined) length += last * Math.max(0, Number(least) - 1, Number(most ?? 0) - 1);
+    else length += last = 1;
+    if (!(length <= MAX_REGEX_INSTRUCTIONS) || groupStarts.length > MAX_REGEX_INSTRUCTIONS) return Infinity;
+  }
+  return length;
+}
+
+/** A pattern without operators is a comparison of bytes. It needs no RE2 and takes no steps. */
+class Literal implements Regex {
+  readonly instructions = 0;
+  readonly #text: Buffer;
+  readonly #isAtStart: boolean;
+  readonly #isAtEnd: boolean;
+  readonly #short = new Uint8Array(MAX_SHORT_STRING_BYTES + 3);
+
+  constructor(text: string, isAtStart: boolean, isAtEnd: boolean) {
+    this.#text = Buffer.from(text);
+    this.#isAtStart = isAtStart;
+    this.#isAtEnd = isAtEnd;
+  }
+
+  search(bytes: Uint8Array, start: number, end: number): Search {
+    return { isMatch: this.#matches(bytes, start, end), steps: 0 };
+  }
+
+  #matches(bytes: Uint8Array, start: number, end: number): boolean {
+    const length = end - start - 2;
+    // At the start, one byte more than the text tells whether the string ends with it.
+    const needed = this.#isAtStart ? Math.min(length, this.#text.length + 1) : length;
+    if (!hasEscapes(bytes, start + 1, start + 1 + needed)) return this.#isIn(bytes, start + 1, end - 1);
+    const characters = needed <= MAX_SHORT_STRING_BYTES ? this.#short : new Uint8Array(needed + 3);
+    return this.#isIn(characters, 0, unescapeInto(bytes, start + 1, end - 1, characters, needed));
+  }
+
+  #isIn(bytes: Uint8Array, start: number, end: number): boolean {
+    const text = this.#text;
+    const last = end - text.length;
+    if (last < start) return false;
+    if (this.#isAtStart) return (!this.#isAtEnd || last === start) && equalRanges(text, 0, bytes, start, text.length);
+    if (this.#isAtEnd) return equalRanges(text, 0, bytes, last, text.length);
+    if (end - start > MAX_SHORT_STRING_BYTES)
+      return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).includes(text);
+    for (let at = start; at <= last; at++) if (equalRanges(text, 0, bytes, at, text.length)) return true;
+    return false;
+  }
+}

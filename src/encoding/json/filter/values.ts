@@ -1,0 +1,75 @@
+// One value of a valid JSON text, given by its span without white space around it.
+
+import { parseJsonString } from '../../../base/chosen-names.js';
+import { NumberParts } from './number-parts.js';
+import { compareStrings, hasEscapes } from './strings.js';
+
+export type Kind = 'null' | 'boolean' | 'number' | 'string' | 'array' | 'object';
+
+/** The order of `sort` among values of different types. Arrays and objects are containers. */
+export const Rank = { null: 0, false: 1, true: 2, number: 3, string: 4, container: 5 } as const;
+
+const OPEN_BRACE = 0x7b;
+const KINDS: readonly Kind[] = ['null', 'boolean', 'boolean', 'number', 'string', 'array'];
+/** By the first byte of a value. */
+const RANKS = new Uint8Array(256).fill(Rank.number);
+for (const [first, rank] of Object.entries({
+  n: Rank.null,
+  f: Rank.false,
+  t: Rank.true,
+  '"': Rank.string,
+  '[': Rank.container,
+  '{': Rank.container,
+}))
+  RANKS[first.charCodeAt(0)] = rank;
+
+const LEFT = new NumberParts();
+const RIGHT = new NumberParts();
+
+export function rankAt(bytes: Uint8Array, start: number): number {
+  return RANKS[bytes[start]!]!;
+}
+
+export function kindAt(bytes: Uint8Array, start: number): Kind {
+  return bytes[start] === OPEN_BRACE ? 'object' : KINDS[rankAt(bytes, start)]!;
+}
+
+/** The unchanged text of a value. */
+export function textAt(bytes: Uint8Array, start: number, end: number): string {
+  if (Buffer.isBuffer(bytes)) return bytes.toString('utf8', start, end);
+  return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString();
+}
+
+/** A string without its quotes and escapes. */
+export function stringAt(bytes: Uint8Array, start: number, end: number): string {
+  if (hasEscapes(bytes, start, end)) return parseJsonString(textAt(bytes, start, end));
+  return textAt(bytes, start + 1, end - 1);
+}
+
+/** Compares in the order of `sort`, but looks at all bytes and digits. Containers tie. */
+export function compareValues(
+  a: Uint8Array,
+  aStart: number,
+  aEnd: number,
+  b: Uint8Array,
+  bStart: number,
+  bEnd: number,
+): number {
+  const rank = rankAt(a, aStart);
+  const byRank = rank - rankAt(b, bStart);
+  if (byRank !== 0) return byRank;
+  if (rank === Rank.string) return compareStrings(a, aStart, aEnd, b, bStart, bEnd);
+  return rank === Rank.number ? LEFT.read(a, aStart, aEnd).compare(RIGHT.read(b, bStart, bEnd)) : 0;
+}
+
+/**
+ * A JSON text that two values share exactly when they are equal: `1`, `1.0` and `10e-1` all give
+ * `1`. It is null for an object or array.
+ */
+export function identityAt(bytes: Uint8Array, start: number, end: number): string | null {
+  const rank = rankAt(bytes, start);
+  if (rank === Rank.container) return null;
+  if (rank === Rank.number) return LEFT.read(bytes, start, end).toString();
+  const text = textAt(bytes, start, end);
+  return hasEscapes(bytes, start, end) ? JSON.stringify(parseJsonString(text)) : text;
+}

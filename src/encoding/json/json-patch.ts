@@ -1,0 +1,200 @@
+import { CairnError } from '../../base/errors.js';
+import { Container, Item, newName, TextValue, type Draft } from './draft.js';
+import { equalValues } from './equal.js';
+import { JsonText } from './json-text.js';
+import { ABSENT, REPEATED } from './member-finder.js';
+import { kindOf, parseOperations, type Operation } from './operations.js';
+import { arrayIndex, shortened, type Pointer } from './pointer.js';
+import { patchedValue } from './patched-value.js';
+import { writeDraft } from './write.js';
+
+/**
+ * How much the operations of one patch may read, in multiples of the largest value. `copy` and
+ * `test` read a whole value; `move` does when earlier operations have changed something in it.
+ * Everything else costs no more than the length of the patch and the value.
+ */
+const READ_FACTOR = 4;
+
+/** A JSON patch (RFC 6902) that has been checked. */
+export class JsonPatch {
+  /** What the operations of the last `apply` have read, beside the value itself. */
+  readBytes = 0;
+  readonly #operations: readonly Operation[];
+
+  /** Keeps a view of `patch`. Throws `invalid_json` or `invalid_request`. */
+  constructor(patch: Uint8Array) {
+    this.#operations = parseOperations(patch);
+  }
+
+  /** It has no operations. */
+  get isEmpty(): boolean {
+    return this.#operations.length === 0;
+  }
+
+  /**
+   * Returns the new text of a JSON value. Text that no operation touches stays the same. Throws
+   * `too_large`, or `patch_failed` with the index of the `operation` and its `path`.
+   */
+  apply(target: Uint8Array, maxValueBytes: number): Uint8Array {
+    const document = new PatchedDocument(new TextValue(new JsonText(target), 0), maxValueBytes * READ_FACTOR);
+    this.#operations.forEach((operation, index) => document.run(operation, index));
+    this.readBytes = document.readBytes;
+    return patchedValue(writeDraft(document.draft, maxValueBytes), maxValueBytes);
+  }
+}
+
+class PatchedDocument {
+  /** The whole document, as if it were an element of an array. */
+  readonly #root: Item;
+  readonly #readLimit: number;
+  #readable: number;
+  #index = 0;
+
+  constructor(target: TextValue, readLimitBytes: number) {
+    this.#root = new Item(ABSENT, null, target);
+    this.#readLimit = readLimitBytes;
+    this.#readable = readLimitBytes;
+  }
+
+  get draft(): Draft {
+    return this.#root.draft;
+  }
+
+  get readBytes(): number {
+    return this.#readLimit - this.#readable;
+  }
+
+  run(operation: Operation, index: number): void {
+    this.#index = index;
+    const { path } = operation;
+    switch (operation.op) {
+      case 'add':
+        return this.#add(path, operation.value);
+      case 'remove':
+        return this.#remove(path);
+      case 'replace':
+        this.#item(path).draft = operation.value;
+        return;
+      case 'move': {
+        const item = this.#item(operation.from);
+        // A move to the same position changes nothing, not even the order of the members.
+        if (operation.from.text === path.text) return;
+        const value = this.#asText(item, operation.from);
+        this.#remove(operation.from);
+        return this.#add(path, value);
+      }
+      case 'copy':
+        return this.#add(path, this.#read(operation.from));
+      case 'test':
+        if (!equalValues(this.#read(path), operation.value)) {
+          this.#fail(path, 'the value that the test gives, found another one');
+        }
+    }
+  }
+
+  #add(path: Pointer, value: TextValue): void {
+    const step = path.steps.at(-1);
+    if (step === undefined) {
+      this.#root.draft = value;
+      return;
+    }
+    const parent = this.#container(path, path.steps.length - 1);
+    if (parent.isArray) {
+      const length = parent.length;
+      const index = step === '-' ? length : arrayIndex(step);
+      if (index === null || index > length) this.#fail(path, `"-" or an index from 0 to ${length}`);
+      const position = index === length ? parent.pieces.length : parent.reach(step);
+      parent.pieces.splice(position, 0, new Item(ABSENT, null, value));
+      return;
+    }
+    const position = parent.reach(step);
+    if (position === REPEATED) this.#failRepeated(path, step);
+    if (position === ABSENT) parent.pieces.push(new Item(ABSENT, newName(step), value));
+    else parent.item(position).draft = value;
+  }
+
+  #remove(path: Pointer): void {
+    const depth = path.steps.length - 1;
+    const parent = this.#container(path, depth);
+    parent.pieces.splice(this.#reach(parent, path, depth), 1);
+  }
+
+  /** Reads the value for `copy` and `test`. */
+  #read(path: Pointer): TextValue {
+    const value = this.#asText(this.#item(path), path);
+    this.#spend(value.byteLength, path);
+    return value;
+  }
+
+  /** Turns a value that operations have reached into back into text, so that it can be copied. */
+  #asText(item: Item, path: Pointer): TextValue {
+    if (item.draft instanceof TextValue) return item.draft;
+    const text = writeDraft(item.draft, this.#readable);
+    if (text === null) this.#failReading(path);
+    this.#spend(text.length, path);
+    item.draft = new TextValue(new JsonText(text), 0);
+    return item.draft;
+  }
+
+  #spend(bytes: number, path: Pointer): void {
+    if (bytes > this.#readable) this.#failReading(path);
+    this.#readable -= bytes;
+  }
+
+  #item(path: Pointer): Item {
+    const depth = path.steps.length;
+    if (depth === 0) return this.#root;
+    const parent = this.#container(path, depth - 1);
+    return parent.item(this.#reach(parent, path, depth - 1));
+  }
+
+  /** The array or object at the first `depth` steps of the path. */
+  #container(path: Pointer, depth: number): Container {
+    let item = this.#root;
+    for (let i = 0; ; i++) {
+      let { draft } = item;
+      if (draft instanceof TextValue) {
+        const { text, value } = draft;
+        if (!text.isArray(value) && !text.isObject(value)) {
+          this.#fail(path, `an array or object at ${positionOf(path, i)}, found ${kindOf(text, value)}`);
+        }
+        draft = new Container(draft);
+        item.draft = draft;
+      }
+      if (i === depth) return draft;
+      item = draft.item(this.#reach(draft, path, i));
+    }
+  }
+
+  #reach(container: Container, path: Pointer, depth: number): number {
+    const step = path.steps[depth]!;
+    const position = container.reach(step);
+    if (position === REPEATED) this.#failRepeated(path, step);
+    if (position === ABSENT) this.#fail(path, `a value at ${positionOf(path, depth + 1)}, found none`);
+    return position;
+  }
+
+  #failRepeated(path: Pointer, name: string): never {
+    const quoted = JSON.stringify(shortened(name));
+    this.#fail(path, `one member ${quoted} in its object, found several; replace the whole object`);
+  }
+
+  #failReading(path: Pointer): never {
+    const expected = `copy, test and move to read at most ${this.#readLimit} bytes in one patch`;
+    this.#fail(path, `${expected}, found more; send several patches`);
+  }
+
+  #fail(path: Pointer, expected: string): never {
+    const pointer = shortened(path.text);
+    throw new CairnError('patch_failed', `operation ${this.#index}, ${JSON.stringify(pointer)}: expected ${expected}`, {
+      extra: { operation: this.#index, path: pointer },
+    });
+  }
+}
+
+/** Names the position at the first `depth` steps, for errors. */
+function positionOf({ text, steps }: Pointer, depth: number): string {
+  if (depth === 0) return 'the top';
+  if (depth === steps.length) return JSON.stringify(shortened(text));
+  return JSON.stringify(shortened(text.split('/', depth + 1).join('/')));
+}

@@ -1,0 +1,188 @@
+import { parseJsonString } from '../../base/chosen-names.js';
+import { CairnError } from '../../base/errors.js';
+
+const SPACE = 0x20;
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const MINUS = 0x2d;
+const ZERO = 0x30;
+const NINE = 0x39;
+const COLON = 0x3a;
+const BACKSLASH = 0x5c;
+const OPEN_BRACKET = 0x5b;
+const CLOSE_BRACKET = 0x5d;
+const LETTER_F = 0x66;
+const LETTER_N = 0x6e;
+const LETTER_T = 0x74;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
+
+// Three numbers for each value: the offset of its first byte, the offset after its last byte, and a
+// link: the next value for an array or object, 1 for a string that has escapes.
+const START = 0;
+const END = 1;
+const LINK = 2;
+const FIELDS = 3;
+const MAX_POOLED_NUMBERS = 256;
+
+/**
+ * Valid JSON text and the position of every value in it, found in one pass. The values are numbered
+ * in the order of the text; 0 is the whole document. The name of a member is a value too, and the
+ * member's own value is the next: in `{"a":[5]}` the name is 1, the array 2 and the 5 is 3.
+ *
+ * The outline takes up to 6 bytes of memory for each byte of text (`[1,1,1...`).
+ */
+export class JsonText {
+  readonly bytes: Buffer;
+  readonly #outline: Uint32Array;
+
+  /** The text must have passed `validateJson`. This only checks its brackets again. */
+  constructor(text: Uint8Array) {
+    const bytes = Buffer.from(text.buffer, text.byteOffset, text.length);
+    this.bytes = bytes;
+    // Room for as many values as a text can have. Unused pages are never touched and take no
+    // memory.
+    const outline = zeros(FIELDS * ((bytes.length >> 1) + 1));
+    this.#outline = outline;
+    const open: number[] = [];
+    let count = 0;
+    let at = 0;
+    while (at < bytes.length) {
+      const byte = bytes[at]!;
+      if (byte <= SPACE || byte === COMMA || byte === COLON) {
+        at++;
+        continue;
+      }
+      if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
+        const container = open.pop();
+        if (container === undefined) throw notJson();
+        at++;
+        outline[container * FIELDS + END] = at;
+        outline[container * FIELDS + LINK] = count;
+        continue;
+      }
+      const entry = count * FIELDS;
+      outline[entry + START] = at;
+      if (byte === OPEN_BRACE || byte === OPEN_BRACKET) {
+        open.push(count);
+        at++;
+      } else {
+        if (byte === QUOTE) {
+          at++;
+          while (at < bytes.length && bytes[at] !== QUOTE) {
+            if (bytes[at] === BACKSLASH) {
+              outline[entry + LINK] = 1;
+              at++;
+            }
+            at++;
+          }
+          at++;
+        } else {
+          while (at < bytes.length && !endsWord(bytes[at]!)) at++;
+        }
+        outline[entry + END] = at;
+      }
+      count++;
+    }
+    if (count === 0 || open.length > 0) throw notJson();
+  }
+
+  start(value: number): number {
+    return this.#outline[value * FIELDS + START]!;
+  }
+
+  /** The offset of the byte after the value. */
+  end(value: number): number {
+    return this.#outline[value * FIELDS + END]!;
+  }
+
+  /** The next value after this one and everything inside it. */
+  next(value: number): number {
+    return this.isArray(value) || this.isObject(value) ? this.#outline[value * FIELDS + LINK]! : value + 1;
+  }
+
+  isArray(value: number): boolean {
+    return this.bytes[this.start(value)] === OPEN_BRACKET;
+  }
+
+  isObject(value: number): boolean {
+    return this.bytes[this.start(value)] === OPEN_BRACE;
+  }
+
+  isString(value: number): boolean {
+    return this.bytes[this.start(value)] === QUOTE;
+  }
+
+  isNull(value: number): boolean {
+    return this.bytes[this.start(value)] === LETTER_N;
+  }
+
+  isBoolean(value: number): boolean {
+    const byte = this.bytes[this.start(value)];
+    return byte === LETTER_T || byte === LETTER_F;
+  }
+
+  isNumber(value: number): boolean {
+    const byte = this.bytes[this.start(value)]!;
+    return byte === MINUS || (byte >= ZERO && byte <= NINE);
+  }
+
+  hasEscapes(string: number): boolean {
+    return this.#outline[string * FIELDS + LINK] === 1;
+  }
+
+  /** The elements of an array, or the names of an object's members. */
+  children(container: number): Uint32Array {
+    const step = this.isObject(container) ? 1 : 0;
+    const end = this.next(container);
+    let count = 0;
+    for (let child = container + 1; child < end; child = this.next(child + step)) count++;
+    const children = new Uint32Array(count);
+    count = 0;
+    for (let child = container + 1; child < end; child = this.next(child + step)) children[count++] = child;
+    return children;
+  }
+
+  /** A string without its quotes and escapes. */
+  string(value: number): string {
+    const [start, end] = [this.start(value), this.end(value)];
+    if (this.hasEscapes(value)) return parseJsonString(this.bytes.toString('utf8', start, end));
+    return this.bytes.toString('utf8', start + 1, end - 1);
+  }
+
+  /** Whether a string equals this ASCII text. Without escapes it makes no JavaScript string. */
+  isAscii(string: number, ascii: string): boolean {
+    if (this.hasEscapes(string)) return this.string(string) === ascii;
+    const start = this.start(string) + 1;
+    if (this.end(string) - 1 - start !== ascii.length) return false;
+    for (let i = 0; i < ascii.length; i++) if (this.bytes[start + i] !== ascii.charCodeAt(i)) return false;
+    return true;
+  }
+
+  /** The unchanged text of a value. */
+  source(value: number): string {
+    return this.bytes.toString('utf8', this.start(value), this.end(value));
+  }
+
+  /** The offset at which the white space before `offset` begins. */
+  beforeSpace(offset: number): number {
+    let at = offset;
+    while (at > 0 && this.bytes[at - 1]! <= SPACE) at--;
+    return at;
+  }
+}
+
+/** A short array comes from the pool of `Buffer`: memory of its own costs more than outlining a request. */
+function zeros(length: number): Uint32Array {
+  if (length > MAX_POOLED_NUMBERS) return new Uint32Array(length);
+  const { buffer, byteOffset } = Buffer.allocUnsafe(length * Uint32Array.BYTES_PER_ELEMENT);
+  return new Uint32Array(buffer, byteOffset, length).fill(0);
+}
+
+function endsWord(byte: number): boolean {
+  return byte <= SPACE || byte === COMMA || byte === CLOSE_BRACKET || byte === CLOSE_BRACE;
+}
+
+function notJson(): CairnError {
+  return new CairnError('invalid_json', 'the value to patch: expected JSON, found other bytes');
+}

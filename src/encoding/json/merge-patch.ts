@@ -1,0 +1,219 @@
+import { CairnError } from '../../base/errors.js';
+import { validateJson } from '../codec/json-scan.js';
+import { JsonText } from './json-text.js';
+import { ABSENT, MemberFinder } from './member-finder.js';
+import { patchedValue } from './patched-value.js';
+import { pointerTo, shortened } from './pointer.js';
+import { TextWriter } from './write.js';
+
+/** The limit for all objects of a patch together. */
+export const MAX_PATCH_MEMBERS = 10_000;
+
+/** A merge patch (RFC 7396) that has been checked. */
+export class MergePatch {
+  readonly #patch: JsonText;
+
+  /**
+   * Keeps a view of `patch`. Throws `invalid_json`, or `invalid_request` when the patch names too
+   * many members, or one of them twice: nobody can tell which one was meant.
+   */
+  constructor(patch: Uint8Array) {
+    validateJson(patch, 0, patch.length);
+    this.#patch = new JsonText(patch);
+    checkMembers(this.#patch, 0, 0);
+  }
+
+  /** True for `{}`. */
+  get isEmpty(): boolean {
+    return this.#patch.isObject(0) && this.#patch.next(0) === 1;
+  }
+
+  /**
+   * Returns the new text of a JSON value, or of an absent key (null). Members that the patch does
+   * not name keep place and text; new ones come last. Throws `patch_failed` or `too_large`.
+   */
+  apply(target: Uint8Array | null, maxValueBytes: number): Uint8Array {
+    const result = new TextWriter(maxValueBytes);
+    if (target === null) writeWithoutNulls(this.#patch, 0, result);
+    else new Merge(new JsonText(target), this.#patch, result).write(0, 0);
+    return patchedValue(result.written(), maxValueBytes);
+  }
+}
+
+const COMMA = Buffer.from(',');
+
+/**
+ * Writes the merged text in one pass over the value and the patch. It allocates nothing for single
+ * members: 10,000 of them took 21 ms with a draft of the result, and take 13 ms without.
+ */
+class Merge {
+  readonly #target: JsonText;
+  readonly #patch: JsonText;
+  readonly #result: TextWriter;
+  /** The names in the patch that lead to the current object, for errors. */
+  readonly #path: number[] = [];
+
+  constructor(target: JsonText, patch: JsonText, result: TextWriter) {
+    this.#target = target;
+    this.#patch = patch;
+    this.#result = result;
+  }
+
+  /** Merges two values. The recursion is as deep as the patch, at most 128. */
+  write(old: number, change: number): void {
+    const target = this.#target;
+    const patch = this.#patch;
+    const result = this.#result;
+    if (!patch.isObject(change) || !target.isObject(old)) {
+      writeWithoutNulls(patch, change, result);
+      return;
+    }
+    const names = patch.children(change);
+    const finder = new MemberFinder(patch, names);
+    const isDone = new Uint8Array(names.length);
+    const members = new MemberWriter(target, old, result);
+    const end = target.next(old);
+    for (let name = old + 1; name < end; name = target.next(name + 1)) {
+      const position = finder.findNameOf(target, name);
+      if (position === ABSENT) {
+        members.keep(name);
+        continue;
+      }
+      const named = names[position]!;
+      this.#path.push(named);
+      if (isDone[position] === 1) throw this.#repeated();
+      isDone[position] = 1;
+      if (patch.isNull(named + 1)) members.drop();
+      else {
+        members.startChanged(name);
+        this.write(name + 1, named + 1);
+      }
+      this.#path.pop();
+    }
+    for (let position = 0; position < names.length; position++) {
+      const name = names[position]!;
+      if (isDone[position] === 1 || patch.isNull(name + 1)) continue;
+      members.startNew(patch, name);
+      writeWithoutNulls(patch, name + 1, result);
+    }
+    members.finish();
+  }
+
+  #repeated(): CairnError {
+    const pointer = shortened(pointerTo(this.#path.map((name) => this.#patch.string(name))));
+    return new CairnError(
+      'patch_failed',
+      `${JSON.stringify(pointer)}: expected one member of this name in its object, found several; replace the whole object`,
+      { extra: { path: pointer } },
+    );
+  }
+}
+
+/**
+ * Writes an object with some members changed. The caller names each member of the object in order,
+ * then the new ones. Unchanged neighbours are copied as one piece.
+ */
+class MemberWriter {
+  readonly #text: JsonText;
+  readonly #object: number;
+  readonly #result: TextWriter;
+  #isFirst = true;
+  /** The first and last name of the unchanged neighbours that are not copied yet; 0: none. */
+  #firstKept = 0;
+  #lastKept = 0;
+
+  constructor(text: JsonText, object: number, result: TextWriter) {
+    this.#text = text;
+    this.#object = object;
+    this.#result = result;
+    result.copy(text.bytes, text.start(object), text.start(object) + 1);
+  }
+
+  /** Keeps a member unchanged. */
+  keep(name: number): void {
+    if (this.#firstKept === 0) this.#firstKept = name;
+    this.#lastKept = name;
+  }
+
+  /** Leaves a member out. */
+  drop(): void {
+    this.#writeKept();
+  }
+
+  /** Writes the name of a member. The caller writes its new value next. */
+  startChanged(name: number): void {
+    const text = this.#text;
+    this.#writeKept();
+    this.#separate();
+    this.#result.copy(text.bytes, text.beforeSpace(text.start(name)), text.start(name + 1));
+  }
+
+  /** Writes the name of a new member from another text. The caller writes its value next. */
+  startNew(text: JsonText, name: number): void {
+    this.#writeKept();
+    this.#separate();
+    this.#result.copy(text.bytes, text.start(name), text.start(name + 1));
+  }
+
+  finish(): void {
+    const text = this.#text;
+    const end = text.end(this.#object);
+    this.#writeKept();
+    this.#result.copy(text.bytes, text.beforeSpace(end - 1), end);
+  }
+
+  #writeKept(): void {
+    const text = this.#text;
+    if (this.#firstKept === 0) return;
+    this.#separate();
+    this.#result.copy(text.bytes, text.beforeSpace(text.start(this.#firstKept)), text.end(this.#lastKept + 1));
+    this.#firstKept = 0;
+  }
+
+  #separate(): void {
+    if (!this.#isFirst) this.#result.copy(COMMA, 0, 1);
+    this.#isFirst = false;
+  }
+}
+
+/** Writes a value of the patch that becomes a new value, without the nulls in its objects. */
+function writeWithoutNulls(patch: JsonText, value: number, result: TextWriter): void {
+  if (!patch.isObject(value)) {
+    result.copy(patch.bytes, patch.start(value), patch.end(value));
+    return;
+  }
+  const members = new MemberWriter(patch, value, result);
+  const end = patch.next(value);
+  for (let name = value + 1; name < end; name = patch.next(name + 1)) {
+    if (patch.isNull(name + 1)) members.drop();
+    else if (patch.isObject(name + 1)) {
+      members.startChanged(name);
+      writeWithoutNulls(patch, name + 1, result);
+    } else members.keep(name);
+  }
+  members.finish();
+}
+
+/**
+ * Checks only objects that will be merged. Other values, such as those in arrays, are stored as
+ * they are, like the value of a PUT. Returns the number of members found, `before` included.
+ */
+function checkMembers(patch: JsonText, value: number, before: number): number {
+  if (!patch.isObject(value)) return before;
+  const names = patch.children(value);
+  let count = before + names.length;
+  if (count > MAX_PATCH_MEMBERS) {
+    throw refusal(`at most ${MAX_PATCH_MEMBERS} members, found more; a PUT replaces the whole value`);
+  }
+  const repeated = new MemberFinder(patch, names).anyRepeated;
+  if (repeated !== ABSENT) {
+    const found = JSON.stringify(shortened(patch.string(names[repeated]!)));
+    throw refusal(`each name once in an object, found ${found} twice`);
+  }
+  for (const name of names) count = checkMembers(patch, name + 1, count);
+  return count;
+}
+
+function refusal(expected: string): CairnError {
+  return new CairnError('invalid_request', `the merge patch: expected ${expected}`);
+}

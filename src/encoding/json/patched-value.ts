@@ -1,0 +1,19 @@
+import { CairnError } from '../../base/errors.js';
+import { jsonProblem } from '../codec/json-scan.js';
+
+/**
+ * Checks the text of a patched value; null is a text above the limit. Throws `too_large`, or
+ * `patch_failed` for too deep nesting.
+ */
+export function patchedValue(text: Uint8Array | null, maxValueBytes: number): Uint8Array {
+  if (text === null) {
+    throw new CairnError('too_large', `the patched value: expected at most ${maxValueBytes} bytes, found more`, {
+      extra: { limitBytes: maxValueBytes },
+    });
+  }
+  const problem = jsonProblem(text, 0, text.length);
+  if (problem !== null) {
+    throw new CairnError('patch_failed', `the patched value: ${problem.message}`, { cause: problem });
+  }
+  return text;
+}

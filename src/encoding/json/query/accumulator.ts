@@ -1,0 +1,204 @@
+// An aggregate is computed in pieces: on each node, in workers, and step by step. Which piece gets
+// which value depends on the plan and on failures, but the answer must not. So all that a group
+// keeps is exact and merges in any order: counts, decimal sums, extremes and counts of buckets.
+// Numbers and strings get one spelling, and averages are divided only at the end.
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError, CorruptionError } from '../../../base/errors.js';
+import { ByteWriter } from '../../codec/items/byte-writer.js';
+import { VarintReader } from '../../codec/varint.js';
+import { PathReader } from '../filter/path-reader.js';
+import { textAt } from '../filter/values.js';
+import { byJson, isKey, KeyPart } from './group-key.js';
+import { type Group, GroupTable } from './group-table.js';
+import { type Measure, writeBytes, writeUnsigned } from './partial.js';
+import type { AggregateRequest } from './request.js';
+import { Results } from './results.js';
+import { sortGroups } from './sort-groups.js';
+
+export const MAX_GROUPS = 10_000;
+export const MAX_GROUPS_BYTES = 16 << 20;
+/** The count of a group, and the JSON around its members. */
+const GROUP_BYTES = 48;
+const PARTIAL = 'a partial result of an aggregate';
+
+/** The groups of one aggregate. After it has thrown an error, it is of no more use. */
+export class Accumulator {
+  readonly #parts: readonly KeyPart[];
+  readonly #results: Results;
+  readonly #key = new ByteWriter(256);
+  #table = new GroupTable();
+  #bytes = 0;
+
+  /** Adds the paths of the request to `reader`. An accumulator that only merges needs none. */
+  constructor({ groupBy, compute }: Pick<AggregateRequest, 'groupBy' | 'compute'>, reader = new PathReader()) {
+    this.#parts = groupBy.map((by) => new KeyPart(by, reader.add(by.path)));
+    this.#results = new Results(compute, reader);
+  }
+
+  /** The size of the groups, as it counts towards their limit. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Takes the value that the reader has read last. Throws `too_large`. */
+  add(): void {
+    const key = this.#key;
+    key.length = 0;
+    for (let i = 0; i < this.#parts.length; i++) {
+      const part = this.#parts[i]!;
+      if (part.count > 1) {
+        this.#addToSeveralGroups();
+        return;
+      }
+      part.write(0, key);
+    }
+    const group = this.#groupOf(key.room(0), 0, key.length);
+    group.count++;
+    this.#grow(this.#measure(group.measures));
+  }
+
+  /** Returns the groups for `merge` of another accumulator, and forgets them. */
+  takePartial(): Uint8Array<ArrayBuffer> {
+    const writer = new ByteWriter(1024);
+    this.writePartial(writer);
+    this.#table = new GroupTable();
+    this.#bytes = 0;
+    return copyBytes(writer.view());
+  }
+
+  /**
+   * Appends the groups from number `from` on to a partial result, until it has grown by `maxBytes`.
+   * Returns the number of the next group, or null if none is left.
+   */
+  writePartial(writer: ByteWriter, from = 0, maxBytes = Infinity): number | null {
+    const { groups } = this.#table;
+    const until = writer.length + maxBytes;
+    for (let i = from; i < groups.length; i++) {
+      if (writer.length >= until) return i;
+      const { key, count, measures } = groups[i]!;
+      writeBytes(writer, key);
+      writeUnsigned(writer, count);
+      for (const measure of measures) measure.write(writer);
+    }
+    return null;
+  }
+
+  /**
+   * Takes the groups of a partial result from `at` on, and returns where it has stopped: at the
+   * end, or with the first group that ends `maxBytes` behind `at`. Throws `too_large`.
+   */
+  merge(partial: Uint8Array, at = 0, maxBytes = Infinity): number {
+    const reader = new VarintReader(partial, at, partial.length, PARTIAL);
+    while (reader.at < reader.end && reader.at - at < maxBytes) {
+      const start = reader.skip(reader.varint());
+      const group = this.#groupOf(partial, start, reader.at - start);
+      group.count += reader.varint();
+      this.#mergeMeasures(group, reader);
+    }
+    return reader.at;
+  }
+
+  /** The elements of the answer's `groups`, one by one, as all together may take long. Null is only a pause. */
+  *groupTexts(): Generator<string | null> {
+    // Without `groupBy` there is one group, even if no value has matched.
+    if (this.#parts.length === 0) this.#groupOf(new Uint8Array(0), 0, 0);
+    for (const { key, count, measures } of yield* sortGroups(this.#table.groups)) {
+      yield `{"by":${byJson(key)},"count":${count},"values":${this.#results.json(measures)}}`;
+    }
+  }
+
+  /** Gives the value to the measures, and returns by how many bytes they have grown. */
+  #measure(measures: readonly Measure[]): number {
+    let grown = 0;
+    for (let m = 0; m < measures.length; m++) {
+      const measure = measures[m]!;
+      const values = this.#results.inputs[m]!;
+      grown -= measure.bytes;
+      for (let i = 0; i < values.count; i++) measure.add(values.bytes, values.start(i), values.end(i));
+      grown += measure.bytes;
+    }
+    return grown;
+  }
+
+  #mergeMeasures({ measures }: Group, reader: VarintReader): void {
+    for (const measure of measures) {
+      const before = measure.bytes;
+      measure.merge(reader);
+      this.#grow(measure.bytes - before);
+    }
+  }
+
+  /**
+   * The value counts once for each combination of its distinct `by` values. It is measured only
+   * once, or an array of groups and an array of numbers would cost their product.
+   */
+  #addToSeveralGroups(): void {
+    const choices = this.#parts.map((part) => this.#distinctTexts(part));
+    const combinations = choices.reduce((product, texts) => product * texts.length, 1);
+    if (combinations > MAX_GROUPS) throw tooManyGroups(`one value whose arrays make ${combinations}`);
+    const measures = this.#results.newMeasures();
+    this.#measure(measures);
+    const key = this.#key;
+    key.length = 0;
+    for (const measure of measures) measure.write(key);
+    // The keys follow the measures in the same buffer.
+    const start = key.length;
+    for (let combination = 0; combination < combinations; combination++) {
+      key.length = start;
+      let rest = combination;
+      for (const texts of choices) {
+        key.utf8(texts[rest % texts.length]!);
+        rest = Math.floor(rest / texts.length);
+      }
+      const group = this.#groupOf(key.room(0), start, key.length - start);
+      group.count++;
+      this.#mergeMeasures(group, new VarintReader(key.room(0), 0, start, PARTIAL));
+    }
+  }
+
+  #distinctTexts(part: KeyPart): string[] {
+    const key = this.#key;
+    // The line feed keeps V8 from hashing a text of digits to its number (base/chosen-names.ts).
+    const texts = new Set<string>();
+    for (let i = 0; i < part.count; i++) {
+      key.length = 0;
+      part.write(i, key);
+      texts.add(textAt(key.room(0), 0, key.length));
+      if (texts.size > MAX_GROUPS) throw tooManyGroups('one value whose array makes more');
+    }
+    return [...texts];
+  }
+
+  #groupOf(bytes: Uint8Array, start: number, length: number): Group {
+    return this.#table.find(bytes, start, length) ?? this.#newGroup(copyBytes(bytes, start, length));
+  }
+
+  #newGroup(key: Uint8Array): Group {
+    if (!isKey(key, this.#parts.length)) throw new CorruptionError(PARTIAL, 'the key of a group', 'other bytes');
+    if (this.#table.groups.length === MAX_GROUPS) throw tooManyGroups('more');
+    const group = { key, count: 0, measures: this.#results.newMeasures() };
+    this.#grow(
+      group.measures.reduce((sum, { bytes }) => sum + bytes, GROUP_BYTES + key.length + this.#results.nameBytes),
+    );
+    this.#table.insert(group);
+    return group;
+  }
+
+  #grow(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes <= MAX_GROUPS_BYTES) return;
+    throw new CairnError(
+      'too_large',
+      `expected at most ${MAX_GROUPS_BYTES >> 20} MiB of groups, found more. Ask for fewer groups or results: ` +
+        'quantiles and long strings take the most room',
+    );
+  }
+}
+
+function tooManyGroups(found: string): CairnError {
+  return new CairnError(
+    'too_large',
+    `expected at most ${MAX_GROUPS} groups, found ${found}. Narrow "filter", make groups wider with "chars" or ` +
+      '"step", or use cairn sql',
+  );
+}

@@ -1,0 +1,68 @@
+import type { Violation } from '../../../base/errors.js';
+import { JsonText } from '../json-text.js';
+import { compileSchema } from './compile.js';
+import type { Schema } from './schema.js';
+
+/** Values whose check takes too long for the main thread, and their schemas as JSON text. */
+export interface CheckValuesInput {
+  readonly schemas: readonly string[];
+  /** `schema` is a position in the list. */
+  readonly values: readonly { readonly schema: number; readonly value: Uint8Array }[];
+}
+
+/**
+ * Each value has a list of violations, which is empty if it fits. The last values may be left for
+ * another job.
+ */
+export type CheckValuesOutput = readonly (readonly Violation[])[];
+
+/** The jobs that workers do for schemas. */
+export type SchemaJobs = {
+  checkValues: { input: CheckValuesInput; output: CheckValuesOutput };
+  /** Rejects with `invalid_schema`. `unchecked`: as in Schema. */
+  compileSchema: { input: { readonly schema: string }; output: { readonly unchecked: readonly string[] } };
+};
+
+export const schemaJobs: {
+  readonly [Name in keyof SchemaJobs]: (input: SchemaJobs[Name]['input']) => SchemaJobs[Name]['output'];
+} = {
+  checkValues,
+  compileSchema: ({ schema }) => ({ unchecked: compiledOnce(schema).unchecked }),
+};
+
+/** The limit for one value, which is up to a second. A job takes no further value after so many. */
+const MAX_STEPS = 10_000_000;
+
+/** The last schemas of this thread, by their text. */
+const compiled = new Map<string, Schema>();
+const MAX_COMPILED = 16;
+
+/**
+ * A job of the pool. A check that takes too long is a violation, so that it can't be repeated for
+ * ever.
+ */
+function checkValues({ schemas, values }: CheckValuesInput): CheckValuesOutput {
+  const used = schemas.map(compiledOnce);
+  const found: (readonly Violation[])[] = [];
+  let taken = 0;
+  for (const { schema, value } of values) {
+    if (taken >= MAX_STEPS) break;
+    const { violations, steps } = used[schema]!.check(new JsonText(value), MAX_STEPS);
+    taken += steps;
+    found.push(violations ?? TOO_LONG);
+  }
+  return found;
+}
+
+const TOO_LONG = [
+  { path: '', message: `expected a value that can be checked in ${MAX_STEPS} steps, found one that takes more` },
+];
+
+function compiledOnce(text: string): Schema {
+  const known = compiled.get(text);
+  if (known !== undefined) return known;
+  const schema = compileSchema(Buffer.from(text));
+  if (compiled.size >= MAX_COMPILED) compiled.delete(compiled.keys().next().value!);
+  compiled.set(text, schema);
+  return schema;
+}

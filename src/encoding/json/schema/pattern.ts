@@ -1,0 +1,82 @@
+import { createRequire } from 'node:module';
+import type { RE2JS } from 're2js';
+import { nameKey } from '../../../base/chosen-names.js';
+import { CairnError } from '../../../base/errors.js';
+import { shortened } from '../pointer.js';
+import { searchByDfa, type Search } from './metered-dfa.js';
+import { translatePattern } from './translate-pattern.js';
+
+/** The limit for all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
+const MAX_INSTRUCTIONS = 5000;
+
+/**
+ * Each thread would compile the library's 260 kB at its start, and most nodes never meet a pattern.
+ */
+function loadRe2(): typeof RE2JS {
+  return (createRequire(import.meta.url)('re2js') as typeof import('re2js')).RE2JS;
+}
+
+/** The patterns of one schema, each compiled once. */
+export class Patterns {
+  readonly #known = new Map<string, Pattern>();
+  #instructions = 0;
+
+  /** Throws `invalid_request` for a pattern that JavaScript or RE2 does not know, or too many. */
+  get(source: string): Pattern {
+    const known = this.#known.get(nameKey(source));
+    if (known !== undefined) return known;
+    const pattern = new Pattern(source);
+    this.#instructions += pattern.instructions;
+    if (this.#instructions > MAX_INSTRUCTIONS) {
+      const expected = `expected patterns of at most ${MAX_INSTRUCTIONS} instructions in all when they are compiled`;
+      throw new CairnError('invalid_request', `${expected}, found more at ${shortened(source)}`);
+    }
+    this.#known.set(nameKey(source), pattern);
+    return pattern;
+  }
+}
+
+/**
+ * A regular expression of a schema or filter. RE2 runs it, so the time grows only with the length
+ * of the text. JavaScript's own expressions can take years.
+ */
+export class Pattern {
+  readonly instructions: number;
+  readonly #expression: RE2JS;
+
+  /** Throws `invalid_request` for a pattern that JavaScript or RE2 does not know. */
+  constructor(source: string, ignoresCase = false) {
+    const fail = (reason: string): CairnError =>
+      new CairnError('invalid_request', `pattern ${shortened(source)}: expected ${reason}`);
+    try {
+      void new RegExp(source, 'u');
+    } catch {
+      // Many patterns in use have escapes that only the older grammar allows.
+      try {
+        void new RegExp(source);
+      } catch (error) {
+        throw fail(`a regular expression, found an error (${(error as Error).message})`);
+      }
+    }
+    const re2 = loadRe2();
+    try {
+      this.#expression = re2.compile(translatePattern(source), ignoresCase ? re2.CASE_INSENSITIVE : 0);
+    } catch (error) {
+      const { message } = error as Error;
+      throw fail(`what RE2 can run in linear time, found something else (${message})`);
+    }
+    this.instructions = this.#expression.programSize();
+  }
+
+  /**
+   * A DFA with many states is slower than RE2's other engines, so these are the fallback. Their steps
+   * are known beforehand, and count `fallbackWeight` times. If the result is null, `steps` is above `maxSteps`.
+   */
+  search(text: string, maxSteps: number, fallbackWeight = 1): Search {
+    const estimate = 20 + text.length * (8 + (this.instructions >> 3));
+    const steps = fallbackWeight * estimate;
+    if (steps > maxSteps) return searchByDfa(this.#expression, text, maxSteps);
+    const byDfa = searchByDfa(this.#expression, text, estimate);
+    return byDfa.isMatch === null ? { isMatch: this.#expression.matcher(text).find(), steps } : byDfa;
+  }
+}

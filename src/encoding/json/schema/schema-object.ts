@@ -1,0 +1,156 @@
+import { CairnError } from '../../../base/errors.js';
+import type { JsonText } from '../json-text.js';
+import type { Subschema } from './check-run.js';
+import type { Patterns } from './pattern.js';
+
+const MAX_DIGITS = 100;
+
+/** What a schema document has at a position: a schema that is an object. */
+export class SchemaObject {
+  readonly text: JsonText;
+  readonly subschema: Subschema;
+  readonly patterns: Patterns;
+  /** The schemas, by their positions in the text. */
+  readonly #subschemas: ReadonlyMap<number, Subschema>;
+  readonly #positions: ReadonlyMap<string, number>;
+
+  constructor(text: JsonText, value: number, subschemas: ReadonlyMap<number, Subschema>, patterns: Patterns) {
+    this.text = text;
+    this.patterns = patterns;
+    this.subschema = subschemas.get(value)!;
+    this.#subschemas = subschemas;
+    this.#positions = keywordsOf(text, value);
+  }
+
+  has(keyword: string): boolean {
+    return this.#positions.has(keyword);
+  }
+
+  /** Where the argument of the keyword is. It must be there, here and below. */
+  position(keyword: string): number {
+    return this.#positions.get(keyword)!;
+  }
+
+  /**
+   * The number as it is written. Throws `invalid_request` for a long one, as each check would read
+   * it.
+   */
+  number(keyword: string): string {
+    const source = this.text.source(this.position(keyword));
+    if (source.length <= MAX_DIGITS) return source;
+    throw new CairnError(
+      'invalid_request',
+      `${keyword}: expected at most ${MAX_DIGITS} digits, found ${source.length}`,
+    );
+  }
+
+  /** A whole number that is not negative, or `otherwise` without the keyword. */
+  count(keyword: string, otherwise: number): number {
+    return this.has(keyword) ? Number(this.number(keyword)) : otherwise;
+  }
+
+  string(keyword: string): string {
+    return this.text.string(this.position(keyword));
+  }
+
+  strings(keyword: string): string[] {
+    return this.stringsAt(this.position(keyword));
+  }
+
+  stringsAt(list: number): string[] {
+    return Array.from(this.text.children(list), (item) => this.text.string(item));
+  }
+
+  /** Null without the keyword. */
+  schema(keyword: string): Subschema | null {
+    return this.has(keyword) ? this.#subschemas.get(this.position(keyword))! : null;
+  }
+
+  /** Empty without the keyword. */
+  schemas(keyword: string): Subschema[] {
+    if (!this.has(keyword)) return [];
+    return Array.from(this.text.children(this.position(keyword)), (item) => this.#subschemas.get(item)!);
+  }
+
+  /** Empty without the keyword. */
+  named(keyword: string): (readonly [name: string, schema: Subschema])[] {
+    return this.members(keyword).map(([name, value]) => [name, this.#subschemas.get(value)!]);
+  }
+
+  /** The members of an argument that is an object; empty without the keyword. */
+  members(keyword: string): (readonly [name: string, value: number])[] {
+    return this.has(keyword) ? membersOf(this.text, this.position(keyword)) : [];
+  }
+}
+
+export function membersOf(text: JsonText, object: number): (readonly [name: string, value: number])[] {
+  return Array.from(text.children(object), (name) => [text.string(name), name + 1]);
+}
+
+/**
+ * Keywords whose argument is a schema, a list of schemas, or an object whose members are schemas.
+ */
+const WITH_SCHEMA = [
+  'additionalProperties',
+  'contains',
+  'contentSchema',
+  'else',
+  'if',
+  'items',
+  'not',
+  'propertyNames',
+  'then',
+  'unevaluatedItems',
+  'unevaluatedProperties',
+];
+const WITH_LIST = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
+const WITH_NAMED = ['$defs', 'definitions', 'dependentSchemas', 'patternProperties', 'properties'];
+
+/** Keywords that Cairn checks or follows, and those that only describe. */
+const KNOWN: ReadonlySet<string> = new Set([
+  ...WITH_SCHEMA,
+  ...WITH_LIST,
+  ...WITH_NAMED,
+  ...['$anchor', '$comment', '$dynamicAnchor', '$dynamicRef', '$id', '$ref', '$schema', '$vocabulary'],
+  ...['const', 'dependentRequired', 'enum', 'exclusiveMaximum', 'exclusiveMinimum', 'maxContains', 'maxItems'],
+  ...['maxLength', 'maxProperties', 'maximum', 'minContains', 'minItems', 'minLength', 'minProperties', 'minimum'],
+  ...['multipleOf', 'pattern', 'required', 'type', 'uniqueItems'],
+  ...['contentEncoding', 'contentMediaType', 'default', 'deprecated', 'description', 'examples', 'readOnly'],
+  ...['title', 'writeOnly'],
+]);
+
+/** The positions of the known keywords' arguments. */
+export function keywordsOf(text: JsonText, schema: number): Map<string, number> {
+  return new Map(membersOf(text, schema).filter(([name]) => KNOWN.has(name)));
+}
+
+/** Names in a schema that no check looks at. */
+export function unknownKeywordsOf(text: JsonText, schema: number): string[] {
+  return membersOf(text, schema).flatMap(([name]) => (KNOWN.has(name) ? [] : [name]));
+}
+
+/** A schema within another one. */
+export interface Inner {
+  readonly value: number;
+  /** The steps that lead to it from the outer schema. */
+  readonly steps: readonly string[];
+}
+
+/** The schemas that the keywords of a schema have as arguments. */
+export function innerSchemas(text: JsonText, keywords: ReadonlyMap<string, number>): Inner[] {
+  const inner: Inner[] = [];
+  const each = (names: readonly string[], take: (name: string, position: number) => void): void => {
+    for (const name of names) {
+      const position = keywords.get(name);
+      if (position !== undefined) take(name, position);
+    }
+  };
+  each(WITH_SCHEMA, (name, value) => inner.push({ value, steps: [name] }));
+  each(WITH_LIST, (name, list) =>
+    text.children(list).forEach((value, i) => inner.push({ value, steps: [name, String(i)] })),
+  );
+  each(WITH_NAMED, (name, object) => {
+    for (const [member, value] of membersOf(text, object)) inner.push({ value, steps: [name, member] });
+  });
+  return inner;
+}

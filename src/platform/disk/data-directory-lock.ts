@@ -1,0 +1,66 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import { requireNative } from '../../base/native-module.js';
+import { makeDirectoryDurablySync } from '../../ports/file-io.js';
+import { NodeSyncDisk } from './node-disk.js';
+
+const { tryLock } = requireNative('fs-native-extensions') as typeof import('fs-native-extensions');
+const LOCK_FILE = 'LOCK';
+/** Enough for a process id and a newline. */
+const HOLDER_BYTES = 32;
+
+/**
+ * An exclusive lock on a data directory. The kernel holds it on an open file, so it ends with the
+ * process, however that dies. The file has the holder's process id, for the error message.
+ */
+export class DataDirectoryLock {
+  #descriptor: number;
+
+  private constructor(descriptor: number) {
+    this.#descriptor = descriptor;
+  }
+
+  /** Makes a missing directory. A `configuration` error when another process holds the lock. */
+  static acquire(directory: string): DataDirectoryLock {
+    const file = path.join(directory, LOCK_FILE);
+    let descriptor: number;
+    try {
+      makeDirectoryDurablySync(new NodeSyncDisk(), directory);
+      descriptor = fs.openSync(file, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o640);
+    } catch (error) {
+      const { message } = error as Error;
+      throw new CairnError('configuration', `data directory ${directory} can't be used: ${message}`, { cause: error });
+    }
+    try {
+      if (!tryLock(descriptor)) {
+        throw new CairnError('configuration', `data directory ${directory} is in use by ${holderOf(descriptor)}`);
+      }
+      fs.ftruncateSync(descriptor, 0);
+      fs.writeSync(descriptor, `${process.pid}\n`, 0);
+      return new DataDirectoryLock(descriptor);
+    } catch (error) {
+      fs.closeSync(descriptor);
+      if (error instanceof CairnError) throw error;
+      const { message } = error as Error;
+      throw new CairnError('configuration', `${file} can't be locked: ${message}`, { cause: error });
+    }
+  }
+
+  /**
+   * Releases the lock; a second call has no effect. The file stays: removing it would race with the
+   * next holder.
+   */
+  release(): void {
+    if (this.#descriptor < 0) return;
+    fs.closeSync(this.#descriptor);
+    this.#descriptor = -1;
+  }
+}
+
+function holderOf(descriptor: number): string {
+  const bytes = Buffer.alloc(HOLDER_BYTES);
+  const text = bytes.toString('latin1', 0, fs.readSync(descriptor, bytes, 0, HOLDER_BYTES, 0));
+  const match = /^(\d+)\n$/.exec(text);
+  return match === null ? 'another process' : `process ${match[1]}`;
+}

@@ -1,0 +1,30 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+/** Where `scripts/console.mjs` puts the built console. */
+const FOLDER = fileURLToPath(new URL('../../../console/', import.meta.url));
+
+interface BuiltFile {
+  readonly name: string;
+  readonly bytes: Uint8Array;
+  readonly gzip: Uint8Array | null;
+  readonly brotli: Uint8Array | null;
+}
+
+/**
+ * The files of the console, each with its compressed twins `.gz` and `.br`. None if it was not
+ * built.
+ */
+export function readConsole(folder = FOLDER): BuiltFile[] {
+  let names: string[];
+  try {
+    names = readdirSync(folder);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    throw error;
+  }
+  const read = (name: string): Uint8Array | null => (names.includes(name) ? readFileSync(`${folder}/${name}`) : null);
+  return names
+    .filter((name) => !/\.(?:gz|br)$/.test(name))
+    .map((name) => ({ name, bytes: read(name)!, gzip: read(`${name}.gz`), brotli: read(`${name}.br`) }));
+}

@@ -1,0 +1,216 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { createSecureContext } from 'node:tls';
+import { CairnError } from '../../base/errors.js';
+import { decodeAsciiFormat } from '../disk/user-text.js';
+
+export interface CertificateFiles {
+  readonly certFile: string;
+  readonly keyFile: string;
+  /** '': nothing is checked with it. */
+  readonly caFile: string;
+}
+
+/** What a TLS connection needs, as text (PEM). */
+export interface Credentials {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca?: string;
+}
+
+const NODE_NAME = /(?:^|, )URI:cairn:node:([A-Za-z0-9._-]+)(?=,|$)/g;
+const USER_NAME = /(?:^|, )URI:cairn:user:([A-Za-z0-9._@-]+)(?=,|$)/g;
+const POLL_INTERVAL_MS = 5_000;
+const DAY_MS = 24 * 3_600_000;
+/** So long before the end a node warns, once a day. */
+const WARNING_MS = 30 * DAY_MS;
+
+export interface CertificateRules {
+  /** Errors name the options `--<flagStart>-cert` and `--<flagStart>-key`. Default: `tls`. */
+  readonly flagStart?: string;
+  /** Throws CairnError 'configuration' if a certificate that names these nodes is the wrong one. */
+  readonly mustFit?: (nodes: readonly string[]) => void;
+}
+
+/** Who hears of the certificate while the node runs. */
+export interface CertificateListeners {
+  /** The files have changed, and are right. */
+  readonly onChanged: () => void;
+  /**
+   * Changed files can't be used. The certificate before them stays, and they are looked at again
+   * when they change once more.
+   */
+  readonly onProblem: (error: CairnError) => void;
+  readonly onExpiring: () => void;
+}
+
+/** The name of a node in its certificate. Names of hosts don't say which node it is. */
+export function nodeUri(nodeId: string): string {
+  return `cairn:node:${nodeId}`;
+}
+
+/** The nodes that may use the certificate. */
+export function nodesOf(certificate: X509Certificate): string[] {
+  return Array.from((certificate.subjectAltName ?? '').matchAll(NODE_NAME), (match) => match[1]!);
+}
+
+/** The name of a user in a certificate. */
+export function userUri(user: string): string {
+  return `cairn:user:${user}`;
+}
+
+/** The user whom the certificate names. Otherwise, what it has instead. */
+export function userOf(certificate: X509Certificate): { readonly user: string } | { readonly problem: string } {
+  const users = Array.from((certificate.subjectAltName ?? '').matchAll(USER_NAME), (match) => match[1]!);
+  const nodes = nodesOf(certificate);
+  // A node proves with it who it is. That gives its owner no rights on data.
+  if (nodes.length > 0) return { problem: `one of node ${nodes.join(', ')}` };
+  if (users.length === 1) return { user: users[0]! };
+  return { problem: users.length === 0 ? 'one that names no user' : `one for several users: ${users.join(', ')}` };
+}
+
+/**
+ * The certificate of this node. Its files may be replaced while the node runs: the new certificate
+ * counts for new connections.
+ */
+export class Certificates {
+  #credentials: Credentials;
+  #expiresAtMs: number;
+  readonly #files: CertificateFiles;
+  readonly #rules: CertificateRules;
+  /** What the files held at the last look, or why they could not be read. */
+  #seen: string;
+  #timer: NodeJS.Timeout | null = null;
+  #isClosed = false;
+
+  /** Throws CairnError 'configuration' if the files don't fit. */
+  constructor(files: CertificateFiles, rules: CertificateRules = {}) {
+    this.#files = files;
+    this.#rules = rules;
+    const texts = optionsOf(files, rules).map(([flag, file]) => {
+      try {
+        return file === '' ? '' : decodeAsciiFormat(readFileSync(file), file);
+      } catch (error) {
+        throw unreadable(flag, file, error);
+      }
+    });
+    this.#seen = texts.join('\n');
+    [this.#credentials, this.#expiresAtMs] = checked(files, rules, texts);
+  }
+
+  get files(): CertificateFiles {
+    return this.#files;
+  }
+
+  get credentials(): Credentials {
+    return this.#credentials;
+  }
+
+  get expiresAtMs(): number {
+    return this.#expiresAtMs;
+  }
+
+  get nodes(): readonly string[] {
+    return nodesOf(new X509Certificate(this.#credentials.cert));
+  }
+
+  /** Looks at the files from now on. */
+  watch(listeners: CertificateListeners): void {
+    let warnedMs = -Infinity;
+    const look = async (): Promise<void> => {
+      await this.#look(listeners);
+      const nowMs = Date.now();
+      if (this.#expiresAtMs - nowMs > WARNING_MS || nowMs - warnedMs < DAY_MS) return;
+      warnedMs = nowMs;
+      listeners.onExpiring();
+    };
+    // The next look waits for this one: the disk may hang.
+    const next = (): void => {
+      if (this.#isClosed) return;
+      this.#timer = setTimeout(() => void look().then(next), POLL_INTERVAL_MS);
+      this.#timer.unref();
+    };
+    void look().then(next);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+  }
+
+  async #look({ onChanged, onProblem }: CertificateListeners): Promise<void> {
+    try {
+      const texts = await Promise.all(
+        optionsOf(this.#files, this.#rules).map(async ([flag, file]) => {
+          if (file === '') return '';
+          return readFile(file)
+            .then((bytes) => decodeAsciiFormat(bytes, file))
+            .catch((error: unknown) => Promise.reject(unreadable(flag, file, error)));
+        }),
+      );
+      const seen = texts.join('\n');
+      if (seen === this.#seen || this.#isClosed) return;
+      this.#seen = seen;
+      [this.#credentials, this.#expiresAtMs] = checked(this.#files, this.#rules, texts);
+    } catch (error) {
+      const problem = error as CairnError;
+      if (problem.message === this.#seen) return;
+      if (problem.cause !== undefined) this.#seen = problem.message;
+      onProblem(problem);
+      return;
+    }
+    onChanged();
+  }
+}
+
+function optionsOf(
+  { certFile, keyFile, caFile }: CertificateFiles,
+  { flagStart = 'tls' }: CertificateRules,
+): readonly (readonly [flag: string, file: string])[] {
+  return [
+    [`${flagStart}-cert`, certFile],
+    [`${flagStart}-key`, keyFile],
+    ['tls-ca', caFile],
+  ];
+}
+
+/** `texts` has what the files hold, in the order of `optionsOf`. */
+function checked(
+  { certFile, keyFile, caFile }: CertificateFiles,
+  { flagStart = 'tls', mustFit }: CertificateRules,
+  texts: readonly string[],
+): [Credentials, expiresAtMs: number] {
+  const [cert, key, ca] = texts as [string, string, string];
+  const [certFlag, keyFlag] = [`${flagStart}-cert`, `${flagStart}-key`];
+  const certificate = parsed(certFlag, certFile, 'a certificate', () => new X509Certificate(cert));
+  const privateKey = parsed(keyFlag, keyFile, 'a private key', () => createPrivateKey(key));
+  if (!certificate.checkPrivateKey(privateKey)) {
+    throw wrong(keyFlag, `expected the key of ${certFile}, found another one in ${keyFile}`);
+  }
+  const expiresAtMs = Date.parse(certificate.validTo);
+  if (expiresAtMs <= Date.now()) throw wrong(certFlag, `${certFile} has expired on ${certificate.validTo}`);
+  // The files may hold several certificates. A wrong one must not be found at the first connection.
+  parsed(certFlag, certFile, 'certificates', () => createSecureContext({ cert, key }));
+  mustFit?.(nodesOf(certificate));
+  if (caFile === '') return [{ cert, key }, expiresAtMs];
+  parsed('tls-ca', caFile, 'a certificate', () => new X509Certificate(ca));
+  parsed('tls-ca', caFile, 'certificates', () => createSecureContext({ ca }));
+  return [{ cert, key, ca }, expiresAtMs];
+}
+
+function unreadable(flag: string, file: string, cause: unknown): CairnError {
+  return new CairnError('configuration', `--${flag}: can't read ${file}: ${(cause as Error).message}`, { cause });
+}
+
+function parsed<T>(flag: string, file: string, expected: string, parse: () => T): T {
+  try {
+    return parse();
+  } catch {
+    throw wrong(flag, `expected ${expected} (PEM), found something else in ${file}`);
+  }
+}
+
+function wrong(flag: string, problem: string): CairnError {
+  return new CairnError('configuration', `--${flag}: ${problem}`);
+}

@@ -1,0 +1,67 @@
+// How a mirror reaches its source: the network, with TLS if a CA is given, and the token. Both files
+// are read for each connection, so an operator replaces them without a restart.
+
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { CairnError } from '../../base/errors.js';
+import { NetworkError, type Connection, type Network } from '../../ports/network.js';
+import { NodeNetwork } from './node-network.js';
+import { loadTokenFile } from '../secrets/token-file.js';
+import { decodeAsciiFormat } from '../disk/user-text.js';
+
+export interface SourceAccess {
+  readonly network: Network;
+  /** Resolves with '' if no file is given. */
+  readonly token: () => Promise<string>;
+}
+
+/** A file is '' if it is not given. Rejects with `configuration` if one can't be used now. */
+export async function openSourceAccess(tokenFile: string, caFile: string): Promise<SourceAccess> {
+  const token = async (): Promise<string> => (tokenFile === '' ? '' : loadTokenFile(tokenFile, '--mirror-token-file'));
+  try {
+    await token();
+    return {
+      token,
+      network: caFile === '' ? new NodeNetwork() : new SourceNetwork(caFile, { ca: await loadCa(caFile) }),
+    };
+  } catch (error) {
+    throw new CairnError('configuration', (error as Error).message, { cause: error });
+  }
+}
+
+/** Trusts only the authorities in one file, and checks the name of the host. */
+class SourceNetwork extends NodeNetwork {
+  readonly #caFile: string;
+  readonly #credentials: { ca: string };
+
+  constructor(caFile: string, credentials: { ca: string }) {
+    super({ tls: { credentials: () => credentials, isMutual: false } });
+    this.#caFile = caFile;
+    this.#credentials = credentials;
+  }
+
+  override async connect(host: string, port: number): Promise<Connection> {
+    try {
+      this.#credentials.ca = await loadCa(this.#caFile);
+    } catch (error) {
+      throw new NetworkError('UNKNOWN', (error as Error).message, error);
+    }
+    return super.connect(host, port);
+  }
+}
+
+async function loadCa(file: string): Promise<string> {
+  let text: string;
+  try {
+    text = decodeAsciiFormat(await readFile(file), file);
+  } catch (error) {
+    throw new Error(`--mirror-ca: can't read ${JSON.stringify(file)}: ${(error as Error).message}`, { cause: error });
+  }
+  try {
+    // TLS itself takes any text, and would then trust nobody.
+    void new X509Certificate(text);
+  } catch (error) {
+    throw new Error(`--mirror-ca: expected a certificate (PEM), found something else in ${file}`, { cause: error });
+  }
+  return text;
+}

@@ -1,0 +1,353 @@
+// The binary protocol and Raft reach sockets only through the network port. This is the real
+// network: TCP, with TLS or mutual TLS (mTLS). A system call costs more than a small response, so
+// all writes of a connection in one callback leave together.
+
+import { X509Certificate } from 'node:crypto';
+import net from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { nodesOf, userOf } from './certificates.js';
+import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
+import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
+import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
+import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
+
+export interface NodeNetworkOptions {
+  /** How long `connect` waits for the other end. Default: 5,000. */
+  readonly connectTimeoutMs?: number;
+  /** True: a pending `connect` does not keep the process alive. */
+  readonly connectsInBackground?: boolean;
+
+  /** Default: every connection is accepted. */
+  readonly descriptors?: DescriptorReserve;
+  /** Default: connections are not encrypted. */
+  readonly tls?: NetworkTls;
+}
+
+/**
+ * Small writes of up to this many bytes together are copied into one buffer, which costs less than
+ * a vectored write.
+ */
+const SLAB_BYTES = 256 * 1024;
+const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
+/** How many connections may wait to be accepted. The system may allow fewer. */
+const BACKLOG = 1024;
+
+const RESOLVED = Promise.resolve();
+
+function ignore(): void {}
+
+function networkError(error: Error): NetworkError {
+  return new NetworkError((error as NodeJS.ErrnoException).code ?? 'UNKNOWN', error.message, error);
+}
+
+/** The certificate of the other end is not to be trusted. */
+function isAboutCertificate(error: Error): boolean {
+  return /CERT|VERIFY/.test((error as NodeJS.ErrnoException).code ?? '');
+}
+
+/** The handshake failed. With `isOptional`, another end without TLS is expected, and no failure. */
+function isAboutTls(error: Error, tls: NetworkTls | null): boolean {
+  const isStrange = (error as NodeJS.ErrnoException).code?.startsWith('ERR_SSL') === true;
+  return isAboutCertificate(error) || (isStrange && tls?.isOptional !== true);
+}
+
+/** TCP over `node:net`, without Nagle's delay. */
+export class NodeNetwork implements Network {
+  readonly #options: NodeNetworkOptions;
+  readonly #writes = new WriteCollector();
+
+  constructor(options: NodeNetworkOptions = {}) {
+    this.#options = options;
+  }
+
+  async listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener> {
+    const { tls } = this.#options;
+    if (tls === undefined) await probeHandles();
+    const accept = (socket: net.Socket, reader?: ChunkReader): void =>
+      onConnection(new NodeConnection(socket, this.#writes, reader));
+    const admits = this.#options.descriptors?.gate();
+    const secure = tls === undefined ? null : secureServer(tls, accept);
+    const begin = (accepted: net.Socket): void => {
+      const reader = new ChunkReader();
+      const socket = secure === null ? withReader(accepted, reader) : accepted;
+      if (admits?.(socket) === false) return;
+      if (secure === null) accept(socket, reader);
+      else secure(socket);
+    };
+    const server = net.createServer({ ...SOCKET_OPTIONS, pauseOnConnect: secure === null }, begin);
+    return new Promise((resolve, reject) => {
+      const refuse = (error: Error): void => reject(networkError(error));
+      server.once('error', refuse);
+      server.listen({ host, port, backlog: BACKLOG }, () => {
+        server.off('error', refuse);
+        // A later error is about one connection that could not be accepted. The listener goes on.
+        server.on('error', ignore);
+        resolve(new NodeListener(server));
+      });
+    });
+  }
+
+  async connect(host: string, port: number): Promise<Connection> {
+    const { tls } = this.#options;
+    if (tls === undefined) return this.#connect(host, port, null);
+    try {
+      return await this.#connect(host, port, tls);
+    } catch (error) {
+      // The other end may not speak TLS yet.
+      const isRefused = (error as NetworkError).code === 'ECONNREFUSED';
+      if (tls.isOptional !== true || isRefused || isAboutCertificate(error as Error)) throw error;
+      return this.#connect(host, port, null);
+    }
+  }
+
+  #connect(host: string, port: number, tls: NetworkTls | null): Promise<Connection> {
+    const { connectTimeoutMs = 5000, connectsInBackground = false } = this.#options;
+    return new Promise((resolve, reject) => {
+      const reader = new ChunkReader();
+      const plain = net.connect({ ...SOCKET_OPTIONS, host, port, ...(tls === null && { onread: reader }) });
+      const socket = tls === null ? plain.pause() : secureClient(tls, plain, host);
+      const timeout = setTimeout(() => {
+        const waited = `no connection to ${host}:${port} within ${connectTimeoutMs} ms`;
+        reject(new NetworkError('ETIMEDOUT', waited));
+        socket.destroy();
+      }, connectTimeoutMs);
+      if (connectsInBackground) {
+        timeout.unref();
+        plain.unref();
+      }
+      const refuse = (error: Error): void => {
+        clearTimeout(timeout);
+        if (isAboutTls(error, tls)) tls?.onRefused?.(`${host}:${port}`, reasonOf(error));
+        reject(networkError(error));
+      };
+      socket.once('error', refuse);
+      socket.once(tls === null ? 'connect' : 'secureConnect', () => {
+        clearTimeout(timeout);
+        socket.off('error', refuse);
+        plain.ref();
+        resolve(new NodeConnection(socket, this.#writes, reader));
+      });
+    });
+  }
+}
+
+class NodeListener implements Listener {
+  readonly host: string;
+  readonly port: number;
+  readonly #server: net.Server;
+
+  constructor(server: net.Server) {
+    const address = server.address() as net.AddressInfo;
+    this.host = address.address;
+    this.port = address.port;
+    this.#server = server;
+  }
+
+  close(): Promise<void> {
+    // `close` stops listening at once. Its callback is not awaited: it comes only when all open
+    // connections have closed too.
+    this.#server.close();
+    return Promise.resolve();
+  }
+}
+
+/**
+ * Collects the connections that were written to. It flushes them after the running callback and all
+ * promises that it settled. So the answers to one chunk of pipelined requests, or to one group
+ * commit, leave in one system call for each connection, without waiting for the next loop turn.
+ */
+class WriteCollector {
+  #waiting: NodeConnection[] = [];
+  #flushing: NodeConnection[] = [];
+  #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
+
+  add(connection: NodeConnection): void {
+    // `nextTick` in a microtask runs after the last microtask. `queueMicrotask` would make an
+    // AsyncResource.
+    if (this.#waiting.push(connection) === 1) void RESOLVED.then(this.#afterMicrotasks);
+  }
+
+  /**
+   * Copies the chunks into the slab and writes that. All connections share the slab. When the
+   * system does not take the bytes within the call, which is rare, the socket keeps the slab and a
+   * new one replaces it. Returns what `send` returns.
+   */
+  writeTogether(connection: NodeConnection, chunks: readonly Uint8Array[]): boolean {
+    const slab = this.#slab;
+    let end = 0;
+    for (const chunk of chunks) {
+      slab.set(chunk, end);
+      end += chunk.length;
+    }
+    const isTaken = connection.send(slab.subarray(0, end));
+    if (connection.isSending) this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
+    return isTaken;
+  }
+
+  readonly #afterMicrotasks = (): void => process.nextTick(this.#flush);
+
+  readonly #flush = (): void => {
+    const connections = this.#waiting;
+    this.#waiting = this.#flushing;
+    this.#flushing = connections;
+    for (const connection of connections) if (connection.flush()) connection.onDrain();
+    while (connections.pop() !== undefined);
+  };
+}
+
+/**
+ * What the certificate of the other end says: nothing if the CA has not signed it, or if it has
+ * expired.
+ */
+function certified(socket: TLSSocket, certificate: X509Certificate): Partial<Connection> {
+  // A session that is resumed is not verified again.
+  const certifiedUntilMs = Date.parse(certificate.validTo);
+  const reason = socket.authorized ? certifiedUntilMs <= Date.now() && 'CERT_HAS_EXPIRED' : socket.authorizationError;
+  if (reason) return { certifiedNodes: [], certificateProblem: `one that is not valid here (${String(reason)})` };
+  const found = userOf(certificate);
+  return {
+    certifiedNodes: nodesOf(certificate),
+    ...('user' in found ? { certifiedUser: found.user, certifiedUntilMs } : { certificateProblem: found.problem }),
+  };
+}
+
+class NodeConnection implements Connection {
+  readonly peer: string;
+  readonly certifiedNodes?: readonly string[];
+  readonly certifiedUser?: string;
+  readonly certifiedUntilMs?: number;
+  readonly certificateProblem?: string;
+  onData: (chunk: Uint8Array) => void = ignore;
+  onDrain: () => void = ignore;
+  onEnd: () => void = ignore;
+  onClose: (error: Error | undefined) => void = ignore;
+  readonly #socket: net.Socket;
+  readonly #descriptor: number;
+  readonly #writes: WriteCollector;
+  readonly #chunks: Uint8Array[] = [];
+  #chunkBytes = 0;
+  #isEnding = false;
+  #isPaused = false;
+  #isReading = false;
+  #error: NetworkError | undefined;
+
+  /** A socket that does not use the `reader` emits 'data'. */
+  constructor(socket: net.Socket, writes: WriteCollector, reader?: ChunkReader) {
+    this.#socket = socket;
+    this.#descriptor = descriptorOf(socket);
+    this.#writes = writes;
+    this.peer = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`;
+    const shown = socket instanceof TLSSocket ? socket.getPeerCertificate().raw : undefined;
+    if (shown !== undefined) Object.assign(this, certified(socket as TLSSocket, new X509Certificate(shown)));
+    socket.on('error', (error) => {
+      this.#error = networkError(error);
+    });
+    socket.on('close', () => this.onClose(this.#error));
+    // Reading starts in the next turn, when the owner has set its callbacks.
+    setImmediate(() => this.#startReading(reader));
+  }
+
+  get bufferedBytes(): number {
+    return this.#chunkBytes + this.#socket.writableLength;
+  }
+
+  /** Drops bytes that are written after `end`, `destroy` or the close. */
+  write(bytes: Uint8Array, isComplete = false): void {
+    if (bytes.length === 0 || this.#isEnding || this.#socket.destroyed) return;
+    if (isComplete && this.#chunkBytes === 0) {
+      this.send(bytes);
+      return;
+    }
+    this.#chunkBytes += bytes.length;
+    if (this.#chunks.push(bytes) === 1) this.#writes.add(this);
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+    if (this.#isReading) this.#socket.pause();
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    // A socket that is resumed without a listener loses its bytes.
+    if (this.#isReading) this.#socket.resume();
+  }
+
+  end(): void {
+    if (this.#isEnding || this.#socket.destroyed) return;
+    this.#isEnding = true;
+    this.flush();
+    this.#socket.end();
+  }
+
+  destroy(): void {
+    this.#isEnding = true;
+    this.#dropChunks();
+    this.#socket.destroy();
+  }
+
+  /** Hands the collected bytes to the socket. Returns what `send` returns. */
+  flush(): boolean {
+    const chunks = this.#chunks;
+    const socket = this.#socket;
+    let isTaken = false;
+    if (chunks.length === 0 || socket.destroyed) {
+      // There is nothing to send, or nobody to send it to.
+    } else if (chunks.length === 1) {
+      isTaken = this.send(chunks[0]!);
+    } else if (this.#chunkBytes <= SLAB_BYTES) {
+      isTaken = this.#writes.writeTogether(this, chunks);
+    } else {
+      socket.cork();
+      const last = chunks.length - 1;
+      for (let i = 0; i < last; i++) socket.write(chunks[i]!);
+      socket.write(chunks[last]!, this.#onTaken);
+      socket.uncork();
+    }
+    this.#dropChunks();
+    return isTaken;
+  }
+
+  /** True if the system has taken all bytes at once. Otherwise `onDrain` follows by itself. */
+  send(bytes: Uint8Array): boolean {
+    const isDirect = this.#descriptor !== NO_DESCRIPTOR && !this.isSending;
+    const takenBytes = isDirect ? writeAtOnce(this.#descriptor, bytes) : 0;
+    if (takenBytes === bytes.length) return true;
+    this.#socket.write(takenBytes === 0 ? bytes : bytes.subarray(takenBytes), this.#onTaken);
+    return false;
+  }
+
+  /** The stream has bytes that the system has not taken yet. */
+  get isSending(): boolean {
+    return this.#socket.writableLength > 0;
+  }
+
+  #startReading(reader: ChunkReader | undefined): void {
+    const socket = this.#socket;
+    this.#isReading = true;
+    // After `destroy` the owner hears only of the close.
+    socket.on('end', () => {
+      if (!socket.destroyed) this.onEnd();
+    });
+    const receive = (chunk: Uint8Array): void => {
+      if (!socket.destroyed) this.onData(chunk);
+    };
+    if (reader !== undefined) reader.onChunk = receive;
+    socket.on('data', receive);
+    // Otherwise the first `resume` does this a tick later, which undoes a `pause` in between.
+    socket.read(0);
+    // Whoever looked at the first bytes may have left it paused.
+    if (this.#isPaused) socket.pause();
+    else socket.resume();
+  }
+
+  readonly #onTaken = (): void => {
+    if (!this.#socket.destroyed && this.bufferedBytes === 0) this.onDrain();
+  };
+
+  #dropChunks(): void {
+    // Setting `length` would call into V8's runtime.
+    while (this.#chunks.pop() !== undefined);
+    this.#chunkBytes = 0;
+  }
+}

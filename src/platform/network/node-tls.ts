@@ -1,0 +1,167 @@
+import { CairnError } from '../../base/errors.js';
+import type { LogFields, Logger } from '../../base/logger.js';
+import type { Clock } from '../../ports/clock.js';
+import { Certificates } from './certificates.js';
+import type { NodeNetworkOptions } from './node-network.js';
+import type { NetworkTls } from './secure-sockets.js';
+
+/** The members of `Config` that concern TLS. */
+export interface NodeTlsOptions {
+  readonly nodeId: string;
+  readonly tlsCert: string;
+  readonly tlsKey: string;
+  readonly tlsCa: string;
+  readonly tlsServerCert: string;
+  readonly tlsServerKey: string;
+  readonly peerTls: 'off' | 'optional' | 'required';
+  readonly cluster: readonly unknown[];
+  readonly join: readonly unknown[];
+}
+
+/** Logs a warning, but not each time that the same `subject` comes again. */
+export interface RareWarnings {
+  warn(subject: string, fields: LogFields, message: string): void;
+}
+
+const RENEW_AGAIN_MS = 1000;
+
+/**
+ * Which certificate each port of a node shows. Nodes know each other by certificates that name
+ * them, and a public authority signs no such name. So a cluster may have a second certificate for
+ * its clients. A node alone needs only that one, and then turns everybody away at its peer port.
+ * The same rules hold at the start and for renewed files.
+ */
+export class NodeTls {
+  /** The HTTP, management and client ports show these certificates. */
+  readonly forClients: Certificates;
+  readonly #own: Certificates;
+  readonly #options: NodeTlsOptions;
+  readonly #logger: Logger;
+  readonly #clock: Clock;
+  #hasOthers: () => boolean;
+
+  /** Throws CairnError 'configuration' if the files don't fit this node. */
+  constructor(options: NodeTlsOptions, logger: Logger, clock: Clock) {
+    const { tlsCert, tlsKey, tlsCa: caFile, tlsServerCert, tlsServerKey, cluster, join } = options;
+    this.#options = options;
+    this.#logger = logger;
+    this.#clock = clock;
+    this.#hasOthers = () => cluster.length > 1 || join.length > 0;
+    this.#own = new Certificates(
+      { certFile: tlsCert, keyFile: tlsKey, caFile },
+      { mustFit: (nodes) => this.#mustFit(nodes) },
+    );
+    const second = { certFile: tlsServerCert, keyFile: tlsServerKey, caFile };
+    this.forClients = tlsServerCert === '' ? this.#own : new Certificates(second, { flagStart: 'tls-server' });
+  }
+
+  /**
+   * The data directory knows of other nodes also when the options name none. Throws as the
+   * constructor does.
+   */
+  followMembers(hasOthers: () => boolean): void {
+    this.#hasOthers = hasOthers;
+    this.#mustFit(this.#own.nodes);
+  }
+
+  /** When the first of the node's certificates expires. */
+  get expiresAtMs(): number {
+    return Math.min(this.#own.expiresAtMs, this.forClients.expiresAtMs);
+  }
+
+  /** Nodes show each other their certificates. */
+  ofPeerPort(complaints: RareWarnings): Pick<NodeNetworkOptions, 'tls'> {
+    const { peerTls } = this.#options;
+    if (peerTls === 'off') return {};
+    const tls: NetworkTls = {
+      credentials: () => this.#own.credentials,
+      isMutual: true,
+      isOptional: peerTls === 'optional',
+      onRefused: (address, reason) =>
+        complaints.warn(`tls ${address} ${reason}`, { address, reason }, 'no TLS connection with a peer'),
+      isClosed: () => !this.#canHavePeers(this.#own.nodes),
+      onTurnedAway: (address) =>
+        complaints.warn(
+          'alone',
+          { address, reason: this.#needs(this.#own.nodes) },
+          'another node can not join this one',
+        ),
+    };
+    return { tls };
+  }
+
+  /** Clients may show a certificate instead of a token. */
+  ofClientPort(): Pick<NodeNetworkOptions, 'tls'> {
+    const asksForUser = this.#options.tlsCa !== '';
+    return { tls: { credentials: () => this.forClients.credentials, isMutual: false, asksForUser } };
+  }
+
+  /**
+   * Takes renewed files from now on. `renewHttps` gives the HTTPS ports the certificate for
+   * clients.
+   */
+  watch(renewHttps: () => Promise<void>): void {
+    this.#watch(this.forClients, renewHttps);
+    if (this.#own !== this.forClients) this.#watch(this.#own, () => Promise.resolve());
+  }
+
+  close(): void {
+    this.#own.close();
+    this.forClients.close();
+  }
+
+  #watch(certificates: Certificates, use: () => Promise<void>): void {
+    const logger = this.#logger;
+    const file = certificates.files.certFile;
+    const expiry = (): { file: string; expiresAt: string } => ({
+      file,
+      expiresAt: new Date(certificates.expiresAtMs).toISOString(),
+    });
+    const renew = (): void => {
+      use().then(
+        () => logger.info(expiry(), 'a new certificate is in use'),
+        (error: unknown) => {
+          logger.error({ err: error }, 'an HTTPS port could not be opened with the new certificate; trying again');
+          this.#clock.setTimer(RENEW_AGAIN_MS, renew);
+        },
+      );
+    };
+    certificates.watch({
+      onChanged: renew,
+      onProblem: ({ message }) =>
+        logger.error({ file, reason: message }, "the certificate has changed and can't be used: the old one stays"),
+      onExpiring: () => {
+        const remedy =
+          certificates.nodes.length > 0 ? '`cairn cert renew` makes a new one' : 'get a new one from its authority';
+        logger.warn(expiry(), `the certificate of this node expires soon; ${remedy}`);
+      },
+    });
+  }
+
+  #canHavePeers(nodes: readonly string[]): boolean {
+    return this.#options.tlsCa !== '' && nodes.includes(this.#options.nodeId);
+  }
+
+  /** `nodes`: whom the certificate of `--tls-cert` names. */
+  #mustFit(nodes: readonly string[]): void {
+    const { nodeId, peerTls } = this.#options;
+    if (peerTls === 'off' || this.#canHavePeers(nodes)) return;
+    if (nodes.length > 0 && !nodes.includes(nodeId)) {
+      const found = `found one for ${nodes.join(', ')}; \`cairn cert node ${nodeId}\` makes one`;
+      throw new CairnError('configuration', `--tls-cert: expected a certificate for node ${nodeId}, ${found}`);
+    }
+    if (this.#hasOthers()) throw new CairnError('configuration', this.#needs(nodes));
+  }
+
+  /** What a node alone lacks for a cluster. */
+  #needs(nodes: readonly string[]): string {
+    const { nodeId } = this.#options;
+    if (nodes.includes(nodeId))
+      return '--tls-cert: in a cluster, expected --tls-ca too, by which nodes know each other, found none';
+    return (
+      `--tls-cert: in a cluster, expected a certificate for node ${nodeId}, found one for no node. ` +
+      `Make one with \`cairn cert ca\` and \`cairn cert node ${nodeId}\`, and start the node with it as --tls-cert, --tls-key and --tls-ca. ` +
+      'Clients go on seeing the other certificate if you give it as --tls-server-cert and --tls-server-key'
+    );
+  }
+}

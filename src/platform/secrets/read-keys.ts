@@ -1,0 +1,157 @@
+/**
+ * Reads the keys for encryption at rest from a file, a pipe or a command. Nothing here writes, and
+ * no error or warning has a key. Errors have the code `configuration`.
+ */
+import { createReadStream, fstatSync, readdirSync, realpathSync, statSync, type BigIntStats } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import { parseKeys, type KeyList } from '../../encoding/codec/encryption-keys.js';
+import { runKeyCommand } from './key-command.js';
+import { decodeAsciiFormat, NotTextError } from '../disk/user-text.js';
+
+export const MAX_KEY_TEXT_BYTES = 64 * 1024;
+export const KEY_COMMAND_TIMEOUT_MS = 30_000;
+
+/** An empty text counts as absent. */
+export interface KeySource {
+  readonly file?: string | undefined;
+  readonly command?: string | undefined;
+}
+
+/** How errors name the two options. */
+export type KeyFlags = Readonly<Record<keyof KeySource, string>>;
+
+export interface NodeKeyOptions {
+  readonly encryptionKeyFile: string;
+  readonly encryptionKeyCommand: string;
+  readonly dataDir: string;
+}
+
+type Warn = (text: string) => void;
+
+const NODE_FLAGS: KeyFlags = { file: '--encryption-key-file', command: '--encryption-key-command' };
+/** Also a key that lacks a few characters, but not a file with the name cairn-key-2027. */
+const KEY_IN_PATH = /cairn-key-[\w-]{32}/;
+const OTHERS_MAY_READ = 0o004;
+const READ_PROBLEMS: Readonly<Record<string, string>> = {
+  ENOENT: 'no such file',
+  EISDIR: 'a directory',
+  EACCES: 'one that this user may not read; give the file to this user with chown',
+};
+
+/** The keys of a node. Undefined if neither option is given. */
+export async function readNodeKeys(options: NodeKeyOptions, warn: Warn): Promise<KeyList | undefined> {
+  const { encryptionKeyFile: file, encryptionKeyCommand: command, dataDir } = options;
+  if (file !== '' && isInside(file, dataDir)) {
+    const problem = `expected a file outside the data directory ${dataDir}, found one inside`;
+    throw refusal(
+      NODE_FLAGS.file,
+      `${problem}: whoever has a copy of the data would have its keys. Move the file, and give its new path`,
+    );
+  }
+  return await readKeys({ file, command }, NODE_FLAGS, warn);
+}
+
+/** Undefined if `source` names neither a file nor a command. */
+export async function readKeys(
+  { file, command }: KeySource,
+  flags: KeyFlags,
+  warn: Warn,
+): Promise<KeyList | undefined> {
+  if (file && command) throw refusal(`${flags.file} and ${flags.command}`, 'expected one of them, found both');
+  if (file) return await readKeyFile(file, flags.file, warn);
+  if (!command) return undefined;
+  const limits = { timeoutMs: KEY_COMMAND_TIMEOUT_MS, maxBytes: MAX_KEY_TEXT_BYTES };
+  return keysOf(await runKeyCommand(command, flags.command, limits), `the output of ${flags.command}`);
+}
+
+export async function readKeyFile(path: string, flag: string, warn: Warn): Promise<KeyList> {
+  if (KEY_IN_PATH.test(path))
+    throw refusal(flag, 'expected the path of a file, found a key; write the key into a file');
+  const source = `${flag} ${path}`;
+  const { bytes, isPublic } = await readLimited(path).catch((error: NodeJS.ErrnoException) => {
+    throw refusal(source, `expected a file with keys, found ${READ_PROBLEMS[error.code ?? ''] ?? error.message}`);
+  });
+  if (bytes === null) throw refusal(source, `expected at most ${MAX_KEY_TEXT_BYTES} bytes, found more`);
+  const list = keysOf(bytes, source);
+  if (isPublic && list.keys.length > 0)
+    warn(`${source}: all users may read this file; give it to this user with chown, and restrict it with chmod 600`);
+  return list;
+}
+
+/** `bytes` is null if the file is too long. A pipe has no size, so its bytes are counted. */
+async function readLimited(path: string): Promise<{ bytes: Buffer | null; isPublic: boolean }> {
+  // Opening an inherited descriptor by its path fails for a socket, and for a pipe of another user.
+  const named = path === '/dev/stdin' ? '0' : /^\/dev\/fd\/(\d+)$/.exec(path)?.[1];
+  const fd = named === undefined ? undefined : Number(named);
+  const stats = fd === undefined ? statSync(path) : fstatSync(fd);
+  const isPublic = stats.isFile() && (stats.mode & OTHERS_MAY_READ) !== 0;
+  const stream = fd === 0 ? process.stdin : createReadStream(path, { fd, autoClose: fd === undefined });
+  let bytes = Buffer.alloc(0);
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    bytes = Buffer.concat([bytes, chunk]);
+    if (bytes.length > MAX_KEY_TEXT_BYTES) return { bytes: null, isPublic };
+  }
+  return { bytes, isPublic };
+}
+
+function keysOf(bytes: Buffer, source: string): KeyList {
+  try {
+    return parseKeys(decodeAsciiFormat(bytes, source), source);
+  } catch (error) {
+    throw error instanceof NotTextError ? new CairnError('configuration', error.message) : error;
+  }
+}
+
+/**
+ * Whether the file, or a link that names it, is below the directory. Inodes are compared, because
+ * links, bind mounts and the case of letters give one directory several paths.
+ */
+function isInside(file: string, directory: string): boolean {
+  const [top, own] = [statOf(directory), statOf(file)];
+  if (top === null || own === null) return false;
+  const absolute = resolve(file);
+  const paths = [absolute, realPathOf(file), join(realPathOf(dirname(absolute)), basename(absolute))];
+  if (paths.flatMap(parentsOf).some((parent) => isSame(statOf(parent), top))) return true;
+  const mayHaveHardLink = own.isFile() && own.nlink > 1n && own.dev === top.dev;
+  return mayHaveHardLink && holds(directory, own);
+}
+
+function holds(directory: string, file: BigIntStats): boolean {
+  const entries = unlessFailing(() => readdirSync(directory, { withFileTypes: true })) ?? [];
+  return entries.some((entry) => {
+    const path = join(directory, entry.name);
+    return entry.isDirectory() ? holds(path, file) : entry.isFile() && isSame(statOf(path), file);
+  });
+}
+
+function parentsOf(path: string): string[] {
+  const parent = dirname(path);
+  return parent === path ? [] : [parent, ...parentsOf(parent)];
+}
+
+function isSame(a: BigIntStats | null, b: BigIntStats): boolean {
+  return a?.dev === b.dev && a.ino === b.ino;
+}
+
+function statOf(path: string): BigIntStats | null {
+  return unlessFailing(() => statSync(path, { bigint: true }));
+}
+
+/** A pipe has no real path. */
+function realPathOf(path: string): string {
+  return unlessFailing(() => realpathSync.native(path)) ?? resolve(path);
+}
+
+/** Reading the file, or opening the data directory, reports such a failure with its cause. */
+function unlessFailing<T>(look: () => T): T | null {
+  try {
+    return look();
+  } catch {
+    return null;
+  }
+}
+
+function refusal(source: string, problem: string): CairnError {
+  return new CairnError('configuration', `${source}: ${problem}`);
+}

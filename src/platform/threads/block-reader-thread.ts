@@ -1,0 +1,53 @@
+import { Worker } from 'node:worker_threads';
+import { assert } from '../../base/assert.js';
+import { WORD_REQUESTS, WORD_STOP } from '../../storage/engine/block-reader/shared-slots.js';
+import type { BlockReaderJob, BlockReaderThread } from '../../ports/block-reader-thread.js';
+import { SMALL_HEAP } from './worker-heap.js';
+
+const ENTRY = new URL('../../../bundle/workers/block-reader.js', import.meta.url);
+
+/** The block reader as a worker thread; see workers/block-reader.ts. */
+export class NodeBlockReaderThread implements BlockReaderThread {
+  onProgress: () => void = () => undefined;
+  onEnd: () => void = () => undefined;
+  #words = new Int32Array(new SharedArrayBuffer(0));
+  #worker: Worker | null = null;
+  #exited: Promise<void> = Promise.resolve();
+
+  start(job: BlockReaderJob): void {
+    assert(this.#worker === null, 'a block reader is started once');
+    this.#words = new Int32Array(job.slots);
+    const worker = new Worker(ENTRY, { workerData: job, name: 'cairn-block-reader', resourceLimits: SMALL_HEAP });
+    this.#worker = worker;
+    worker.on('message', () => this.onProgress());
+    // The `exit` event follows. The main thread then reads blocks through `Disk`.
+    worker.on('error', () => undefined);
+    this.#exited = new Promise((resolve) => {
+      worker.on('exit', () => {
+        this.onEnd();
+        resolve();
+      });
+    });
+    // If the node's start fails later, nobody stops this thread, and it must not keep the process
+    // alive. `unref` comes last, because adding a listener would undo it.
+    worker.unref();
+  }
+
+  wake(): void {
+    Atomics.notify(this.#words, WORD_REQUESTS);
+  }
+
+  hold(needed: boolean): void {
+    if (needed) this.#worker?.ref();
+    else this.#worker?.unref();
+  }
+
+  async stop(): Promise<void> {
+    if (this.#worker === null) return;
+    Atomics.store(this.#words, WORD_STOP, 1);
+    // `terminate` also ends a thread that sleeps. The thread has no state to lose.
+    this.#worker.ref();
+    await this.#worker.terminate();
+    await this.#exited;
+  }
+}

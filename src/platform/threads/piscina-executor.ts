@@ -1,0 +1,175 @@
+import { createRequire } from 'node:module';
+import { getPriority } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Worker } from 'node:worker_threads';
+import type { Piscina } from 'piscina';
+import { CairnError } from '../../base/errors.js';
+import type { Executor, JobMap, JobPriority } from '../../ports/executor.js';
+import { failureToError, type JobAnswer } from './job-errors.js';
+import { SMALL_HEAP } from './worker-heap.js';
+
+export interface PiscinaExecutorOptions {
+  /**
+   * The module of the workers. It exports a function for each job; its `workerData` is
+   * PoolWorkerData.
+   */
+  readonly workerUrl: URL;
+  /** Threads for background jobs, at least 1. Urgent jobs have one. */
+  readonly backgroundThreads: number;
+  /** Default: as many as for background jobs. */
+  readonly scanThreads?: number;
+  /**
+   * For a node that must be small: a pool starts with its first job, and ends when it has had none
+   * for this long. That job waits for the start of a thread. Default: the pools stay.
+   */
+  readonly idleMs?: number;
+}
+
+interface Pool {
+  readonly piscina: Piscina;
+  /** Those that run or wait. */
+  jobs: number;
+  idleTimer: NodeJS.Timeout | undefined;
+}
+
+export interface PoolWorkerData {
+  readonly niceness: number;
+}
+
+/**
+ * The niceness of background jobs. Measured with all cores busy, compactions back to back and PUTs
+ * at half the maximum rate: PUT p99 was 8 s with workers at normal priority, 0.35 to 2.4 s at this
+ * one. Flushes have a thread at normal priority, because writes wait for them.
+ */
+const BACKGROUND_NICENESS = 10;
+/**
+ * Scans are this much nicer than the process. A client waits for them, so on a busy core they get a
+ * fifth of the time, and requests keep the rest.
+ */
+const SCAN_NICENESS_STEP = 6;
+const MAX_NICENESS = 19;
+/** How long `loaded` waits for the threads. */
+const MAX_LOADING_MS = 10_000;
+
+/**
+ * Runs jobs on Piscina pools, one for each priority. Their threads live until `close`, unless
+ * `idleMs` is given. Those for scans start with the first long scan, as many nodes never get one.
+ */
+export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
+  /**
+   * Resolves when every thread so far has loaded its modules. Ending a thread earlier crashes the
+   * whole process (Node 20: "IsGraphAsync must be used on an instantiated module"). The same happens
+   * when the process itself exits earlier, for example because its start is refused.
+   */
+  loaded: Promise<void> = Promise.resolve();
+  readonly #options: PiscinaExecutorOptions;
+  readonly #pools = new Map<JobPriority, Pool>();
+  /** Resolves when the pools that were ended so far are gone. */
+  #ended: Promise<unknown> = Promise.resolve();
+  #closed = false;
+
+  constructor(options: PiscinaExecutorOptions) {
+    this.#options = options;
+    if (options.idleMs !== undefined) return;
+    this.#start('urgent');
+    this.#start('background');
+  }
+
+  async run<Name extends keyof Jobs & string>(
+    name: Name,
+    input: Jobs[Name]['input'],
+    priority: JobPriority,
+  ): Promise<Jobs[Name]['output']> {
+    if (this.#closed) throw new CairnError('unavailable', `job ${name}: the executor is closed`);
+    let answer: JobAnswer;
+    try {
+      answer = await this.#runOn(priority, name, input);
+    } catch (cause) {
+      // Jobs return their own errors, so this one is the pool's: the worker died, or the pool is
+      // closing.
+      const why = cause instanceof Error ? cause.message : String(cause);
+      throw new CairnError('unavailable', `job ${name}: its worker died (${why})`, { cause });
+    }
+    if (!answer.ok) throw failureToError(answer.failure);
+    return answer.output;
+  }
+
+  /** Running jobs finish; waiting jobs are rejected. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    for (const [priority, pool] of this.#pools) this.#end(priority, pool);
+    await this.#ended;
+  }
+
+  async #runOn(priority: JobPriority, name: string, input: unknown): Promise<JobAnswer> {
+    const { idleMs } = this.#options;
+    const pool = this.#pools.get(priority) ?? this.#start(priority);
+    clearTimeout(pool.idleTimer);
+    pool.jobs++;
+    try {
+      return (await pool.piscina.run({ input }, { name })) as JobAnswer;
+    } finally {
+      if (--pool.jobs === 0 && idleMs !== undefined) {
+        pool.idleTimer = setTimeout(() => this.#end(priority, pool), idleMs).unref();
+      }
+    }
+  }
+
+  /** The next job of this priority starts a new pool. */
+  #end(priority: JobPriority, pool: Pool): void {
+    if (this.#pools.get(priority) !== pool) return;
+    this.#pools.delete(priority);
+    clearTimeout(pool.idleTimer);
+    const closed = this.loaded.then(() => pool.piscina.close({ force: true }));
+    this.#ended = Promise.all([this.#ended, closed]).then(() => undefined);
+  }
+
+  #start(priority: JobPriority): Pool {
+    const { workerUrl, backgroundThreads, scanThreads = backgroundThreads, idleMs } = this.#options;
+    const scan = Math.min(MAX_NICENESS, getPriority() + SCAN_NICENESS_STEP);
+    const niceness = { urgent: 0, background: BACKGROUND_NICENESS, scan }[priority];
+    const threads = { urgent: 1, background: backgroundThreads, scan: scanThreads }[priority];
+    const piscina = newPool(workerUrl, threads, niceness);
+    const pool: Pool = { piscina, jobs: 0, idleTimer: undefined };
+    // A busy node may have no descriptor or memory for a thread. Its scans go on without one.
+    if (priority === 'scan') piscina.on('error', () => undefined);
+    // Other jobs are rejected then, and their next attempt starts a new pool.
+    else if (idleMs !== undefined) piscina.on('error', () => this.#end(priority, pool));
+    this.#pools.set(priority, pool);
+    const late = sleep(MAX_LOADING_MS, undefined, { ref: false });
+    const loading = Promise.race([Promise.all(piscina.threads.map(whenLoaded)), late]);
+    this.loaded = Promise.all([this.loaded, loading]).then(() => undefined);
+    return pool;
+  }
+}
+
+/**
+ * Resolves with the thread's first message, which says that it accepts tasks. Piscina's event
+ * `workerCreate` comes too early.
+ */
+function whenLoaded(thread: Worker): Promise<void> {
+  return new Promise((resolve) => {
+    thread.once('message', () => resolve());
+    thread.once('exit', () => resolve());
+  });
+}
+
+function newPool(workerUrl: URL, threads: number, niceness: number): Piscina {
+  const workerData: PoolWorkerData = { niceness };
+  // A node that never starts a pool does not load the library.
+  const library = createRequire(import.meta.url)('piscina') as typeof import('piscina');
+  return new library.Piscina({
+    filename: workerUrl.href,
+    minThreads: threads,
+    maxThreads: threads,
+    idleTimeout: Infinity,
+    concurrentTasksPerWorker: 1,
+    // Otherwise a task that found every worker busy goes to the end of the queue.
+    stricterFIFO: true,
+    workerData,
+    // Otherwise a worker waits for its next task outside of its event loop. Node frees the memory
+    // of LZ4's blocks only in the event loop: 330 MB were never freed after 8 million writes.
+    atomics: 'disabled',
+    resourceLimits: SMALL_HEAP,
+  });
+}

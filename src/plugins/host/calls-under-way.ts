@@ -1,0 +1,120 @@
+// The calls that a plugin's process has not answered yet. Each ends exactly once: by its answer, by
+// its deadline, by its caller's leaving, or by the end of the process. None is ever sent again
+// (rule plugins-cost-only-their-calls).
+
+import type { CallDone, PluginCall } from '../../server/api/operations/plugins.js';
+import { statusOfProblem } from '../../server/api/http/response/plugin-problem.js';
+import { CairnError } from '../../base/errors.js';
+import type { AnswerMessage } from '../../base/plugin-messages.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import { CALL_OUTCOMES, type CallOutcome, type PluginProcess } from '../../ports/plugins.js';
+
+export const MAX_PLUGIN_CALLS = 256;
+export const MAX_PLUGIN_CALL_BYTES = 64 << 20;
+/**
+ * A call that nobody waits for still runs, and so keeps its place. It loses it after this time, or
+ * handlers that never end would close the plugin for good.
+ */
+export const ABANDONED_MS = 10_000;
+
+interface Waiting {
+  readonly bytes: number;
+  readonly deadlineMs: number;
+  readonly done: CallDone;
+}
+
+export class CallsUnderWay {
+  readonly counts = Object.fromEntries(CALL_OUTCOMES.map((outcome) => [outcome, 0])) as Record<CallOutcome, number>;
+  readonly #name: string;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  readonly #send: PluginProcess['send'];
+  /** All calls have the same time, so this is the order of their deadlines, and one timer serves them all. */
+  readonly #waiting = new Map<number, Waiting>();
+  readonly #abandoned = new Map<number, { readonly bytes: number; readonly timer: Timer }>();
+  #timer: Timer | null = null;
+  #bytes = 0;
+  #lastId = 0;
+
+  constructor(name: string, clock: Clock, timeoutMs: number, send: PluginProcess['send']) {
+    this.#name = name;
+    this.#clock = clock;
+    this.#timeoutMs = timeoutMs;
+    this.#send = send;
+  }
+
+  /** Counts and returns the refusal if there is no room for a call with a body of `bytes`. */
+  refusal(bytes: number): CairnError | null {
+    const isFull = this.#waiting.size + this.#abandoned.size >= MAX_PLUGIN_CALLS;
+    if (!isFull && this.#bytes + bytes <= MAX_PLUGIN_CALL_BYTES) return null;
+    this.counts.overloaded++;
+    const limit = isFull ? `${MAX_PLUGIN_CALLS} calls` : `${MAX_PLUGIN_CALL_BYTES >> 20} MiB of bodies`;
+    return new CairnError('overloaded', `plugin ${this.#name}: expected at most ${limit} under way, found more; retry`);
+  }
+
+  add({ method, path, query, body, bytes, user, token }: PluginCall, done: CallDone): number {
+    const id = ++this.#lastId;
+    this.#send({ type: 'call', id, method, path, query, body, user, token });
+    this.#waiting.set(id, { bytes, deadlineMs: this.#clock.monotonicMs() + this.#timeoutMs, done });
+    this.#bytes += bytes;
+    this.#timer ??= this.#clock.setTimer(this.#timeoutMs, this.#expire);
+    return id;
+  }
+
+  answer(answer: AnswerMessage): void {
+    const call = this.#waiting.get(answer.id);
+    if (call === undefined) return this.#forget(answer.id);
+    this.#waiting.delete(answer.id);
+    this.#bytes -= call.bytes;
+    this.counts['json' in answer ? 'ok' : statusOfProblem(answer.problem) < 500 ? 'refused' : 'failed']++;
+    call.done(answer);
+  }
+
+  cancel(id: number): void {
+    const call = this.#waiting.get(id);
+    if (call !== undefined) this.#abandon(id, call, 'cancelled');
+  }
+
+  /** The process has ended. */
+  loseAll(): void {
+    const lost = [...this.#waiting.values()];
+    this.#waiting.clear();
+    for (const id of this.#abandoned.keys()) this.#forget(id);
+    this.#bytes = 0;
+    this.#timer?.cancel();
+    this.#timer = null;
+    this.counts.lost += lost.length;
+    const message = `the process of plugin ${this.#name} ended during the call, which may have had its effect`;
+    for (const { done } of lost) done(new CairnError('deadline_exceeded', message));
+  }
+
+  readonly #expire = (): void => {
+    this.#timer = null;
+    const nowMs = this.#clock.monotonicMs();
+    for (const [id, call] of this.#waiting) {
+      if (call.deadlineMs > nowMs) {
+        this.#timer ??= this.#clock.setTimer(call.deadlineMs - nowMs, this.#expire);
+        return;
+      }
+      this.#abandon(id, call, 'timeout');
+      const expected = `expected an answer within ${this.#timeoutMs} ms (--request-timeout)`;
+      const message = `plugin ${this.#name}: ${expected}, found none; the call may still have its effect`;
+      call.done(new CairnError('deadline_exceeded', message));
+    }
+  };
+
+  #abandon(id: number, { bytes }: Waiting, outcome: CallOutcome): void {
+    this.counts[outcome]++;
+    this.#waiting.delete(id);
+    this.#abandoned.set(id, { bytes, timer: this.#clock.setTimer(ABANDONED_MS, () => this.#forget(id)) });
+    this.#send({ type: 'cancel', id });
+  }
+
+  #forget(id: number): void {
+    const call = this.#abandoned.get(id);
+    if (call === undefined) return;
+    call.timer.cancel();
+    this.#abandoned.delete(id);
+    this.#bytes -= call.bytes;
+  }
+}

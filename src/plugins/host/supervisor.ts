@@ -1,0 +1,211 @@
+// A plugin may throw, loop, exit or fill its heap, and the node must go on. So each plugin runs in a
+// process of its own, and a supervisor keeps that process alive: it pings it, kills it when it is
+// silent, and starts it again after pauses that grow while it keeps failing. Only a mistake in its
+// options ends a plugin for good, because the node reads the options once.
+
+import type { CallDone, PluginCall, ServedPlugin } from '../../server/api/operations/plugins.js';
+import { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
+import type { FromPlugin } from '../../base/plugin-messages.js';
+import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { CallOutcome, PluginDefinition, PluginProcess, PluginProcesses } from '../../ports/plugins.js';
+import { CallsUnderWay } from './calls-under-way.js';
+
+const PING_MS = 1000;
+/** Pings are counted, and not time: a node that was paused itself must not blame its plugins. */
+export const MAX_UNANSWERED_PINGS = 10;
+const FIRST_PAUSE_MS = 100;
+const LAST_PAUSE_MS = 30_000;
+/** After a process has run this long, the pauses begin anew. */
+const STABLE_MS = 10_000;
+const MAX_ERROR_LENGTH = 1000;
+
+export interface SupervisorOptions {
+  readonly processes: PluginProcesses;
+  readonly requestTimeoutMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class Supervisor implements ServedPlugin {
+  readonly #plugin: PluginDefinition;
+  readonly #options: SupervisorOptions;
+  readonly #calls: CallsUnderWay;
+  #state: PluginState = 'starting';
+  #process: PluginProcess | null = null;
+  #clientPort = 0;
+  #jobHold = NO_JOB_HOLD;
+  /** Stays true when the last standby is removed, because a process stops its triggers if the reports end. */
+  #reportsHold = false;
+  /** The next ping while there is a process, else the next start. */
+  #timer: Timer | null = null;
+  #unansweredPings = 0;
+  #runsSinceMs = Infinity;
+  #pauseMs = FIRST_PAUSE_MS;
+  #restarts = 0;
+  /** Why the process is about to end. It says more than the exit that follows. */
+  #cause: string | null = null;
+  #error: string | null = null;
+  #routes: readonly string[] = [];
+  #triggers: readonly TriggerJson[] = [];
+  #hasFailedPermanently = false;
+  #isStopping = false;
+  #onStopped: (() => void) | null = null;
+
+  constructor(plugin: PluginDefinition, options: SupervisorOptions) {
+    this.#plugin = plugin;
+    this.#options = options;
+    const { clock, requestTimeoutMs } = options;
+    this.#calls = new CallsUnderWay(plugin.name, clock, requestTimeoutMs, (message) => this.#process?.send(message));
+  }
+
+  get counts(): Readonly<Record<CallOutcome, number>> {
+    return this.#calls.counts;
+  }
+
+  status(): PluginJson {
+    return {
+      name: this.#plugin.name,
+      state: this.#state,
+      restarts: this.#restarts,
+      ...(this.#error !== null && { error: this.#error }),
+      routes: this.#routes,
+      triggers: this.#triggers,
+    };
+  }
+
+  start(clientPort: number, jobHold: JobHold): void {
+    this.#jobHold = jobHold;
+    this.#clientPort = clientPort;
+    this.#state = 'starting';
+    this.#unansweredPings = 0;
+    this.#process = this.#options.processes.start(this.#plugin, clientPort, {
+      onMessage: (message) => this.#receive(message),
+      onExit: (reason) => this.#exited(reason),
+    });
+    this.#reportHold();
+    this.#timer = this.#options.clock.setTimer(PING_MS, this.#ping);
+  }
+
+  refusal(bytes: number): CairnError | null {
+    if (this.#state === 'running' && !this.#isStopping) return this.#calls.refusal(bytes);
+    this.#calls.counts.unavailable++;
+    // The cause may have paths and secrets, so only an admin gets it.
+    const found = this.#isStopping ? 'stops with its node' : this.#state === 'starting' ? 'is starting' : 'has failed';
+    const message = `plugin ${this.#plugin.name} ${found}, so nothing was executed; \`cairn plugin list\` says more`;
+    return new CairnError('plugin_unavailable', message);
+  }
+
+  call(call: PluginCall, done: CallDone): number {
+    const refusal = this.refusal(call.bytes);
+    if (refusal !== null) throw refusal;
+    return this.#calls.add(call, done);
+  }
+
+  cancel(id: number): void {
+    this.#calls.cancel(id);
+  }
+
+  /** Takes no more calls. Resolves when the process has ended those under way, or was killed after `timeoutMs`. */
+  async stop(timeoutMs: number): Promise<void> {
+    this.#beginStop();
+    if (this.#process === null) return;
+    const { clock, logger } = this.#options;
+    this.#process.send({ type: 'stop' });
+    const timer = clock.setTimer(timeoutMs, () => {
+      logger.warn({ plugin: this.#plugin.name, timeoutMs }, 'a plugin has not stopped in time, and is killed');
+      this.#process?.kill();
+    });
+    await new Promise<void>((resolve) => (this.#onStopped = resolve));
+    timer.cancel();
+  }
+
+  /** Ends the process at once, and for good. */
+  close(): void {
+    this.#beginStop();
+    this.#process?.kill();
+  }
+
+  #beginStop(): void {
+    this.#isStopping = true;
+    this.#timer?.cancel();
+  }
+
+  #reportHold(): void {
+    this.#reportsHold ||= this.#jobHold.isPossible;
+    if (this.#reportsHold) this.#process?.send({ type: 'hold', reason: this.#jobHold.reason });
+  }
+
+  readonly #ping = (): void => {
+    if (this.#unansweredPings++ < MAX_UNANSWERED_PINGS) {
+      this.#reportHold();
+      this.#process?.send({ type: 'ping' });
+      this.#timer = this.#options.clock.setTimer(PING_MS, this.#ping);
+      return;
+    }
+    const seconds = (MAX_UNANSWERED_PINGS * PING_MS) / 1000;
+    this.#fail(`its process was silent for ${seconds} s, as in an endless loop, and was killed`);
+    this.#process?.kill();
+  };
+
+  #receive(message: FromPlugin): void {
+    const { clock, logger } = this.#options;
+    // A loop that logs is still a loop. An answer shows that the process is only busy.
+    if (message.type !== 'log') this.#unansweredPings = 0;
+    switch (message.type) {
+      case 'answer':
+        this.#calls.answer(message);
+        break;
+      case 'pong':
+        this.#triggers = message.triggers;
+        break;
+      case 'log':
+        logger[message.level]({ ...message.fields, plugin: this.#plugin.name }, message.message);
+        break;
+      case 'ready':
+        if (this.#cause !== null) break;
+        this.#state = 'running';
+        this.#runsSinceMs = clock.monotonicMs();
+        this.#routes = message.routes;
+        this.#triggers = message.triggers;
+        logger.info({ plugin: this.#plugin.name, routes: message.routes }, 'a plugin is running');
+        break;
+      case 'failed':
+        this.#hasFailedPermanently = message.isPermanent === true;
+        this.#fail(message.error);
+    }
+  }
+
+  #fail(cause: string): void {
+    this.#state = 'failed';
+    this.#cause ??= cause.slice(0, MAX_ERROR_LENGTH);
+    this.#error = this.#cause;
+  }
+
+  #exited(reason: string): void {
+    const { clock, logger } = this.#options;
+    this.#timer?.cancel();
+    this.#process = null;
+    this.#fail(reason);
+    this.#cause = null;
+    // Nobody knows any more how far they are.
+    this.#triggers = this.#triggers.map(({ name, revision }) => ({ name, runsHere: false, revision }));
+    this.#calls.loseAll();
+    if (this.#isStopping) return this.#onStopped?.();
+    if (this.#hasFailedPermanently) {
+      this.#error = `${this.#error}. The plugin stays stopped: correct the option, and restart the node`;
+      return logger.error({ plugin: this.#plugin.name, reason: this.#error }, 'a plugin has a wrong option');
+    }
+    if (clock.monotonicMs() - this.#runsSinceMs >= STABLE_MS) this.#pauseMs = FIRST_PAUSE_MS;
+    this.#runsSinceMs = Infinity;
+    const pauseMs = this.#pauseMs;
+    this.#pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
+    logger.error({ plugin: this.#plugin.name, reason: this.#error, pauseMs }, 'a plugin has failed, and starts again');
+    this.#timer = clock.setTimer(pauseMs, () => {
+      this.#restarts++;
+      this.start(this.#clientPort, this.#jobHold);
+    });
+  }
+}

@@ -1,0 +1,45 @@
+import type { PluginProblem } from '../../base/plugin-messages.js';
+import { found, kindOf } from '../../client/found.js';
+import { answerJson } from './answer-json.js';
+
+const CODE = /^[a-z][a-z0-9_]{0,63}$/;
+/** The node writes these members of a problem itself. */
+const OWN_MEMBERS = ['type', 'title', 'status', 'detail', 'code'];
+
+/** An expected failure of a call. The caller gets all of it as a problem. */
+export class RouteError extends Error implements PluginProblem {
+  override readonly name = 'RouteError';
+  readonly status: number;
+  readonly code: string;
+  readonly extra: Readonly<Record<string, unknown>>;
+
+  constructor(status: number, code: string, message: string, extra: Readonly<Record<string, unknown>> = {}) {
+    super(message);
+    this.status = status;
+    this.code = code;
+    this.extra = extra;
+  }
+}
+
+/** This is `plugin.error`. It throws a TypeError for a wrong argument, whose stack names the caller's line. */
+export function checkedRouteError(status: unknown, code: unknown, message: unknown, extra: unknown = {}): RouteError {
+  if (typeof status !== 'number' || !Number.isInteger(status) || status < 400 || status > 499) {
+    throw wrong('a status from 400 to 499', found(status));
+  }
+  if (typeof code !== 'string' || !CODE.test(code)) {
+    throw wrong('a code of up to 64 small letters, digits and _, such as "out_of_stock"', found(code));
+  }
+  if (typeof message !== 'string') throw wrong('a message', found(message));
+  if (typeof extra !== 'object' || extra === null || kindOf(extra) !== 'Object') {
+    throw wrong('an object with further members of the problem', found(extra));
+  }
+  const taken = OWN_MEMBERS.find((name) => Object.hasOwn(extra, name));
+  if (taken !== undefined) throw wrong(`further members other than ${OWN_MEMBERS.join(', ')}`, found(taken));
+  // The copy holds only JSON, so it can always be sent.
+  const members = JSON.parse(answerJson({ ...extra }, 'plugin.error')) as Record<string, unknown>;
+  return new RouteError(status, code, message, members);
+}
+
+function wrong(expected: string, what: string): TypeError {
+  return new TypeError(`plugin.error: expected ${expected}, found ${what}`);
+}

@@ -1,0 +1,129 @@
+// Reads the state and the changes behind a position, and gives them to the handler. It reads only
+// as fast as the handler takes them, and moves the position only behind what the handler has taken
+// (rule triggers-miss-nothing).
+//
+// A large state can take longer than the history window. If it were read at one revision, the
+// changes since then would be gone at its end, and it would begin again for ever. So it is read in
+// slices. Between two slices the handler gets the changes so far, and the next slice is read at the
+// revision that they have reached.
+
+import { keyBehind } from '../../../base/key-ranges.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { revisionToMs } from '../../../base/times.js';
+import type { Position, StatePosition } from './checkpoint.js';
+import type { TriggerContext } from './context.js';
+import { isBookkeeping } from './definition.js';
+import type { HandlerCalls, RawChange } from './handler-calls.js';
+import { PendingChanges } from './pending-changes.js';
+
+/** `hasHandled` is false if the position has only followed the time. */
+export type OnAdvance = (position: Position, hasHandled: boolean) => void;
+
+export class Delivery {
+  readonly #context: TriggerContext;
+  readonly #calls: HandlerCalls;
+  readonly #signal: AbortSignal;
+  readonly #onAdvance: OnAdvance;
+  #position: Position;
+
+  constructor(context: TriggerContext, calls: HandlerCalls, from: Position, signal: AbortSignal, onAdvance: OnAdvance) {
+    this.#context = context;
+    this.#calls = calls;
+    this.#position = from;
+    this.#signal = signal;
+    this.#onAdvance = onAdvance;
+  }
+
+  /** Ends only by an error, such as a HistoryGoneError or the reason of the signal. */
+  async run(): Promise<void> {
+    await this.#resumeState();
+    while (this.#position.state !== undefined) {
+      await this.#deliverSlice(this.#position.state);
+      if (this.#position.state === undefined || bugPlanted('trigger-state-at-one-revision')) continue;
+      await this.#deliverChanges(await presentRevision(this.#context, this.#signal));
+    }
+    await this.#deliverChanges(Infinity);
+  }
+
+  async #resumeState(): Promise<void> {
+    const { revision, state } = this.#position;
+    if (state === undefined) return;
+    if (state.reset) {
+      await this.#calls.deliver([{ type: 'reset', keyBytes: new Uint8Array(0), revision }], this.#signal);
+      this.#advance({ revision, state: { ...state, reset: false } }, true);
+    }
+    // Otherwise a trigger that moves often would read each slice at the same, ageing revision.
+    const now = await presentRevision(this.#context, this.#signal);
+    const ageMs = revisionToMs(now) - revisionToMs(revision);
+    if (ageMs > this.#context.timings.stateSliceMs) await this.#deliverChanges(now);
+  }
+
+  async #deliverSlice(state: StatePosition): Promise<void> {
+    const { cairn, clock, definition, timings } = this.#context;
+    const { revision } = this.#position;
+    const endMs = clock.monotonicMs() + timings.stateSliceMs;
+    const pending = new PendingChanges(definition.maxChanges);
+    const goOnAt = (key: Uint8Array): Position => ({
+      revision,
+      state: { ...state, from: Buffer.from(key).toString('base64') },
+    });
+    const startKey = Buffer.from(state.from, 'base64');
+    const items = cairn.rangeRaw({ prefix: definition.prefix, startKey, at: revision, signal: this.#signal });
+    // A query can't begin at a key, so the filter of the state runs here.
+    for await (const { keyBytes, ...entry } of items) {
+      if (!isBookkeeping(keyBytes) && definition.matches(entry)) {
+        pending.add({ type: 'state', keyBytes, revision: entry.revision, entry });
+      }
+      if (pending.overflows) await this.#deliver(pending.takeAllButLast(), goOnAt(keyBytes));
+      if (clock.monotonicMs() < endMs) continue;
+      await this.#deliver(pending.takeUpTo(Infinity), goOnAt(keyBehind(keyBytes)));
+      return;
+    }
+    await this.#deliver(pending.takeUpTo(Infinity), { revision });
+  }
+
+  /** Returns when the handler has had the changes up to `upTo`. */
+  async #deliverChanges(upTo: number): Promise<void> {
+    const { prefix, filter, maxChanges } = this.#context.definition;
+    const pending = new PendingChanges(maxChanges);
+    const reaching = (revision: number): Position => ({
+      ...this.#position,
+      revision: Math.max(revision, this.#position.revision),
+    });
+    const since = this.#position.revision;
+    const events = this.#context.cairn.watchRaw({ prefix, filter, since, progress: true, signal: this.#signal });
+    for await (const event of events) {
+      if (event.type === 'progress') {
+        await this.#deliver(pending.takeUpTo(event.revision), reaching(event.revision));
+        if (event.revision >= upTo) return;
+      } else if (!isBookkeeping(event.keyBytes)) {
+        pending.add(event as RawChange);
+      }
+      while (pending.overflows) {
+        const list = pending.takeWholeRevisions();
+        // A watch goes on behind a revision, so the position stays below one that has changes left.
+        const whole = pending.first!.revision - (bugPlanted('trigger-checkpoint-amid-revision') ? 0 : 1);
+        await this.#deliver(list, reaching(whole));
+      }
+    }
+  }
+
+  async #deliver(list: readonly RawChange[], behindIt: Position): Promise<void> {
+    if (bugPlanted('trigger-checkpoint-before-handler')) this.#advance(behindIt, true);
+    if (list.length > 0) await this.#calls.deliver(list, this.#signal);
+    this.#advance(behindIt, list.length > 0 || behindIt.state !== this.#position.state);
+  }
+
+  #advance(position: Position, hasHandled: boolean): void {
+    if (!hasHandled && position.revision === this.#position.revision) return;
+    this.#position = position;
+    this.#onAdvance(position, hasHandled);
+  }
+}
+
+/** A revision of now, at or below which no key of the prefix can change any more. */
+export async function presentRevision({ cairn, definition }: TriggerContext, signal: AbortSignal): Promise<number> {
+  const events = cairn.watchRaw({ prefix: definition.prefix, keysOnly: true, progress: true, signal });
+  for await (const { type, revision } of events) if (type === 'progress' && revision > 0) return revision;
+  throw new Error('a watch ended without an error');
+}

@@ -1,0 +1,133 @@
+// Calls the handler of a trigger, which is a user's code: it may throw, change its argument, or
+// never return.
+
+import { bugPlanted } from '../../../base/mutations.js';
+import type { RawFilteredWatchEvent } from '../../../client/results.js';
+import { parsedEvent } from '../../../client/watch.js';
+import type { Timer } from '../../../ports/clock.js';
+import type { Change, TriggerHandler } from '../types.js';
+import { pause, pauseAfter, type TriggerContext } from './context.js';
+import type { TriggerHold } from './hold.js';
+
+/** A change with the stored bytes. */
+export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
+  readonly type: Change['type'];
+}
+
+const MAX_ERROR_CHARACTERS = 500;
+/** After the thread was busy for so long, it is left to other work for `YIELD_MS`. */
+const BUSY_MS = 1000;
+const YIELD_MS = 50;
+const HOLD_POLL_MS = 100;
+
+export class HandlerCalls {
+  /** Why the handler has not taken its list yet. */
+  problem: string | null = null;
+  readonly #context: TriggerContext;
+  readonly #handler: TriggerHandler;
+  readonly #hold: TriggerHold | undefined;
+  #lastCallMs = 0;
+
+  constructor(context: TriggerContext, handler: TriggerHandler, hold?: TriggerHold) {
+    this.#hold = hold;
+    this.#context = context;
+    this.#handler = handler;
+  }
+
+  /**
+   * Repeats the list until the handler has taken it. Rejects with the reason of the signal, but
+   * only between calls, so that calls do not overlap.
+   */
+  async deliver(list: readonly RawChange[], signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#context;
+    try {
+      for (let failures = 1; ; failures++) {
+        await this.#yieldThread(signal);
+        const { problem } = this;
+        while (this.#hold?.reason && !signal.aborted) {
+          this.problem = this.#hold.reason;
+          await pause(clock, HOLD_POLL_MS, signal);
+        }
+        this.problem = problem;
+        signal.throwIfAborted();
+        try {
+          await this.#call(list);
+          return;
+        } catch (error) {
+          signal.throwIfAborted();
+          if (bugPlanted('trigger-failed-list-dropped')) return;
+          this.problem = `the handler failed: ${messageOf(error)}`;
+          const fields = { err: error, failures, revision: list[0]!.revision, changes: list.length };
+          log.warn(fields, 'the handler of a trigger failed, and gets the same changes again');
+        }
+        await pauseAfter(failures, this.#context, signal);
+      }
+    } finally {
+      this.problem = null;
+    }
+  }
+
+  /**
+   * Calls of handlers that compute must not follow each other directly, whether they are of one
+   * trigger or of several. Routes, the node's pings and the save of a checkpoint would starve.
+   */
+  async #yieldThread(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#context;
+    let busyMs = this.#lastCallMs;
+    do {
+      const beganMs = clock.monotonicMs();
+      if (busyMs >= BUSY_MS) await pause(clock, YIELD_MS, signal);
+      else await new Promise<void>((resolve) => clock.defer(resolve));
+      // The wait is long if another handler has computed meanwhile.
+      busyMs = clock.monotonicMs() - beganMs;
+    } while (busyMs >= BUSY_MS);
+  }
+
+  /** Nothing can end a call. One that takes too long is left behind, and its result is ignored. */
+  async #call(list: readonly RawChange[]): Promise<void> {
+    const { clock, log, stop, timings } = this.#context;
+    const beganMs = clock.monotonicMs();
+    const timers: Timer[] = [];
+    let giveUp!: (reason: unknown) => void;
+    const givenUp = new Promise<never>((_, reject) => (giveUp = reject));
+    const onStop = (): void => void timers.push(clock.setTimer(timings.stopMs, () => giveUp(stop.reason)));
+    const onLate = (): void => giveUp(new Error(`it did not return within ${timings.maxCallMs / 1000} s`));
+    const onSlow = (): void => {
+      this.problem ??= `the handler has not returned for more than ${timings.slowCallMs / 1000} s`;
+      log.warn({ revision: list[0]!.revision, changes: list.length }, 'the handler of a trigger is slow');
+      timers.push(clock.setTimer(timings.maxCallMs - timings.slowCallMs, onLate));
+    };
+    timers.push(clock.setTimer(timings.slowCallMs, onSlow));
+    stop.addEventListener('abort', onStop);
+    try {
+      // The call has no `this`, which would show this object to the handler.
+      await Promise.race([this.#handler.call(undefined, list.map(changeOf)), givenUp]);
+    } finally {
+      this.#lastCallMs = clock.monotonicMs() - beganMs;
+      stop.removeEventListener('abort', onStop);
+      for (const timer of timers) timer.cancel();
+    }
+  }
+}
+
+/** Shares nothing with `raw`, so a repeated list does not show what a failed call did to it. */
+function changeOf(raw: RawChange): Change {
+  const { value, expiresAt, ...change } = parsedEvent(raw as RawFilteredWatchEvent);
+  return {
+    ...change,
+    type: raw.type,
+    keyBytes: new Uint8Array(raw.keyBytes),
+    ...(value !== undefined && { value: value instanceof Uint8Array ? new Uint8Array(value) : value }),
+    ...(expiresAt !== undefined && { expiresAt: new Date(expiresAt) }),
+  };
+}
+
+/** A handler may throw anything, also a value that has no text. */
+export function messageOf(error: unknown): string {
+  try {
+    const text = String(error instanceof Error ? error.message : error);
+    return text.length > MAX_ERROR_CHARACTERS ? `${text.slice(0, MAX_ERROR_CHARACTERS).toWellFormed()}...` : text;
+  } catch {
+    return 'a value that is no Error';
+  }
+}

@@ -1,0 +1,277 @@
+// Some work must be done by one node for the whole cluster, such as the backup. That node may fail,
+// and not every node may be able to do the work: each has its own mounts, credentials and network.
+//
+// A *singleton job* runs on its *owner*. The owner is the leader of the meta group, unless the
+// job's setting names another node. The leader supervises the owner. If the job is failing there,
+// and another node could run it, the leader hands it over: it writes that node into the setting.
+// If a named owner is silent, the leader removes the name, and so runs the job itself. Each job has
+// its own setting, so two jobs can settle on different nodes (rule one-owner-for-a-job).
+//
+// An owner that is cut off keeps running until it hears of its successor. So a job must fence what
+// it writes. The backup does that with a lease, which the leader grants only after `requireOwner`.
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { backOffMs, succeedsWithin } from '../../ports/backoff.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { ClusterContext } from './context.js';
+import { withLeader } from './leader-rpc.js';
+import { defineSetting, type Setting, type Settings, type Versioned } from './settings.js';
+
+export interface JobSpec<Plan, Run, Status> {
+  /** Names the job in its setting and in messages. */
+  readonly name: string;
+  /** Returns what is to be done, or null for nothing. A plan with a new epoch gets a new run. */
+  wanted(): Plan | null;
+  /** Starts a run on the owner. If it throws or rejects with a CairnError, it is started again. */
+  run(plan: Plan): Run;
+  /** Rejects with the reason if this node lacks something that the plan needs. */
+  canRunHere(plan: Plan): Promise<void>;
+  /** Describes the job on its owner. `lastError` ended an earlier run of the same plan there. */
+  status(run: Run | null, lastError: string | null): Status;
+  isFailing(status: Status): boolean;
+  /** Carries a request to `handle` of the job on any node. Each job uses an RPC of its own. */
+  call(nodeId: string, request: JobRequest<Plan>, timeoutMs?: number): Promise<Status>;
+  /** While the job is failing, the leader looks for a better owner so often. */
+  readonly probeIntervalMs: number;
+  logFields?(plan: Plan): object;
+}
+
+export interface JobRun {
+  readonly done: Promise<void>;
+  stop(): void;
+}
+
+/** `progress` asks the owner for the status. `find` asks any node whether it could run the plan. */
+export type JobRequest<Plan> = { readonly kind: 'progress' } | { readonly kind: 'find'; readonly plan: Plan };
+
+interface JobOwner extends Versioned {
+  /** Null means the leader of the meta group. */
+  readonly nodeId: string | null;
+}
+
+/** This node's work on one plan, in one tenure. */
+interface Duty<Run> {
+  readonly tenure: string;
+  readonly planEpoch: number;
+  run: Run | null;
+  failures: number;
+  lastError: string | null;
+  restartMs: number;
+}
+
+const TICK_MS = 1000;
+const CALL_TIMEOUT_MS = 3000;
+/** A named owner that has not answered for so long loses the job. */
+const MAX_SILENCE_MS = 2000;
+/** The first and the longest pause before a failed run is started again. */
+const RESTART_PAUSES_MS = [2000, 30_000] as const;
+
+/** Opens a job. Every node must open and start it. */
+export async function singletonJob<Plan extends Versioned, Run extends JobRun, Status>(
+  context: ClusterContext,
+  settings: Settings,
+  spec: JobSpec<Plan, Run, Status>,
+): Promise<SingletonJob<Plan, Run, Status>> {
+  const definition = defineSetting<JobOwner>({
+    name: `job-owner/${spec.name}`,
+    expected: 'the owner of a job',
+    isValid: ({ nodeId }) => nodeId === null || typeof nodeId === 'string',
+    feature: 'job-owners',
+    backup: false,
+  });
+  return new SingletonJob(context, await settings.open(definition), spec);
+}
+
+export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
+  readonly #context: ClusterContext;
+  readonly #owner: Setting<JobOwner>;
+  readonly #spec: JobSpec<Plan, Run, Status>;
+  #duty: Duty<Run> | null = null;
+  #timers: readonly Timer[] = [];
+  /**
+   * On the leader: when it sent the first of the calls that the named owner has not answered. The
+   * silence counts only in its term, because the owner may have answered another leader since then.
+   */
+  #silence: { readonly term: number; readonly sinceMs: number } | null = null;
+  #nextProbeMs = -Infinity;
+
+  constructor(context: ClusterContext, owner: Setting<JobOwner>, spec: JobSpec<Plan, Run, Status>) {
+    this.#context = context;
+    this.#owner = owner;
+    this.#spec = spec;
+  }
+
+  start(): void {
+    this.reconcile();
+    this.#timers = [
+      every(this.#context.clock, TICK_MS, () => this.reconcile()),
+      everyOnMetaLeader(this.#context, TICK_MS, () => this.#supervise()),
+    ];
+  }
+
+  close(): void {
+    for (const timer of this.#timers) timer.cancel();
+    this.#duty?.run?.stop();
+  }
+
+  /** The node that the setting names. Null means the leader of the meta group. */
+  get namedOwner(): string | null {
+    return this.#owner.current?.nodeId ?? null;
+  }
+
+  /** This node's work on the current plan. For up to a tick, `#duty` is still that of the last. */
+  get duty(): Readonly<Duty<Run>> | null {
+    return this.#duty?.planEpoch === this.#spec.wanted()?.epoch ? this.#duty : null;
+  }
+
+  /** Asks the owner, from any node. It retries until the request timeout. */
+  status(): Promise<Status> {
+    const ask = (leader: string): Promise<Status> => this.#spec.call(this.namedOwner ?? leader, { kind: 'progress' });
+    return withLeader(this.#context, this.#context.host.meta, ask);
+  }
+
+  /** Resolves with the status for `progress`, and with null for `find`. */
+  async handle(request: JobRequest<Plan>): Promise<Status | null> {
+    if (request.kind === 'find') return this.#spec.canRunHere(request.plan).then(() => null);
+    // A named owner whose disk hangs can't read, so it stays silent and loses the job.
+    if (this.namedOwner !== null) await this.#owner.latest();
+    this.requireOwner(this.#context.nodeId);
+    return this.#spec.status(this.duty?.run ?? null, this.duty?.lastError ?? null);
+  }
+
+  /** Throws a retryable error unless this node knows that `nodeId` owns the job. */
+  requireOwner(nodeId: string): void {
+    const { host, nodeId: self } = this.#context;
+    if (this.namedOwner === null && !host.meta.isServing) throw host.notServing(host.meta);
+    const owner = this.namedOwner ?? self;
+    if (owner !== nodeId) throw new CairnError('not_ready', `the ${this.#spec.name} has moved to node ${owner}; retry`);
+  }
+
+  /** Starts and stops the run of this node. Each tick does that, and a job may for a new plan at once. */
+  reconcile(): void {
+    const { host, nodeId, clock } = this.#context;
+    const { namedOwner } = this;
+    const plan = this.#spec.wanted();
+    const isOwner = namedOwner === nodeId || (host.meta.isServing && (!namedOwner || bugPlanted('job-owner-ignored')));
+    // A tenure has one owner: an epoch of the setting names one node, and a term has one leader.
+    const tenure = `${this.#owner.current?.epoch ?? 0}/${namedOwner === null ? host.meta.raft.term : ''}`;
+    if (!isOwner || this.duty?.tenure !== tenure) {
+      this.#duty?.run?.stop();
+      this.#duty = null;
+    }
+    if (!isOwner || plan === null) return;
+    this.#duty ??= { tenure, planEpoch: plan.epoch, run: null, failures: 0, lastError: null, restartMs: -Infinity };
+    if (this.#duty.run === null && clock.monotonicMs() >= this.#duty.restartMs) void this.#run(this.#duty, plan);
+  }
+
+  async #run(duty: Duty<Run>, plan: Plan): Promise<void> {
+    const { clock, random, logger } = this.#context;
+    try {
+      duty.run = this.#spec.run(plan);
+      await duty.run.done;
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      if (duty !== this.#duty) return;
+      duty.run = null;
+      duty.lastError = error.message;
+      duty.restartMs = clock.monotonicMs() + backOffMs(random, ...RESTART_PAUSES_MS, ++duty.failures);
+      logger.error({ reason: error.message, ...this.#spec.logFields?.(plan) }, `the ${this.#spec.name} can not go on`);
+    }
+  }
+
+  /** Runs on the leader of the meta group, which alone changes the owner. */
+  async #supervise(): Promise<void> {
+    const { host, nodeId, clock, logger } = this.#context;
+    const { namedOwner } = this;
+    const { term } = host.meta.raft;
+    const epoch = this.#owner.current?.epoch ?? 0;
+    const plan = this.#spec.wanted();
+    if (plan === null) return namedOwner === null ? undefined : this.#assign(epoch, null);
+    const askedMs = clock.monotonicMs();
+    let status: Status;
+    try {
+      status = await this.#spec.call(namedOwner ?? nodeId, { kind: 'progress' }, CALL_TIMEOUT_MS);
+    } catch (error) {
+      if (!(error instanceof CairnError) || namedOwner === null || bugPlanted('job-dead-owner-kept')) throw error;
+      if (this.#silence?.term !== term) this.#silence = { term, sinceMs: askedMs };
+      if (term !== host.meta.raft.term || clock.monotonicMs() - this.#silence.sinceMs < MAX_SILENCE_MS) return;
+      await this.#assign(epoch, null);
+      const text = `the node that runs the ${this.#spec.name} does not answer, so this one takes over`;
+      return logger.warn({ peer: namedOwner, reason: error.message }, text);
+    }
+    this.#silence = null;
+    if (!this.#spec.isFailing(status) || askedMs < this.#nextProbeMs) return;
+    await this.#handOver(namedOwner ?? nodeId, epoch, plan).finally(() => {
+      this.#nextProbeMs = clock.monotonicMs() + this.#spec.probeIntervalMs;
+    });
+  }
+
+  /** Moves the job to a node that can run it, if its owner can't. */
+  async #handOver(owner: string, epoch: number, plan: Plan): Promise<void> {
+    const { host, features, clock, random, logger } = this.#context;
+    // Below cluster version 6 every job runs on the leader, so the leadership has to move.
+    const movesLeader = !features.has('job-owners') || bugPlanted('job-moves-leader');
+    const { configuration } = host.meta.raft;
+    const others = configuration.members
+      .filter(({ id, nodeId }) => nodeId !== owner && (!movesLeader || configuration.isVoter(id)))
+      .map(({ nodeId }) => nodeId);
+    const canRun = (nodeId: string): Promise<boolean> =>
+      succeedsWithin(clock, this.#spec.call(nodeId, { kind: 'find', plan }, CALL_TIMEOUT_MS), CALL_TIMEOUT_MS);
+    if (others.length === 0 || (await canRun(owner))) return;
+    const answers = await Promise.all(others.map(canRun));
+    const able = others.filter((_, i) => answers[i]);
+    // What was missing may just have come back for all nodes.
+    if (able.length === 0 || (await canRun(owner)) || !host.meta.isServing) return;
+    // A fixed choice could hit the same node again and again, one that is able but soon silent.
+    const peer = able[random.uint32() % able.length]!;
+    if (movesLeader) host.leadership.give(host.meta, peer);
+    else await this.#assign(epoch, peer);
+    const text = `node ${owner} can not run the ${this.#spec.name}, so node ${peer} takes over`;
+    logger.warn({ peer, ...this.#spec.logFields?.(plan) }, text);
+  }
+
+  /** Rejects if the setting has changed since the leader looked at the owner. */
+  async #assign(epoch: number, nodeId: string | null): Promise<void> {
+    this.#silence = null;
+    await this.#owner.compareAndSwap(epoch, () => ({ nodeId }));
+  }
+}
+
+/** Calls `work` on this node once per interval, until the timer is cancelled. */
+export function every(clock: Clock, intervalMs: number, work: () => void): Timer {
+  let timer = clock.setTimer(intervalMs, function next() {
+    timer = clock.setTimer(intervalMs, next);
+    work();
+  });
+  return { cancel: () => timer.cancel() };
+}
+
+/**
+ * Calls `work` once per interval, but not while its last call is still running. A call that rejects
+ * with a CairnError is logged, and the next one is its retry.
+ */
+export function everyWhenIdle(
+  { clock, logger }: Pick<ClusterContext, 'clock' | 'logger'>,
+  intervalMs: number,
+  work: () => Promise<unknown> | null,
+): Timer {
+  let busy: Promise<unknown> | undefined;
+  const failed = (error: unknown): void => {
+    if (!(error instanceof CairnError)) throw error;
+    logger.debug({ reason: error.message }, 'a periodic task has failed and will be repeated');
+  };
+  return every(clock, intervalMs, () => {
+    busy ??= work()
+      ?.catch(failed)
+      .finally(() => (busy = undefined));
+  });
+}
+
+/** Does the work of `everyWhenIdle` only while this node leads the meta group. */
+export function everyOnMetaLeader(
+  context: Pick<ClusterContext, 'host' | 'clock' | 'logger'>,
+  intervalMs: number,
+  work: () => Promise<unknown>,
+): Timer {
+  return everyWhenIdle(context, intervalMs, () => (context.host.meta.isServing ? work() : null));
+}

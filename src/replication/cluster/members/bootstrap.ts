@@ -1,0 +1,38 @@
+// A new cluster has no leader that could say where the replicas go. So its bootstrap needs no
+// messages: each initial member computes the same first Raft configurations from the list in
+// `--cluster`.
+import type { Revision } from '../../../base/times.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import { groupIds } from '../../groups/group-ids.js';
+import type { NodeIdentity } from './node-identity.js';
+import { placePartitions } from './ring.js';
+
+/**
+ * By group id: the nodes that hold the group when the cluster begins. The meta group is on all
+ * initial members, a partition on those that the ring gives it. All initial members compute the
+ * same, so their first configurations agree. For a node that joined later the lists are empty.
+ *
+ * Each start computes this again, so the result must never change, and knows no zones. A new
+ * cluster with zones moves its replicas after it has begun.
+ */
+export function initialReplicas(
+  identity: Pick<NodeIdentity, 'members' | 'partitions' | 'replicationFactor'>,
+): readonly (readonly string[])[] {
+  const { members, partitions, replicationFactor } = identity;
+  if (members.length === 0) return groupIds(partitions).map(() => members);
+  const ring = members.map((nodeId) => ({ nodeId, weight: 1 }));
+  const places = placePartitions(ring, partitions, replicationFactor);
+  return [members, ...places.map(({ replicas }) => members.filter((nodeId) => replicas.includes(nodeId)))];
+}
+
+/**
+ * A revision below all that a new store gives, for an initial member whose data directory was made
+ * at `createdAt`. Partitions may serve before there is a cluster map, but not before their nodes
+ * have met this one. Undefined for a directory of an earlier version.
+ */
+export function storeBegin(
+  { clusterClocks }: Pick<GroupHost, 'clusterClocks'>,
+  createdAt: Revision | undefined,
+): Revision | undefined {
+  return createdAt === undefined ? undefined : Math.max(0, clusterClocks.bySlowestClock(createdAt) - 1);
+}

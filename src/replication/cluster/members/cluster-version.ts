@@ -1,0 +1,109 @@
+import { CairnError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import {
+  FEATURE_VERSIONS,
+  formatOfVersion,
+  LOWEST_VERSION,
+  type Feature,
+  type Features,
+} from '../../../base/versions.js';
+import { isOutOfSpace } from '../../../storage/engine/retry.js';
+import type { SyncDisk } from '../../../ports/disk.js';
+import { atVersion, changeIdentity, type NodeIdentity } from './node-identity.js';
+
+export interface ClusterVersionOptions {
+  readonly identity: Pick<NodeIdentity, 'nodeId' | 'format' | 'clusterVersion'>;
+  /** The highest version that this node can run. */
+  readonly highest: number;
+  readonly disk: SyncDisk;
+  readonly dataDir: string;
+  readonly logger: Logger;
+}
+
+/**
+ * The cluster version as this node knows it (base/versions.ts). It may be behind the cluster's, and
+ * is never ahead.
+ *
+ * identity.json keeps two numbers. `format` keeps older releases out of the directory, and rises
+ * first, in `prepare`. `clusterVersion` follows when the cluster map has the version. So a node
+ * that starts knows its version before it has applied the end of its log, or if its copy of the map
+ * is damaged.
+ */
+export class ClusterVersion implements Features {
+  readonly highest: number;
+  readonly #options: ClusterVersionOptions;
+  #current: number;
+  #format: number;
+
+  constructor(options: ClusterVersionOptions) {
+    this.#options = options;
+    this.highest = options.highest;
+    this.#current = options.identity.clusterVersion ?? LOWEST_VERSION;
+    this.#format = options.identity.format;
+  }
+
+  get current(): number {
+    return this.#current;
+  }
+
+  has(feature: Feature): boolean {
+    return (bugPlanted('version-features-at-once') ? this.highest : this.#current) >= FEATURE_VERSIONS[feature];
+  }
+
+  /** Why a node that can run no more than `highest` can't be in this cluster, or null. */
+  tooOldReason(nodeId: string, highest: number): string | null {
+    if (highest >= this.#current) return null;
+    const expected = `expected a release that can run cluster version ${this.#current}`;
+    return `${expected}, found that node "${nodeId}" can run ${highest} at most: start it with a newer release`;
+  }
+
+  /**
+   * Step 3 of an upgrade: durably keeps older releases out of this directory. Throws
+   * `upgrade_refused`.
+   */
+  prepare(version: number): void {
+    const { identity, logger } = this.#options;
+    if (version > this.highest) throw new CairnError('upgrade_refused', `it can run version ${this.highest} at most`);
+    const format = formatOfVersion(version);
+    if (format <= this.#format) return;
+    if (!this.#store((stored) => ({ ...stored, format }))) throw new CairnError('upgrade_refused', 'its disk is full');
+    logger.info({ format }, `older releases can't open the data directory of node ${identity.nodeId} any more`);
+  }
+
+  /** The cluster map has this version. */
+  learn(version: number): void {
+    if (version <= this.#current) return;
+    this.#current = version;
+    const format = Math.max(this.#format, formatOfVersion(version));
+    // If the disk is full, the next start learns the version from the map again.
+    this.#store((stored) => ({ ...stored, format, clusterVersion: version }));
+    this.#options.logger.info({ clusterVersion: version }, 'the cluster version has risen');
+  }
+
+  /**
+   * A new cluster begins at the lowest version of its initial members. Each initial member makes
+   * its directory at its highest version, and calls this when it first meets another one. No
+   * initial member takes part before it has met all others, so they agree before the first row is
+   * written. False if the disk is full.
+   */
+  meetInitialMember(version: number): boolean {
+    if (version >= this.#current || bugPlanted('version-founder-ignored')) return true;
+    if (!this.#store((stored) => atVersion(stored, version))) return false;
+    this.#current = version;
+    this.#options.logger.info({ clusterVersion: version }, 'the cluster begins at the version of an older node');
+    return true;
+  }
+
+  /** False if the disk is full. */
+  #store(change: (stored: NodeIdentity) => NodeIdentity): boolean {
+    const { disk, dataDir } = this.#options;
+    try {
+      this.#format = changeIdentity(disk, dataDir, change).format;
+      return true;
+    } catch (error) {
+      if (!isOutOfSpace(error)) throw error;
+      return false;
+    }
+  }
+}

@@ -1,0 +1,111 @@
+import { CairnError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../base/versions.js';
+import { Backoff } from '../../../ports/backoff.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { SyncDisk } from '../../../ports/disk.js';
+import type { Network } from '../../../ports/network.js';
+import type { Random } from '../../../ports/random.js';
+import { versionOf } from './cluster-map.js';
+import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
+import type { PeerAddress } from '../../peers/host.js';
+import { callSeed } from '../../peers/seed-call.js';
+import { MEMBERSHIP, type ClusterResponse } from './requests.js';
+
+/** How long to try, as the nodes of the cluster may be starting too. */
+const TIMEOUT_MS = 60_000;
+const ANSWER_MS = 15_000;
+const FIRST_PAUSE_MS = 100;
+const LAST_PAUSE_MS = 2_000;
+
+export interface JoinClusterOptions {
+  /** Any nodes of the cluster. */
+  readonly addresses: readonly PeerAddress[];
+  readonly nodeId: string;
+  readonly dataDir: string;
+  /** Where the others reach this node. */
+  readonly own: PeerAddress;
+  /** '' or absent for none. */
+  readonly zone?: string;
+  /** 0 if not configured. Otherwise these must equal the cluster's values. */
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  /** The highest cluster version that this node can run. */
+  readonly highestVersion?: number;
+  /** The identity in the directory, if an earlier attempt was interrupted. */
+  readonly known: NodeIdentity | null;
+  readonly disk: SyncDisk;
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/**
+ * Makes an empty data directory a member of a running cluster. It writes the incarnation to disk
+ * before it sends it, so an interrupted attempt can be repeated. Rejects with `configuration` if
+ * the cluster refuses the node, or if nobody answers for a minute.
+ */
+export async function joinCluster(options: JoinClusterOptions): Promise<void> {
+  const { nodeId, dataDir, own, known, disk, random, clock, logger } = options;
+  const unjoined = { nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' };
+  // Until it has joined, any release may go on with the directory.
+  const identity = known ?? atVersion(createIdentity(unjoined, random, clock), LOWEST_VERSION);
+  if (known === null) writeIdentity(disk, dataDir, identity);
+  const { incarnation } = identity;
+  const answer = await askUntilAnswered(options, incarnation);
+  refuseOther('partitions', options.partitions, answer.partitions);
+  refuseOther('replication-factor', options.replicationFactor, answer.replicationFactor);
+  const { clusterId, partitions, replicationFactor, map } = answer;
+  const contacts = map.nodes.map((node) => ({
+    nodeId: node.nodeId,
+    incarnation: node.incarnation,
+    host: node.host,
+    port: node.port,
+  }));
+  writeIdentity(disk, dataDir, {
+    ...atVersion(identity, versionOf(map)),
+    clusterId,
+    partitions,
+    replicationFactor,
+    contacts,
+    mapEpoch: map.epoch,
+  });
+  logger.info({ clusterId, nodes: contacts.length, address: `${own.host}:${own.port}` }, 'joined the cluster');
+}
+
+async function askUntilAnswered(
+  { addresses, nodeId, own, zone = '', network, clock, logger, highestVersion = HIGHEST_VERSION }: JoinClusterOptions,
+  incarnation: string,
+): Promise<ClusterResponse> {
+  // The node tells its client port later, when that is open.
+  const { host, port } = own;
+  const question = { kind: 'join', nodeId, incarnation, host, port, clientPort: 0 } as const;
+  const versions = { highestVersion, clusterVersion: LOWEST_VERSION };
+  const self = { nodeId, clusterId: '', incarnation, mapEpoch: 0, address: own, zone, wallClock: 0, ...versions };
+  const attempts = new Backoff(clock, TIMEOUT_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+  for (;;) {
+    const reasons: string[] = [];
+    for (const address of addresses) {
+      try {
+        const options = { network, clock, self, timeoutMs: ANSWER_MS };
+        return (await callSeed(options, address, MEMBERSHIP, question)) as ClusterResponse;
+      } catch (error) {
+        if (!(error instanceof CairnError)) throw error;
+        if (error.code === 'membership_refused') throw new CairnError('configuration', `--join: ${error.message}`);
+        reasons.push(error.message);
+      }
+    }
+    const text = reasons.join('; ');
+    if (attempts.areOver) {
+      throw new CairnError('configuration', `--join: no node of the cluster has accepted this one: ${text}`);
+    }
+    logger.info({ reason: text }, 'waiting for a node of the cluster');
+    await attempts.pause();
+  }
+}
+
+function refuseOther(flag: string, wished: number, found: number): void {
+  if (wished === 0 || wished === found) return;
+  throw new CairnError('configuration', `--${flag} ${wished}: the cluster has ${found}; leave the option out`);
+}

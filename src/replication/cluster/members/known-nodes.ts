@@ -1,0 +1,163 @@
+import type { Logger } from '../../../base/logger.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { isOutOfSpace } from '../../../storage/engine/retry.js';
+import type { SyncDisk } from '../../../ports/disk.js';
+import type { Contact, NodeIdentity } from './node-identity.js';
+import { PeerBindings } from './peer-bindings.js';
+import type { PeerIdentity } from '../../peers/handshake.js';
+import type { PeerAddress } from '../../peers/host.js';
+import type { Refusal } from '../../peers/refusal.js';
+import { nonMemberReason, versionOf, wasRemoved, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
+
+export interface KnownNodesOptions {
+  readonly identity: NodeIdentity;
+  /**
+   * Whom this node was told of when it was made. Where it knows no data directory of them, the
+   * cluster began with them.
+   */
+  readonly contacts: readonly Contact[];
+  readonly version: ClusterVersion;
+  readonly dataDir: string;
+  readonly disk: SyncDisk;
+  readonly logger: Logger;
+}
+
+/**
+ * Which nodes belong to the cluster, and their addresses. The map tells them. Until this node has
+ * one, it uses `contacts`.
+ *
+ * A node that was away has an old map. Perhaps it can get the new one only from nodes that joined
+ * since. So a peer that knows a newer map counts as a member, as only members ever get a map. A
+ * node that lost its disk knows none (rule new-directory-new-member).
+ */
+export class KnownNodes {
+  readonly #options: KnownNodesOptions;
+  #map: ClusterMap | null = null;
+  #addresses: ReadonlyMap<string, PeerAddress>;
+  /** Peers that know a newer map, by node id. */
+  readonly #newer = new Map<string, PeerIdentity>();
+  readonly #bindings: PeerBindings;
+
+  /** Reads which data directories this one has met. Throws a CorruptionError when it can't. */
+  constructor(options: KnownNodesOptions) {
+    const { disk, dataDir, identity } = options;
+    const otherInitialMembers = identity.members.filter((nodeId) => nodeId !== identity.nodeId);
+    this.#options = options;
+    this.#bindings = new PeerBindings(disk, dataDir, otherInitialMembers);
+    this.#addresses = new Map(options.contacts.map((contact) => [contact.nodeId, contact]));
+  }
+
+  get addresses(): ReadonlyMap<string, PeerAddress> {
+    return this.#addresses;
+  }
+
+  get others(): readonly string[] {
+    const { nodeId: self } = this.#options.identity;
+    return [...this.#addresses.keys()].filter((nodeId) => nodeId !== self);
+  }
+
+  /** The epoch of the newest map that names this node, or 0 if the cluster had none. */
+  get mapEpoch(): number {
+    return this.#map?.epoch ?? this.#options.identity.mapEpoch ?? 0;
+  }
+
+  /** This node has joined, and does not know yet the map that names it. */
+  get isJoining(): boolean {
+    return (this.#map?.epoch ?? 0) < (this.#options.identity.mapEpoch ?? 0);
+  }
+
+  /** The initial members that a new node has not connected to yet. */
+  get missingMembers(): readonly string[] {
+    return this.#bindings.missing;
+  }
+
+  /** The initial members, for the first cluster map. Null until all of them were met. */
+  initialMembersMet(self: NodeDescriptor): NodeDescriptor[] | null {
+    const { identity, contacts } = this.#options;
+    const met = identity.members.flatMap((nodeId) => {
+      if (nodeId === self.nodeId) return [self];
+      const contact = contacts.find((each) => each.nodeId === nodeId);
+      const incarnation = this.#bindings.incarnationOf(nodeId);
+      if (contact === undefined || incarnation === undefined) return [];
+      return [{ nodeId, incarnation, host: contact.host, port: contact.port, clientPort: 0 }];
+    });
+    return met.length === identity.members.length && met.length > 0 ? met : null;
+  }
+
+  /** The node has taken this one's connection. */
+  welcomedBy(nodeId: string): void {
+    const { logger } = this.#options;
+    try {
+      if (this.#bindings.welcomed(nodeId)) logger.info({}, 'every member has met this data directory: it takes part');
+    } catch (error) {
+      if (!isOutOfSpace(error)) throw error;
+      // True for this life of the process; the next one meets all of them again.
+      logger.warn({}, 'every member has met this data directory, but the disk is too full to write that down');
+    }
+  }
+
+  mapChanged(map: ClusterMap): void {
+    this.#map = map;
+    this.#options.version.learn(versionOf(map));
+    for (const [nodeId, { mapEpoch }] of this.#newer) if (mapEpoch <= map.epoch) this.#newer.delete(nodeId);
+    this.#collect(map.nodes);
+  }
+
+  /** Why the peer is refused, or null. */
+  admit(peer: PeerIdentity): Refusal | null {
+    if (this.#map !== null && wasRemoved(this.#map, peer)) {
+      return { code: 'removed', text: nonMemberReason(this.#map, peer)! };
+    }
+    const refusal = this.#versionRefusal(peer);
+    if (refusal !== null) return refusal;
+    const reason = this.#map === null ? this.#toldReason(peer) : nonMemberReason(this.#map, peer);
+    if (reason === null) return null;
+    if (peer.mapEpoch <= this.mapEpoch) return { code: 'not_admitted', text: reason };
+    if (peer.address.port > 0 && this.#newer.get(peer.nodeId)?.mapEpoch !== peer.mapEpoch) {
+      this.#newer.set(peer.nodeId, peer);
+      this.#collect(this.#map?.nodes ?? this.#options.contacts);
+    }
+    return null;
+  }
+
+  #versionRefusal({ nodeId, highestVersion, clusterVersion }: PeerIdentity): Refusal | null {
+    const { version } = this.#options;
+    const isNewInitialMember =
+      this.#map === null && this.missingMembers.includes(nodeId) && this.#bindings.incarnationOf(nodeId) === undefined;
+    // A release that can't run its own cluster version is below the lowest one, and founds nothing.
+    if (isNewInitialMember && highestVersion >= clusterVersion && !version.meetInitialMember(clusterVersion)) {
+      return { code: 'not_admitted', text: this.#diskFullReason };
+    }
+    const text = bugPlanted('version-hello-unchecked') ? null : version.tooOldReason(nodeId, highestVersion);
+    return text === null ? null : { code: 'version', text };
+  }
+
+  get #diskFullReason(): string {
+    return `the disk of node "${this.#options.identity.nodeId}" is full: it can't write down whom it meets`;
+  }
+
+  #toldReason(peer: PeerIdentity): string | null {
+    const contact = this.#options.contacts.find(({ nodeId }) => nodeId === peer.nodeId);
+    if (contact === undefined) return `node "${peer.nodeId}" is no member of this cluster`;
+    if (contact.incarnation === '') return this.#bind(peer);
+    if (contact.incarnation === peer.incarnation) return null;
+    return `node "${peer.nodeId}" had another data directory (expected incarnation ${contact.incarnation}, found ${peer.incarnation})`;
+  }
+
+  /** Why the peer is not the one that was met before, or null. */
+  #bind({ nodeId, incarnation }: PeerIdentity): string | null {
+    try {
+      return this.#bindings.bind(nodeId, incarnation);
+    } catch (error) {
+      if (!isOutOfSpace(error)) throw error;
+      return this.#diskFullReason;
+    }
+  }
+
+  #collect(nodes: readonly (PeerAddress & { readonly nodeId: string })[]): void {
+    const addresses = new Map<string, PeerAddress>(nodes.map((node) => [node.nodeId, node]));
+    for (const [nodeId, { address }] of this.#newer) addresses.set(nodeId, address);
+    this.#addresses = addresses;
+  }
+}

@@ -1,0 +1,154 @@
+import type { Logger } from '../../../base/logger.js';
+import type { Revision } from '../../../base/times.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { LeaderCache } from './leader-cache.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import { storeBegin } from './bootstrap.js';
+import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
+import type { Setting } from '../settings.js';
+import { zonesCount } from './zones.js';
+
+export interface MembershipControllerOptions {
+  readonly host: GroupHost;
+  readonly map: Setting<ClusterMap>;
+  readonly replicationFactor: number;
+  readonly deadAfterMs: number;
+  readonly initialMembers: () => readonly NodeDescriptor[] | null;
+  /** The revision at which the data directory was made. */
+  readonly createdAt: Revision | undefined;
+  readonly version: Pick<ClusterVersion, 'current' | 'has'>;
+  /** Knows the partitions that have no replica here. */
+  readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** What the log says of a node after a change. */
+type News = readonly [nodeId: string, what: string];
+
+/**
+ * The leader of the meta group runs this control loop over the cluster map: it makes the first map,
+ * marks nodes as lost or back, and drops those that have left.
+ */
+export class MembershipController {
+  readonly #options: MembershipControllerOptions;
+
+  constructor(options: MembershipControllerOptions) {
+    this.#options = options;
+  }
+
+  async reconcile(): Promise<void> {
+    const { host, map, createdAt, version } = this.#options;
+    if (!host.meta.isServing) return;
+    if (map.current === null) {
+      const initialMembers = this.#options.initialMembers();
+      if (initialMembers === null) return;
+      await map.change((current) => {
+        if (current !== null) return null;
+        const beganAt = version.has('store-begin') ? storeBegin(host, createdAt) : undefined;
+        return firstMap(initialMembers, beganAt, version.current);
+      });
+      return;
+    }
+    const seen = map.current;
+    const { next, news } = this.#lostAndBack(seen);
+    if (news.length > 0) return this.#change(seen, next, news);
+    // This comes last, as it can fail while a partition has no quorum.
+    const leaving = seen.nodes.filter(({ state }) => state === 'leaving');
+    const holders = leaving.length === 0 ? null : await this.#holders();
+    const left = leaving.find(({ nodeId }) => holders?.has(nodeId) === false);
+    if (left !== undefined) {
+      await this.#change(seen, withoutNode(seen, left.nodeId)!, [[left.nodeId, 'has left the cluster']]);
+    }
+  }
+
+  /**
+   * The nodes of a zone go and come back together, so with zones one change names them all.
+   * Otherwise the first node that is back would begin to copy all that belongs in its zone.
+   */
+  #lostAndBack(seen: ClusterMap): { readonly next: ClusterMap; readonly news: readonly News[] } {
+    let next = seen;
+    const news: News[] = [];
+    for (const { nodeId, state } of seen.nodes) {
+      if (news.length > 0 && !zonesCount(seen)) break;
+      if (state === 'lost' && this.#isBack(nodeId)) {
+        next = withState(next, nodeId, 'active')!;
+        news.push([nodeId, 'is back']);
+      }
+      // Even if other nodes are leaving or lost: their replicas might wait for this node to take
+      // them.
+      if (state === 'active' && this.#isSilent(nodeId) && this.#hasRoomWithout(next, nodeId)) {
+        next = withState(next, nodeId, 'lost')!;
+        news.push([nodeId, 'has been silent for too long: its replicas move to other nodes']);
+      }
+    }
+    return { next, news };
+  }
+
+  /** Silent for `deadAfterMs`, all of it under this leader. */
+  #isSilent(nodeId: string): boolean {
+    const { host, deadAfterMs } = this.#options;
+    const member = host.meta.raft.progress.find((each) => each.nodeId === nodeId);
+    return member !== undefined && member.silentTicks * host.tickMs >= deadAfterMs;
+  }
+
+  /**
+   * This leader has heard from the node. A new leader knows no silence yet, which proves nothing.
+   */
+  #isBack(nodeId: string): boolean {
+    const { host } = this.#options;
+    const member = host.meta.raft.progress.find((each) => each.nodeId === nodeId);
+    return nodeId === host.nodeId || (member !== undefined && member.clock > 0 && !this.#isSilent(nodeId));
+  }
+
+  /** The other active nodes are enough to hold all replicas. */
+  #hasRoomWithout({ nodes }: ClusterMap, nodeId: string): boolean {
+    const others = nodes.filter((node) => node.state === 'active' && node.nodeId !== nodeId);
+    return others.length >= this.#options.replicationFactor;
+  }
+
+  /**
+   * The nodes that have a replica of a partition or a vote in the meta group, according to the
+   * current leaders. Null while a configuration is changing or a leader is missing.
+   */
+  async #holders(): Promise<ReadonlySet<string> | null> {
+    const { host, directory, clock } = this.#options;
+    const here = host.allGroups.filter(({ isCurrent }) => isCurrent);
+    // Asking a partition without a leader takes until the request timeout, and other work waits.
+    if (here.some((group) => host.leaderOf(group) === null)) return null;
+    const elsewhere = host.groups.filter((group) => !here.includes(group));
+    const askedMs = clock.monotonicMs();
+    const reports = elsewhere.length === 0 ? [] : [directory.refresh()];
+    await Promise.all([...reports, ...here.map((group) => host.linearize(group))]);
+    const holders = new Set<string>();
+    for (const group of here) {
+      const { configuration, configurationIndex, commitIndex } = group.raft;
+      // This replica may have left meanwhile. Then it knows no members.
+      if (!group.isPresent || configurationIndex > commitIndex || configuration.joint) return null;
+      for (const { id, nodeId } of configuration.members) {
+        if (group !== host.meta || configuration.isVoter(id)) holders.add(nodeId);
+      }
+    }
+    for (const { partition } of elsewhere) {
+      const report = directory.report(partition);
+      if (report === null || report.heardMs < askedMs || report.isChanging) return null;
+      for (const { nodeId } of report.members) holders.add(nodeId);
+    }
+    return holders;
+  }
+
+  /**
+   * Changes nothing if the map is no longer the one that was seen: an operator may have decided
+   * otherwise.
+   */
+  async #change(seen: ClusterMap, next: ClusterMap, news: readonly News[]): Promise<void> {
+    const { map, logger } = this.#options;
+    let isChanged = false;
+    await map.change((current) => {
+      isChanged = current === seen;
+      return isChanged ? next : null;
+    });
+    if (isChanged) for (const [nodeId, what] of news) logger.warn({ node: nodeId }, `node ${nodeId} ${what}`);
+  }
+}

@@ -1,0 +1,377 @@
+// Nodes join, leave and fail, and replicas must follow without a coordinator whose orders could be
+// lost. So the cluster map states only who the members are. Each Raft leader derives the desired
+// placement from it and reconciles its own group, by learners and joint consensus. This file
+// handles requests that change the map, and runs the reconciliation loops of this node.
+import { bugPlanted } from '../../../base/mutations.js';
+import { CairnError } from '../../../base/errors.js';
+import type { Revision } from '../../../base/times.js';
+import { LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
+import type { Timer } from '../../../ports/clock.js';
+import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
+import type { Group } from '../../groups/group.js';
+import type { ClusterContext } from '../context.js';
+import { everyOnMetaLeader } from '../jobs.js';
+import { RpcEndpoint } from '../leader-rpc.js';
+import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.js';
+import type { ZoneStatus } from '../zones/zone-status.js';
+import type { LeaderCache } from './leader-cache.js';
+import { placeOf } from './node-report.js';
+import { MembershipController } from './membership-controller.js';
+import {
+  isNews,
+  mustKnow,
+  nodeOf,
+  withLeaderZone,
+  withNode,
+  withState,
+  withWeight,
+  type ClusterMap,
+  type NodeDescriptor,
+  type RemovedNode,
+} from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
+import type { Setting } from '../settings.js';
+import { movesOf, type Moves, type Placement } from './moves.js';
+import { Rebalancer } from './rebalancer.js';
+import {
+  MEMBERSHIP,
+  type ClusterResponse,
+  type GoneResponse,
+  type LeadResponse,
+  type MapRequest,
+  type MembershipResponse,
+  type MembershipRequest,
+} from './requests.js';
+
+/** How often a node checks whether something has to change. */
+const POLL_INTERVAL_MS = 500;
+const BUSY_POLL_MS = 50;
+const ASK_MS = 2_000;
+/** A replica that hears no leader for this many checks asks whether it is still a member. */
+const SILENT_TICKS = 4;
+/** The data of a replica that has left stay for this long, for reads that began before. */
+const KEPT_MS = 30_000;
+
+export interface MembershipOptions extends ClusterContext, Pick<NodeZonesOptions, 'zone' | 'peers'> {
+  readonly self: RemovedNode;
+  readonly clusterId: string;
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  readonly map: Setting<ClusterMap>;
+  /** What the map should say of this node. */
+  readonly descriptor: () => NodeDescriptor;
+  /**
+   * The initial members with their data directories, or null until this node has met all of them.
+   */
+  readonly initialMembers: () => readonly NodeDescriptor[] | null;
+  /** The revision at which the data directory was made. */
+  readonly createdAt: Revision | undefined;
+  readonly version: Pick<ClusterVersion, 'current' | 'has' | 'tooOldReason'>;
+  readonly isUp: (nodeId: string) => boolean;
+  /** Knows the partitions that have no replica here. */
+  readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
+  /** A node that is silent for this long is marked as lost, and others take its replicas. */
+  readonly deadAfterMs: number;
+  /** This node was removed from the cluster, so its process may end. */
+  readonly onRemoved: () => void;
+}
+
+/**
+ * Changes of members and replicas, as far as this node takes part: it answers requests about them,
+ * and checks regularly what has to be done.
+ */
+export class Membership {
+  readonly #options: MembershipOptions;
+  readonly #endpoint: RpcEndpoint<MembershipRequest, MembershipResponse>;
+  readonly #controller: MembershipController;
+  readonly #rebalancer: Rebalancer;
+  readonly #silentTicks = new Map<Group, number>();
+  /** Replicas that have left, and when their data are deleted. */
+  readonly #left = new Map<Group, number>();
+  #isBusy = false;
+  /** When more than the rebalancer ran. */
+  #tickedMs = -Infinity;
+  #isClosed = false;
+  /** All other nodes say that this node was removed. It leaves only once. */
+  #isLeaving = false;
+  #timer: Timer | null = null;
+  #controllerTimer: Timer | null = null;
+
+  constructor(options: MembershipOptions) {
+    this.#options = options;
+    this.#endpoint = new RpcEndpoint(options, MEMBERSHIP, ASK_MS, (request, from) => this.handle(request, from));
+    this.#controller = new MembershipController(options);
+    this.#rebalancer = new Rebalancer(options);
+  }
+
+  /**
+   * Starts the regular checks, when the node serves. Resolves after the first one: a single node
+   * has its map by then.
+   */
+  async start(): Promise<void> {
+    const reconcile = (): Promise<void> => this.#controller.reconcile();
+    await this.#attempt(reconcile);
+    await this.#tick();
+    if (this.#isClosed) return;
+    this.#timer = this.#next();
+    this.#controllerTimer = everyOnMetaLeader(this.#options, POLL_INTERVAL_MS, reconcile);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.#controllerTimer?.cancel();
+  }
+
+  get map(): ClusterMap | null {
+    return this.#options.map.current;
+  }
+
+  /** What still has to move in the whole cluster, as far as this node knows. Null without a map. */
+  get moves(): Moves | null {
+    const { directory } = this.#options;
+    return this.#movesOf((group) => (group.isPresent ? placeOf(group.raft) : directory.report(group.partition)));
+  }
+
+  /**
+   * The same for the partitions that this node leads. All nodes together give the cluster's moves.
+   */
+  get ledMoves(): Moves | null {
+    return this.#movesOf((group) => (group.isServing ? placeOf(group.raft) : null));
+  }
+
+  /** The zones, and which of them may fail. Null while no node has one. */
+  get zones(): ZoneStatus | null {
+    return nodeZones(this.#options, this.map);
+  }
+
+  #movesOf(place: (group: Group) => Placement | null): Moves | null {
+    const { goals } = this.#rebalancer;
+    return goals === null ? null : movesOf(goals.partitions, this.#options.host.groups.map(place));
+  }
+
+  // --- Requests.
+
+  /**
+   * Asks the leader of the meta group, again and again until the request timeout. After
+   * `deadline_exceeded` the change may have happened. It is safe to ask again.
+   */
+  async request(request: MapRequest): Promise<ClusterResponse> {
+    // An older leader would take the request for a damaged one.
+    if (request.kind === 'leader-zone') requireFeature(this.#options.version, 'zones', 'a leader zone');
+    return (await this.#endpoint.callLeader(request)) as ClusterResponse;
+  }
+
+  /**
+   * Makes the node lead the partition, and resolves when it does. This asks the node first, so that
+   * it keeps the leadership that it is given. Then it asks the leader to hand over, and then the
+   * node again. Rejects with `leadership_refused` if the node can't lead.
+   */
+  async lead(partition: number, nodeId: string): Promise<LeadResponse> {
+    const { host, isUp, self } = this.#options;
+    const group = host.groups[partition];
+    if (group === undefined) {
+      throw new CairnError(
+        'invalid_request',
+        `expected a partition from 0 to ${host.groups.length - 1}, found ${partition}`,
+      );
+    }
+    const first = nodeId === self.nodeId || isUp(nodeId) ? nodeId : null;
+    return (await this.#endpoint.callLeader({ kind: 'lead', partition, nodeId }, group, first)) as LeadResponse;
+  }
+
+  /** Handles a request of another node, or with `from` null of this one. */
+  async handle(request: MembershipRequest, from: string | null): Promise<MembershipResponse> {
+    // Only what a node says of itself is passed on to the leader: `#announce` says why.
+    if (request.kind === 'join' && request.nodeId === from) return this.request(request);
+    if (request.kind === 'gone') return this.#gone(request.members);
+    if (request.kind === 'lead') return this.#lead(request.partition, request.nodeId);
+    const map = await this.#options.map.change((current) => {
+      if (request.kind === 'join') {
+        this.#refuseTooEarly(request.nodeId, current);
+        this.#refuseTakenName(request, current);
+        this.#refuseOldRelease(request, current);
+      }
+      return changeOf(request, current);
+    });
+    if (map === null) throw notMet();
+    const { clusterId, partitions, replicationFactor } = this.#options;
+    return { clusterId, partitions, replicationFactor, map };
+  }
+
+  #lead(partition: number, nodeId: string): LeadResponse {
+    const { host, self } = this.#options;
+    const group = host.groups[partition];
+    if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
+    if (nodeId === self.nodeId) host.leadership.keep(group);
+    if (!group.isServing) throw host.notServing(group);
+    if (nodeId === self.nodeId) return { leader: nodeId };
+    if (this.map !== null) mustKnow(this.map, nodeId);
+    host.leadership.give(group, nodeId);
+    throw new CairnError('not_ready', `partition ${partition} is being handed to node "${nodeId}"; retry`);
+  }
+
+  /**
+   * A removed node may join again only when its old member has left the meta group too. Otherwise
+   * the new data directory would be taken for the old member.
+   */
+  #refuseTooEarly(nodeId: string, map: ClusterMap | null): void {
+    const { members } = this.#options.host.meta.raft.configuration;
+    const isKnown = map === null || nodeOf(map, nodeId) !== undefined;
+    if (isKnown || !members.some((member) => member.nodeId === nodeId)) return;
+    throw new CairnError('unavailable', `node "${nodeId}" was removed a moment ago; retry`);
+  }
+
+  /**
+   * `withNode` would take the other directory for a node that lost its disk, and advise to remove
+   * it.
+   */
+  #refuseTakenName({ nodeId, incarnation }: RemovedNode, map: ClusterMap | null): void {
+    const { self, isUp } = this.#options;
+    const known = map === null ? undefined : nodeOf(map, nodeId);
+    if (known === undefined || known.incarnation === incarnation) return;
+    if (nodeId !== self.nodeId && !isUp(nodeId)) return;
+    throw new CairnError('membership_refused', `node "${nodeId}" is running; choose another --node-id`);
+  }
+
+  /**
+   * The node that passed the request on may not have known the version yet. This leader does, as it
+   * has just read the map. A member that only tells its address was checked in its hello.
+   */
+  #refuseOldRelease({ nodeId, highestVersion }: MapRequest & { kind: 'join' }, map: ClusterMap | null): void {
+    if (map === null || (highestVersion === undefined && nodeOf(map, nodeId) !== undefined)) return;
+    const reason = this.#options.version.tooOldReason(nodeId, highestVersion ?? LOWEST_VERSION);
+    if (reason !== null && !bugPlanted('version-join-unchecked')) throw new CairnError('membership_refused', reason);
+  }
+
+  /**
+   * A leader that has committed an entry of its own term has all committed entries. So a member
+   * that was added in this term or before, and is not in the committed configuration, is gone for
+   * good: ids are never given twice.
+   */
+  #gone(members: readonly (readonly [group: number, member: MemberId])[]): GoneResponse {
+    const { allGroups } = this.#options.host;
+    const gone = members.filter(([groupId, member]) => {
+      const group = allGroups[groupId];
+      if (bugPlanted('membership-gone-unsettled'))
+        return group?.isPresent === true && !group.raft.configuration.has(member);
+      if (group?.isServing !== true) return false;
+      const { configuration, configurationIndex, commitIndex, term } = group.raft;
+      const isSettled = configurationIndex <= commitIndex && !configuration.joint;
+      return isSettled && Math.floor(member / MEMBERS_PER_TERM) <= term && !configuration.has(member);
+    });
+    return { gone: gone.map(([groupId]) => groupId) };
+  }
+
+  // --- What happens by itself.
+
+  #next(): Timer {
+    return this.#options.clock.setTimer(this.#isBusy ? BUSY_POLL_MS : POLL_INTERVAL_MS, () => {
+      if (this.#isClosed) return;
+      void this.#tick().finally(() => {
+        if (!this.#isClosed) this.#timer = this.#next();
+      });
+    });
+  }
+
+  async #tick(): Promise<void> {
+    this.#isBusy = this.#rebalancer.reconcile();
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - this.#tickedMs >= POLL_INTERVAL_MS) {
+      this.#tickedMs = nowMs;
+      await this.#attempt(() => this.#announce());
+      await this.#attempt(() => this.#askWhetherGone());
+      await this.#attempt(() => this.#forgetLeft());
+    }
+  }
+
+  /** A task that fails is repeated later. The others go on, as it may wait for one of them. */
+  async #attempt(task: () => Promise<void>): Promise<void> {
+    try {
+      await task();
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      this.#options.logger.debug({ reason: error.message }, 'a membership task has failed and will be repeated');
+    }
+  }
+
+  /**
+   * Tells the others the address and the zone of this node. A node hears of no leader while the
+   * leader can't reach it at its new address. Then another node passes the request on.
+   */
+  async #announce(): Promise<void> {
+    const { host, isUp } = this.#options;
+    const descriptor = this.#options.descriptor();
+    const { map } = this;
+    if (map === null || nodeOf(map, descriptor.nodeId)?.incarnation !== descriptor.incarnation) return;
+    if (!isNews(map, descriptor)) return;
+    const other = host.leaderOf(host.meta) === null ? map.nodes.find(({ nodeId }) => isUp(nodeId)) : undefined;
+    await this.#endpoint.callLeader({ kind: 'join', ...descriptor }, host.meta, other?.nodeId);
+  }
+
+  /**
+   * Raft does not tell a learner that it was removed, nor a member that was away. So the node asks
+   * the others. This is not for the meta group: other nodes refuse a node that is not in their map.
+   */
+  async #askWhetherGone(): Promise<void> {
+    const { host, isUp, self, logger } = this.#options;
+    const members: [number, MemberId][] = [];
+    for (const group of host.groups) {
+      const { raft } = group;
+      const isHeard = !group.isPresent || (raft.leader !== NO_MEMBER && raft.configuration.has(raft.id));
+      const ticks = isHeard ? 0 : (this.#silentTicks.get(group) ?? 0) + 1;
+      this.#silentTicks.set(group, ticks);
+      if (ticks >= SILENT_TICKS) members.push([group.groupId, raft.id]);
+    }
+    if (members.length === 0) return;
+    const others = (this.map?.nodes ?? []).filter(({ nodeId }) => nodeId !== self.nodeId && isUp(nodeId));
+    const answers = await Promise.all(
+      others.map(({ nodeId }) => this.#endpoint.call(nodeId, { kind: 'gone', members }).catch(() => ({ gone: [] }))),
+    );
+    for (const groupId of new Set(answers.flatMap((answer) => (answer as GoneResponse).gone))) {
+      const group = host.allGroups[groupId];
+      const asked = members.find(([id]) => id === groupId)?.[1];
+      if (group === undefined || group.raft.id !== asked || !host.changes.leave(group)) continue;
+      logger.info({ partition: group.partition }, 'this node has no replica of the partition any more');
+      this.#left.set(group, this.#options.clock.monotonicMs() + KEPT_MS);
+    }
+  }
+
+  /**
+   * Other nodes refuse this one, as their map says that it was removed. It has no replica any more.
+   */
+  leaveCluster(): void {
+    const { host, onRemoved } = this.#options;
+    if (this.#isLeaving || this.#isClosed || !host.changes.leave(host.meta)) return;
+    this.#isLeaving = true;
+    // If the next start does not know this, the other nodes refuse the node again.
+    void this.#attempt(() => host.changes.forget(host.meta)).then(onRemoved);
+  }
+
+  async #forgetLeft(): Promise<void> {
+    const { host, clock } = this.#options;
+    for (const [group, untilMs] of this.#left) {
+      if (!group.isPresent && clock.monotonicMs() < untilMs) continue;
+      this.#left.delete(group);
+      await host.changes.forget(group);
+    }
+  }
+}
+
+function changeOf(request: MapRequest, map: ClusterMap | null): ClusterMap | null {
+  if (map === null) throw notMet();
+  switch (request.kind) {
+    case 'join':
+      return withNode(map, request);
+    case 'state':
+      return withState(map, request.nodeId, request.state);
+    case 'weight':
+      return withWeight(map, request.nodeId, request.weight);
+    case 'leader-zone':
+      return withLeaderZone(map, request.zone);
+  }
+}
+
+function notMet(): CairnError {
+  return new CairnError('unavailable', 'the nodes that the cluster begins with have not all met yet; retry');
+}

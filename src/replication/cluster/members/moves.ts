@@ -1,0 +1,68 @@
+import type { LedPartition } from '../../../encoding/codec/report-protocol.js';
+import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
+
+/** Where a group's replicas are. */
+export type Placement = Pick<LedPartition, 'members' | 'isChanging'>;
+
+/** How far replicas are from where the cluster map wants them. */
+export interface Moves {
+  /**
+   * Partitions that lack a replica and have not begun to move. Their leaders move a few at a time.
+   */
+  readonly waiting: number;
+  /** Partitions whose new replicas are on their way, or whose old ones are about to go. */
+  readonly moving: number;
+  /** Counts for each node the replicas that it still has to get and to give away. */
+  readonly nodes: ReadonlyMap<string, NodeMoves>;
+}
+
+export interface NodeMoves {
+  readonly toCome: number;
+  readonly toGo: number;
+}
+
+/** Counts the partitions whose place is known. Both arrays are by partition. */
+export function movesOf(goals: readonly DesiredPlacement[], places: readonly (Placement | null)[]): Moves {
+  let waiting = 0;
+  let moving = 0;
+  const nodes = new Map<string, NodeMoves>();
+  const add = (nodeId: string, come: number, go: number): void => {
+    const { toCome, toGo } = nodes.get(nodeId) ?? { toCome: 0, toGo: 0 };
+    nodes.set(nodeId, { toCome: toCome + come, toGo: toGo + go });
+  };
+  for (const [partition, goal] of goals.entries()) {
+    const place = places[partition] ?? null;
+    if (place === null) continue;
+    const { stage, coming, going } = moveOf(goal, place);
+    if (stage === 'waiting') waiting++;
+    if (stage === 'moving') moving++;
+    for (const nodeId of coming) add(nodeId, 1, 0);
+    for (const nodeId of going) add(nodeId, 0, 1);
+  }
+  return { waiting, moving, nodes };
+}
+
+export interface Move {
+  readonly stage: 'waiting' | 'moving' | 'settled';
+  /** Nodes without the replica that they should have. */
+  readonly coming: readonly string[];
+  readonly going: readonly string[];
+}
+
+/**
+ * What is left to do for one partition, in the order of `nextChange`: new members are added, then
+ * they become voters and the others leave.
+ */
+export function moveOf(goal: DesiredPlacement, { members, isChanging }: Placement): Move {
+  const { nodes } = goal;
+  const present = members.filter(({ role }) => role !== 'leaving').map(({ nodeId }) => nodeId);
+  const voting = members.filter(({ nodeId, role }) => role === 'voter' && nodes.includes(nodeId));
+  const voters = new Set(voting.map(({ nodeId }) => nodeId));
+  const wanted = wantedVoters(goal, (nodeId) => voters.has(nodeId));
+  const isShort = wanted.some((nodeId) => !voters.has(nodeId));
+  const coming = nodes.filter((nodeId) => !present.includes(nodeId) || (isShort && !voters.has(nodeId)));
+  const going = members.map(({ nodeId }) => nodeId).filter((nodeId) => !nodes.includes(nodeId));
+  if (!nodes.every((nodeId) => present.includes(nodeId))) return { stage: 'waiting', coming, going };
+  const isMoving = coming.length + going.length > 0 || voters.size > wanted.length || isChanging;
+  return { stage: isMoving ? 'moving' : 'settled', coming, going };
+}

@@ -1,0 +1,179 @@
+import { CairnError, CorruptionError } from '../../../base/errors.js';
+import { revisionAtMs, type Revision } from '../../../base/times.js';
+import { formatOfVersion, HIGHEST_VERSION, LOWEST_VERSION, versionOfFormat } from '../../../base/versions.js';
+import { readCheckedJson, replaceCheckedJson } from '../../../encoding/codec/checked-json.js';
+import type { Clock } from '../../../ports/clock.js';
+import { randomHex, type Random } from '../../../ports/random.js';
+import type { SyncDisk } from '../../../ports/disk.js';
+import type { Member } from './members.js';
+
+/**
+ * The identity of a data directory, in `<data-dir>/identity.json`: one line of JSON, then the
+ * CRC32C of that line in hex. It is the first file of a new directory, and is written again when
+ * engine and log exist, and when the cluster version or the keys in use change.
+ */
+export interface NodeIdentity {
+  /** Says which releases may open the directory: see `formatOfVersion`. */
+  readonly format: number;
+  /** The cluster version that the node knows. Absent for the lowest one. */
+  readonly clusterVersion?: number;
+  readonly nodeId: string;
+  /** 32 hex digits. */
+  readonly clusterId: string;
+  /** 32 hex digits, made with the directory. After its disk was wiped, a node has another one. */
+  readonly incarnation: string;
+  /** The wall clock when the directory was made. Absent if an earlier version has made it. */
+  readonly createdAt?: Revision;
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  /** The founders of the cluster. Empty in a directory that joined later. */
+  readonly members: readonly string[];
+  /**
+   * Other nodes and their addresses when the directory was made. Used until there is a cluster map.
+   */
+  readonly contacts?: readonly Contact[];
+  /** The epoch of the cluster map when the node joined. Absent on a founder. */
+  readonly mapEpoch?: number;
+  /**
+   * The id of the log that belongs to the directory, in hex. '' until engine and log exist; nothing
+   * was acknowledged before that.
+   */
+  readonly logId: string;
+  /** The directory comes from data format 1, which had no TLS and no authentication, and has never run with TLS. */
+  readonly upgradedFrom?: 1;
+  /**
+   * The names of all encryption keys that a file may be under, and `plain` if one may be under none
+   * (node/keys-in-use.ts). Absent in a directory that was never encrypted.
+   */
+  readonly keysInUse?: readonly string[];
+  /** The cluster was founded as a mirror. Once the setting `mirror` exists, only that counts. */
+  readonly mirror?: FoundedMirror;
+}
+
+export interface FoundedMirror {
+  readonly prefixes: readonly string[];
+  readonly isStandby: boolean;
+}
+
+export interface Contact extends Member {
+  /** '' when it is not known. */
+  readonly incarnation: string;
+}
+
+/** The oldest format that opens as it is. */
+export const DATA_FORMAT = 2;
+/** The lowest format of a directory that has ever been encrypted. */
+export const ENCRYPTED_FORMAT = 11;
+export const IDENTITY_FILE = 'identity.json';
+
+export interface IdentityOptions {
+  readonly nodeId: string;
+  /** 0 if not configured. */
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  /** Only for a new directory. By default it has this node alone and a random id. */
+  readonly members?: readonly string[];
+  readonly clusterId?: string;
+  readonly contacts?: readonly Contact[];
+  readonly mirror?: FoundedMirror;
+  /** The highest cluster version that the node can run. Default: that of this release. */
+  readonly highestVersion?: number;
+}
+
+export const DEFAULT_PARTITIONS = 64;
+export const DEFAULT_REPLICATION_FACTOR = 3;
+
+/**
+ * Null if the directory holds no identity yet. Throws if its format, node or fixed settings differ.
+ */
+export function readIdentity(disk: SyncDisk, directory: string, wishes: IdentityOptions): NodeIdentity | null {
+  const identity = readCheckedJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
+  if (identity === null) return null;
+  const { highestVersion = HIGHEST_VERSION } = wishes;
+  if (identity.format > DATA_FORMAT && (versionOfFormat(identity.format) ?? Infinity) > highestVersion) {
+    throw new CairnError(
+      'configuration',
+      `${directory} has data format ${identity.format}; this version reads formats up to ${formatOfVersion(highestVersion)}. ` +
+        'Start it with the newer version that wrote it.',
+    );
+  }
+  if (identity.nodeId !== wishes.nodeId) {
+    throw new CairnError(
+      'configuration',
+      `${directory} belongs to node "${identity.nodeId}", not "${wishes.nodeId}": set --node-id or another --data-dir`,
+    );
+  }
+  if (wishes.members !== undefined && wishes.members.join() !== identity.members.join()) {
+    throw new CairnError(
+      'configuration',
+      `--cluster: ${directory} belongs to a cluster of ${identity.members.join(', ')}, found ${wishes.members.join(', ')}`,
+    );
+  }
+  // The directory has joined no cluster yet. That cluster will decide the settings below.
+  if (identity.clusterId === '') return identity;
+  refuseChange('partitions', identity.partitions, wishes.partitions, directory);
+  refuseChange('replication-factor', identity.replicationFactor, wishes.replicationFactor, directory);
+  return identity;
+}
+
+function refuseChange(flag: string, stored: number, wished: number, directory: string): void {
+  if (wished === 0 || wished === stored) return;
+  throw new CairnError(
+    'configuration',
+    `--${flag} ${wished}: ${directory} was made with ${stored}, which can't be changed afterwards`,
+  );
+}
+
+/** The directory begins at the highest version. It takes that of its cluster before it stores any data. */
+export function createIdentity(wishes: IdentityOptions, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
+  const identity = {
+    format: DATA_FORMAT,
+    nodeId: wishes.nodeId,
+    clusterId: wishes.clusterId ?? randomHex(random, 16),
+    incarnation: randomHex(random, 16),
+    createdAt: revisionAtMs(clock.wallMs()),
+    partitions: wishes.partitions === 0 ? DEFAULT_PARTITIONS : wishes.partitions,
+    replicationFactor: wishes.replicationFactor === 0 ? DEFAULT_REPLICATION_FACTOR : wishes.replicationFactor,
+    members: wishes.members ?? [wishes.nodeId],
+    contacts: wishes.contacts ?? [],
+    logId: '',
+    ...(wishes.mirror && { mirror: wishes.mirror }),
+  };
+  return atVersion(identity, wishes.highestVersion ?? HIGHEST_VERSION);
+}
+
+/** The identity of a directory without data, in a cluster of this version. */
+export function atVersion({ clusterVersion: _, ...identity }: NodeIdentity, version: number): NodeIdentity {
+  return {
+    ...identity,
+    format: Math.max(formatOfVersion(version), identity.keysInUse === undefined ? 0 : ENCRYPTED_FORMAT),
+    ...(version > LOWEST_VERSION && { clusterVersion: version }),
+  };
+}
+
+/** Writes the identity durably and in one step. */
+export function writeIdentity(disk: SyncDisk, directory: string, identity: NodeIdentity): void {
+  replaceCheckedJson(disk, `${directory}/${IDENTITY_FILE}`, identity);
+}
+
+/** Replaces the stored identity by the result of `change`, and returns that. */
+export function changeIdentity(
+  disk: SyncDisk,
+  directory: string,
+  change: (stored: NodeIdentity) => NodeIdentity,
+): NodeIdentity {
+  const path = `${directory}/${IDENTITY_FILE}`;
+  const stored = readCheckedJson(disk, path) as NodeIdentity | null;
+  if (stored === null) throw new CorruptionError(path, 'the identity of a running node', 'no file');
+  const changed = change(stored);
+  writeIdentity(disk, directory, changed);
+  return changed;
+}
+
+/**
+ * Ends the right of a directory from format 1 to serve the network without TLS. Otherwise a start that has lost
+ * its TLS options would also turn off the authentication that they enforce.
+ */
+export function forgetFormat1(disk: SyncDisk, directory: string): void {
+  changeIdentity(disk, directory, ({ upgradedFrom: _, ...identity }) => identity);
+}

@@ -1,0 +1,91 @@
+import { CairnError } from '../../../base/errors.js';
+import { LOWEST_VERSION } from '../../../base/versions.js';
+import type { PeerAddress } from '../../peers/host.js';
+import type { PeerTransport } from '../../peers/transport.js';
+import type { ClusterContext } from '../context.js';
+import type { Settings } from '../settings.js';
+import { CLUSTER_MAP, type NodeDescriptor } from './cluster-map.js';
+import type { ClusterVersion } from './cluster-version.js';
+import type { KnownNodes } from './known-nodes.js';
+import type { LeaderCache } from './leader-cache.js';
+import { Membership } from './membership.js';
+import type { NodeIdentity } from './node-identity.js';
+import { nodeReport, REPORT } from './node-report.js';
+import { MEMBERSHIP } from './requests.js';
+import { Upgrade } from './upgrade.js';
+import { ZoneWarnings } from './zone-warnings.js';
+
+/** When a node is silent for this long, other nodes get its replicas. */
+const DEAD_AFTER_MS = 5 * 60_000;
+
+export interface MembersOptions extends ClusterContext {
+  readonly settings: Settings;
+  readonly identity: NodeIdentity;
+  readonly peers: PeerTransport;
+  readonly version: ClusterVersion;
+  readonly known: KnownNodes;
+  readonly directory: LeaderCache;
+  /** Where other nodes reach this one. */
+  readonly address: () => PeerAddress;
+  readonly clientPort: () => number;
+  /** '' or absent for none. */
+  readonly zone?: string;
+  readonly deadAfterMs?: number;
+  readonly onRemoved: () => void;
+}
+
+/**
+ * Reads the cluster map that this node has, follows its changes, and serves the RPCs about members.
+ */
+export async function openMembers(
+  options: MembersOptions,
+): Promise<{ readonly membership: Membership; readonly upgrade: Upgrade }> {
+  const { nodeId, host, identity, settings, peers, version, known, zone = '', logger } = options;
+  const warnings = new ZoneWarnings(nodeId, zone, logger);
+  const map = await settings.open(CLUSTER_MAP, (changed) => {
+    known.mapChanged(changed);
+    peers.refresh();
+    warnings.mapChanged(changed);
+  });
+  const self = { nodeId, incarnation: identity.incarnation };
+  // No request names a zone while the leader may be of a release that has none.
+  const inZone = (name = ''): Pick<NodeDescriptor, 'zone'> =>
+    name !== '' && version.has('zones') ? { zone: name } : {};
+  const descriptor = (): NodeDescriptor => ({
+    ...self,
+    ...options.address(),
+    clientPort: options.clientPort(),
+    ...inZone(zone),
+  });
+  const membership = new Membership({
+    ...options,
+    self,
+    clusterId: identity.clusterId,
+    partitions: host.groups.length,
+    replicationFactor: identity.replicationFactor,
+    map,
+    descriptor,
+    // The first map has the zones of the hellos, so that they count from the beginning.
+    initialMembers: () =>
+      known.initialMembersMet(descriptor())?.map((node) => ({ ...node, ...inZone(peers.zoneOf(node.nodeId) ?? '') })) ??
+      null,
+    createdAt: identity.createdAt,
+    isUp: (other) => peers.isUp(other),
+    deadAfterMs: options.deadAfterMs ?? DEAD_AFTER_MS,
+  });
+  const hasZones = (): boolean => zone !== '' || map.current?.nodes.some((node) => node.zone !== undefined) === true;
+  peers.serve(REPORT, async () => nodeReport(host.groups, hasZones()));
+  // A node that wants to join calls any node, which passes the request on to the leader.
+  peers.serveJoining(MEMBERSHIP, async (request, hello) => {
+    const { highestVersion } = hello;
+    if (request.kind !== 'join') {
+      throw new CairnError('protocol_error', `expected a request to join, found ${request.kind}`);
+    }
+    // The leader checks the version too, but a leader of the lowest version would take any release.
+    if (highestVersion < LOWEST_VERSION) {
+      throw new CairnError('membership_refused', version.tooOldReason(request.nodeId, highestVersion)!);
+    }
+    return membership.request({ ...request, highestVersion, ...inZone(hello.zone) });
+  });
+  return { membership, upgrade: new Upgrade({ ...options, map }) };
+}

@@ -1,0 +1,116 @@
+import type { Logger } from '../../../base/logger.js';
+import type { Group } from '../../groups/group.js';
+import type { GroupHost } from '../../groups/group-host.js';
+import type { ClusterMap } from './cluster-map.js';
+import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
+import type { Setting } from '../settings.js';
+import { nextChange } from './next-change.js';
+import { inOtherZones } from './zones.js';
+
+/**
+ * Partitions that a node copies to new members at a time. Their snapshots share its disk and its
+ * bandwidth with everything else.
+ */
+const MAX_MOVING = 2;
+
+/** 2 s. A member that is silent for longer takes no snapshot, so another partition may move. */
+const GONE_TICKS = 40;
+
+export interface RebalancerOptions {
+  readonly host: GroupHost;
+  readonly map: Setting<ClusterMap>;
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  readonly isUp: (nodeId: string) => boolean;
+  readonly logger: Logger;
+}
+
+/**
+ * Moves the replicas of the groups that this node leads to where the map wants them, step by step.
+ * Nobody gives orders that could come late, get lost or contradict each other (rule
+ * moves-carry-map-epoch). The next step follows from the group's configuration and the map alone,
+ * so it can go on after any crash.
+ */
+export class Rebalancer {
+  readonly #options: RebalancerOptions;
+  #goalsFor: ClusterMap | null = null;
+  #goals: DesiredPlacements | null = null;
+  #isBusy = false;
+
+  constructor(options: RebalancerOptions) {
+    this.#options = options;
+  }
+
+  /** Takes the next steps. Returns whether there is more to do soon. */
+  reconcile(): boolean {
+    const { host, map, logger } = this.#options;
+    const { goals } = this;
+    if (goals === null) return false;
+    let steps = this.#step(host.meta, goals.meta, true) === 'none' ? 0 : 1;
+    let moving = 0;
+    for (const [partition, group] of host.groups.entries())
+      if (this.#isMoving(group, goals.partitions[partition]!)) moving++;
+    for (const [partition, group] of host.groups.entries()) {
+      const step = this.#step(group, goals.partitions[partition]!, moving < MAX_MOVING);
+      if (step !== 'none') steps++;
+      if (step === 'added') moving++;
+    }
+    const isBusy = steps + moving > 0;
+    if (isBusy && !this.#isBusy) logger.info({ epoch: map.current!.epoch }, 'moving replicas to other nodes');
+    if (!isBusy && this.#isBusy)
+      logger.info({ epoch: map.current!.epoch }, 'all replicas that this node leads are in place');
+    this.#isBusy = isBusy;
+    return isBusy;
+  }
+
+  /** The goals of the current cluster map, or null if there is none yet. */
+  get goals(): DesiredPlacements | null {
+    const { host, map, partitions, replicationFactor } = this.#options;
+    const { current } = map;
+    if (current !== this.#goalsFor && current !== null) {
+      this.#goals = desiredPlacementsOf(current, partitions, replicationFactor);
+      this.#goalsFor = current;
+      const { partitions: places, leaders } = this.#goals;
+      host.leadership.want(places, { leaders, distant: inOtherZones(current, host.nodeId) });
+    }
+    return this.#goals;
+  }
+
+  #step(group: Group, goal: DesiredPlacement, mayAdd: boolean): 'added' | 'changed' | 'none' {
+    const { host, map, isUp, logger } = this.#options;
+    const { raft } = group;
+    if (!group.isServing || raft.configurationIndex > raft.commitIndex) return 'none';
+    const caughtUp = new Set(raft.progress.filter((member) => member.caughtUp).map(({ id }) => id));
+    const change = nextChange(raft.configuration, goal, map.current!, (id) => caughtUp.has(id) || id === raft.id);
+    if (change === null) return 'none';
+    // This node is to be removed from the group, so it hands over first. If it led until its
+    // removal is committed, the others might notice late that it is gone.
+    if (change.remove?.includes(raft.id) === true && host.leadership.giveAway(group)) return 'changed';
+    const added = change.addLearners ?? [];
+    const areUp = added.every(({ nodeId }) => isUp(nodeId) || nodeId === host.nodeId);
+    // The meta group adds a node even if it is down. Only of members is it known how long they are
+    // silent, and while a node is missing no learner becomes a voter.
+    if (added.length > 0 && group !== host.meta && !(mayAdd && areUp)) return 'none';
+    const outcome = host.changeMembers(group, change);
+    if (typeof outcome === 'string') return 'none';
+    logger.debug({ partition: group.partition, ...change }, 'changing the members of the partition');
+    return added.length > 0 ? 'added' : 'changed';
+  }
+
+  /**
+   * A new member gets its copy. A voter that is behind does not count: the disk of its node may be
+   * full, and then other nodes must be able to take its replicas.
+   */
+  #isMoving(group: Group, goal: DesiredPlacement): boolean {
+    const { raft } = group;
+    if (!group.isServing) return false;
+    return raft.progress.some(
+      ({ id, nodeId, caughtUp, silentTicks }) =>
+        !caughtUp &&
+        raft.configuration.member(id)?.incoming === 'learner' &&
+        goal.nodes.includes(nodeId) &&
+        silentTicks < GONE_TICKS &&
+        this.#options.isUp(nodeId),
+    );
+  }
+}

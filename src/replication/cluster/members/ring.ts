@@ -1,0 +1,231 @@
+import { AssertionFailure } from '../../../base/assert.js';
+import { xxHash32 } from '../../../base/hash.js';
+import { chooseVoters, oddCount } from './voters.js';
+import { zoneQuotas, type ZoneQuota } from './zone-quotas.js';
+import { byZone } from './zones.js';
+
+/** A node as the ring sees it. */
+export interface RingMember {
+  readonly nodeId: string;
+  /** A positive integer. A node with twice the weight gets twice the partitions. */
+  readonly weight: number;
+  /** Members without a zone are in one zone together. */
+  readonly zone?: string;
+}
+
+export interface RingPlacement {
+  /** Distinct nodes, clockwise from the partition's token. */
+  readonly replicas: readonly string[];
+  /** The replica that leads when all are well. */
+  readonly preferredLeader: string;
+  /** The replicas that `chooseVoters` names. Absent if all members are in one zone. */
+  readonly voters?: readonly string[];
+}
+
+/** Points of a node of weight 1. */
+const VIRTUAL_NODES = 150;
+/** No node has more than this times its share of the replicas. */
+const LOAD_BOUND = 1.15;
+const RING_LENGTH = 2 ** 53;
+
+interface Node extends RingMember {
+  /** The nodes of a zone share this object. */
+  readonly quota: ZoneQuota;
+  readonly maxReplicas: number;
+  readonly maxLeaders: number;
+  /** Its places on the ring, sorted. */
+  readonly points: Float64Array;
+  replicas: number;
+  leaders: number;
+}
+
+/**
+ * Where each partition's replicas belong: consistent hashing with bounded loads (Mirrokni, Thorup,
+ * Zadimoghaddam 2016). The result depends only on the set of members, so all nodes compute the
+ * same. A partition goes to the first `replicationFactor` distinct nodes clockwise from its token
+ * that have room. With fewer members than that, it goes to all of them.
+ *
+ * The walk skips a node whose zone has its quota of the partition. If a `leaderZone` is given, it
+ * must have a member. It gets a replica of each partition, and leads.
+ */
+export function placePartitions(
+  members: readonly RingMember[],
+  partitionCount: number,
+  replicationFactor: number,
+  leaderZone?: string,
+): RingPlacement[] {
+  const replicaCount = Math.min(replicationFactor, members.length);
+  const nodes = nodesOf(members, partitionCount, replicaCount, leaderZone);
+  const quotas = [...new Set(nodes.map(({ quota }) => quota))];
+  const spare = quotas.reduce((left, { least }) => left - least, replicaCount);
+  const chosen = Array.from({ length: partitionCount }, (_, partition) =>
+    chooseReplicas(nodes, tokenOf(`partition/${partition}`), replicaCount, spare),
+  );
+  const voters = quotas.length > 1 ? chosen.map((all) => chooseVoters(all, replicaCount, leaderZone)) : null;
+  const inLeaderZone = (all: readonly Node[]): Node[] =>
+    all.slice(0, oddCount(all.length)).filter(({ zone }) => zone === leaderZone);
+  const leaders = chooseLeaders((leaderZone === undefined ? voters : voters?.map(inLeaderZone)) ?? chosen);
+  return chosen.map((replicas, partition) => ({
+    replicas: replicas.map(({ nodeId }) => nodeId),
+    preferredLeader: leaders[partition]!.nodeId,
+    ...(voters && { voters: voters[partition]!.map(({ nodeId }) => nodeId) }),
+  }));
+}
+
+/**
+ * A node's bound follows from the share of its zone, not from that of the whole cluster: a small
+ * zone holds as much as a large one.
+ */
+function nodesOf(
+  members: readonly RingMember[],
+  partitionCount: number,
+  replicaCount: number,
+  leaderZone: string | undefined,
+): Node[] {
+  for (const { nodeId, weight } of members) {
+    if (!(Number.isInteger(weight) && weight > 0))
+      throw new AssertionFailure(`the weight of node ${nodeId} is ${weight}`);
+  }
+  const zones = [...byZone(members)].sort(([a], [b]) => (a < b ? -1 : 1));
+  const sizes = zones.map(([name, ofZone]) => ({ name, nodes: ofZone.length, weight: weightOf(ofZone) }));
+  const quotas = zoneQuotas(sizes, partitionCount, replicaCount, leaderZone);
+  const mayLead = ({ zone }: RingMember): boolean => leaderZone === undefined || zone === leaderZone;
+  const leadingWeight = weightOf(members.filter(mayLead));
+  return zones.flatMap(([zone, ofZone], i) =>
+    ofZone.map((member) => {
+      const { nodeId, weight } = member;
+      const quota = quotas[i]!;
+      const share = (partitionCount * weight) / sizes[i]!.weight;
+      return {
+        nodeId,
+        weight,
+        zone,
+        quota,
+        maxReplicas: Math.ceil(LOAD_BOUND * (quota.share / partitionCount) * share),
+        maxLeaders: mayLead(member) ? Math.ceil((partitionCount * weight) / leadingWeight) : 0,
+        points: pointsOf(member),
+        replicas: 0,
+        leaders: 0,
+      };
+    }),
+  );
+}
+
+function weightOf(members: readonly RingMember[]): number {
+  return members.reduce((sum, { weight }) => sum + weight, 0);
+}
+
+/**
+ * The ring points of each node. They are cached, as a node of weight 100 has 15,000 points to hash.
+ */
+const knownPoints = new Map<string, Float64Array>();
+
+function pointsOf({ nodeId, weight }: RingMember): Float64Array {
+  const count = VIRTUAL_NODES * weight;
+  const known = knownPoints.get(nodeId);
+  if (known?.length === count) return known;
+  const points = Float64Array.from({ length: count }, (_, i) => tokenOf(`${nodeId}/${i}`)).sort();
+  knownPoints.set(nodeId, points);
+  return points;
+}
+
+/** How far it is clockwise from the token to the first of the sorted points. */
+function distanceTo(points: Float64Array, token: number): number {
+  let low = 0;
+  let high = points.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (points[middle]! < token) low = middle + 1;
+    else high = middle;
+  }
+  return low < points.length ? points[low]! - token : points[0]! - token + RING_LENGTH;
+}
+
+/** `spare` of the `count` replicas are left when each zone has the least that it must have. */
+function chooseReplicas(nodes: readonly Node[], token: number, count: number, spare: number): Node[] {
+  const clockwise = nodes
+    .map((node) => ({ node, distance: distanceTo(node.points, token) }))
+    .sort((a, b) => a.distance - b.distance || (a.node.nodeId < b.node.nodeId ? -1 : 1));
+  const chosen = new Set<Node>();
+  const inZone = new Map<ZoneQuota, number>();
+  let spareLeft = spare;
+  const take = (hasRoom: (node: Node) => boolean): void => {
+    for (const { node } of clockwise) {
+      if (chosen.size === count) return;
+      if (chosen.has(node) || !hasRoom(node)) continue;
+      const { quota } = node;
+      const held = inZone.get(quota) ?? 0;
+      const isSpare = held >= quota.least;
+      if (held === quota.most || (isSpare && spareLeft === 0)) continue;
+      if (isSpare) spareLeft--;
+      inZone.set(quota, held + 1);
+      chosen.add(node);
+      node.replicas++;
+    }
+  };
+  take((node) => node.replicas < node.maxReplicas);
+  // A heavy node's share may be more than one replica of each partition; then the bounds leave too
+  // little room.
+  take(() => true);
+  return [...chosen];
+}
+
+/**
+ * The first replica that has room leads. If none has, others make room by leading less, if one of
+ * their partitions can be led elsewhere.
+ */
+function chooseLeaders(chosen: readonly (readonly Node[])[]): Node[] {
+  const leaders: Node[] = [];
+  for (const [partition, replicas] of chosen.entries()) {
+    const free = replicas.find((node) => node.leaders < node.maxLeaders) ?? makeRoom(chosen, leaders, replicas);
+    const leader = free ?? leastLed(replicas);
+    leader.leaders++;
+    leaders[partition] = leader;
+  }
+  return leaders;
+}
+
+/**
+ * Moves leaders along the shortest chain that ends at a node with room. Returns the replica that
+ * has room now.
+ */
+function makeRoom(chosen: readonly (readonly Node[])[], leaders: Node[], replicas: readonly Node[]): Node | undefined {
+  /** The partition through whose leader a node was reached. */
+  const reachedBy = new Map<Node, number>();
+  const queue = [...replicas];
+  for (const node of queue) {
+    for (const [partition, leader] of leaders.entries()) {
+      if (leader !== node) continue;
+      for (const next of chosen[partition]!) {
+        if (reachedBy.has(next) || replicas.includes(next)) continue;
+        reachedBy.set(next, partition);
+        if (next.leaders === next.maxLeaders) {
+          queue.push(next);
+          continue;
+        }
+        next.leaders++;
+        let to = next;
+        for (let via = reachedBy.get(to); via !== undefined; via = reachedBy.get(to)) {
+          const from = leaders[via]!;
+          leaders[via] = to;
+          to = from;
+        }
+        to.leaders--;
+        return to;
+      }
+    }
+  }
+  return undefined;
+}
+
+function leastLed(replicas: readonly Node[]): Node {
+  return replicas.reduce((least, node) => (node.leaders / node.weight < least.leaders / least.weight ? node : least));
+}
+
+/** A place on the ring, 0 to 2^53 - 1. */
+function tokenOf(name: string): number {
+  const bytes = Buffer.from(`${name}#`);
+  const high = xxHash32(bytes, 0, bytes.length - 1);
+  const low = xxHash32(bytes, 0, bytes.length);
+  return high * 2 ** 21 + (low >>> 11);
+}

@@ -1,0 +1,52 @@
+// A zone is what may fail as a whole: a rack, a data centre or a region. Each node announces its
+// own, and the cluster map keeps it. Zones count only when every node has one. Otherwise each step
+// of a rolling restart would move data (rule zones-count-together).
+import { bugPlanted } from '../../../base/mutations.js';
+import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
+import type { ClusterMap, MapNode } from './cluster-map.js';
+
+type Nodes = Pick<ClusterMap, 'nodes'>;
+
+/** The form of a node id. */
+const ZONE = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
+
+export function isZone(value: unknown): value is string {
+  return typeof value === 'string' && ZONE.test(value);
+}
+
+/** Once this is true, no change of the map makes it false. */
+export function zonesCount({ nodes, version = LOWEST_VERSION }: Pick<ClusterMap, 'nodes' | 'version'>): boolean {
+  if (!featuresOf(version).has('zones')) return false;
+  return bugPlanted('zones-count-early') ? nodes.some(hasZone) : nodes.every(hasZone);
+}
+
+/** The zones of all nodes, sorted. */
+export function zonesOf({ nodes }: Nodes): string[] {
+  return [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].sort((a, b) => (a < b ? -1 : 1));
+}
+
+export function nodesWithoutZone({ nodes }: Nodes): string[] {
+  return nodes.filter((node) => !hasZone(node)).map(({ nodeId }) => nodeId);
+}
+
+/** The nodes that are known to be in another zone than this one. */
+export function inOtherZones({ nodes }: Nodes, self: string): string[] {
+  const own = nodes.find(({ nodeId }) => nodeId === self)?.zone;
+  if (own === undefined) return [];
+  return nodes.filter((node) => hasZone(node) && node.zone !== own).map(({ nodeId }) => nodeId);
+}
+
+/** The nodes of each zone. Zones and nodes stay in the order in which they come. */
+export function byZone<Node extends Pick<MapNode, 'zone'>>(nodes: readonly Node[]): Map<string, Node[]> {
+  const zones = new Map<string, Node[]>();
+  for (const node of nodes) {
+    const zone = node.zone ?? '';
+    if (zones.has(zone)) zones.get(zone)!.push(node);
+    else zones.set(zone, [node]);
+  }
+  return zones;
+}
+
+function hasZone({ zone }: MapNode): boolean {
+  return zone !== undefined;
+}

@@ -1,0 +1,65 @@
+import type { ClusterMap, MapNode } from '../members/cluster-map.js';
+import type { LeaderCache } from '../members/leader-cache.js';
+import { placeOf } from '../members/node-report.js';
+import type { VoterSets } from './zone-loss.js';
+import { zoneStatus, type ZoneNode, type ZoneStatus } from './zone-status.js';
+import type { ReportedMember } from '../../../encoding/codec/report-protocol.js';
+import type { Group } from '../../groups/group.js';
+import type { PeerTransport } from '../../peers/transport.js';
+import type { ClusterContext } from '../context.js';
+
+export interface NodeZonesOptions extends Pick<ClusterContext, 'nodeId' | 'host' | 'features'> {
+  /** The value of `--zone`. */
+  readonly zone?: string;
+  readonly peers: Pick<PeerTransport, 'isUp' | 'roundTripMs' | 'zoneOf'>;
+  readonly directory: Pick<LeaderCache, 'report'>;
+}
+
+/** The zones as this node sees them now. Null while no node of the map has one. */
+export function nodeZones(options: NodeZonesOptions, map: ClusterMap | null): ZoneStatus | null {
+  if (map === null || map.nodes.every((node) => zoneOf(options, node) === null)) return null;
+  const { nodeId: self, host, features, peers, directory } = options;
+  const nodes = map.nodes.map((node): ZoneNode => {
+    const { nodeId: id, state, weight } = node;
+    return {
+      id,
+      zone: zoneOf(options, node),
+      isUp: id === self || peers.isUp(id),
+      weight: state === 'draining' || state === 'leaving' ? 0 : weight,
+      roundTripMs: id === self ? null : peers.roundTripMs(id),
+    };
+  });
+  return zoneStatus({
+    self,
+    nodes,
+    voters: { meta: ownVoters(host.meta), partitions: host.groups.map((group) => newestVoters(group, directory)) },
+    leaders: host.groups.map((group) => host.leaderOf(group)),
+    leaderZone: map.leaderZone ?? null,
+    isUpgraded: features.has('zones'),
+  });
+}
+
+/** Before the upgrade the map has no zones, so only the nodes that are connected can name theirs. */
+function zoneOf({ nodeId: self, zone = '', features, peers }: NodeZonesOptions, node: MapNode): string | null {
+  if (features.has('zones')) return node.zone ?? null;
+  return node.nodeId === self ? zone || null : peers.zoneOf(node.nodeId);
+}
+
+function ownVoters({ isPresent, raft }: Group): VoterSets | null {
+  return isPresent ? voterSetsOf(placeOf(raft, true).members) : null;
+}
+
+/** The replica here may be missing or behind. Then the last report of a leader knows better. */
+function newestVoters(group: Group, directory: NodeZonesOptions['directory']): VoterSets | null {
+  const own = ownVoters(group);
+  const report = directory.report(group.partition);
+  if (report === null || (own !== null && group.raft.configurationIndex >= report.configurationIndex)) return own;
+  return voterSetsOf(report.members);
+}
+
+function voterSetsOf(members: readonly ReportedMember[]): VoterSets | null {
+  const incoming = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
+  const outgoing = members.filter(({ isOutgoing }) => isOutgoing === true).map(({ nodeId }) => nodeId);
+  if (incoming.length === 0) return null;
+  return outgoing.length === 0 ? [incoming] : [incoming, outgoing];
+}

@@ -1,0 +1,474 @@
+// Multi-Raft: runs the Raft groups of all partitions on one thread, over one write-ahead log.
+//
+// A Raft core does no I/O, and a sync or a packet for each group would limit the node to a few
+// thousand writes a second. So the host batches by loop turn (group commit). It passes messages and
+// writes to the cores, and asks each changed core what to do (`ready()`). At the end of the turn
+// the messages leave, and all that must be durable goes into one log record. Committed entries are
+// applied in order, and then their writes are answered. The steps are in host/.
+
+import type { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Log } from '../../storage/log/log.js';
+import type { ReplicaRange } from '../../storage/log/segment.js';
+import type { Clock } from '../../ports/clock.js';
+import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.js';
+import type { MemberId } from '../raft/entry.js';
+import type { AppendMessage, Message, TailMessage } from '../raft/message.js';
+import type { Pacing } from '../raft/pacing.js';
+import type { Raft } from '../raft/raft.js';
+import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
+import type { Group } from './group.js';
+import type { RevisionClock } from './revision-clock.js';
+import type { Leaders } from './leaders.js';
+import { FencedCommits } from './host/fenced-commits.js';
+import { ClusterClocks } from './host/cluster-clocks.js';
+import { Deadlines } from './host/deadlines.js';
+import { EntryMemory } from './host/entry-memory.js';
+import { Leadership } from './host/leadership.js';
+import type { LogMonitor } from './host/log-monitor.js';
+import type { RaftTransport } from './host/raft-transport.js';
+import { ReplicaChanges } from './host/replica-changes.js';
+import { Ticking } from './host/ticking.js';
+import { TurnLoop } from './host/turn-loop.js';
+import { WriteOrigins } from './host/write-origins.js';
+import { Proposing } from './host/proposing.js';
+import type { BulkSource, SnapshotStreams } from './snapshot-streams.js';
+import { settling, type Done } from './waiters.js';
+
+/**
+ * While this many bytes of entries wait for room in the log, appends from leaders are dropped. The
+ * leaders send them again.
+ */
+const MAX_BACKLOG_BYTES = 64 << 20;
+const NOBODY: readonly string[] = [];
+
+export interface GroupHostOptions {
+  readonly nodeId: string;
+  /** The group of the cluster map. */
+  readonly meta: Group;
+  /** The index is the partition. */
+  readonly groups: readonly Group[];
+  readonly engine: Engine;
+  readonly log: Log;
+  readonly logWatch: LogMonitor;
+  readonly clock: Clock;
+  readonly revisionClock: RevisionClock;
+  readonly transport: RaftTransport;
+  /** The one that the cores of the partitions share. */
+  readonly pacing: Pacing;
+  /** See `BatchWindowsOptions`. */
+  readonly readersStayMs?: number | undefined;
+  /** Knows the leaders that other nodes report. */
+  readonly directory: Leaders;
+  readonly logger: Logger;
+  readonly onFatal: (error: Error) => void;
+  readonly requestTimeoutMs: number;
+  /** How often Raft's cores get a tick. */
+  readonly tickMs: number;
+  /**
+   * The token of the first ReadIndex round. Earlier processes on this data directory must have used
+   * neither it nor a higher one.
+   */
+  readonly firstReadToken: number;
+  /** Returns the members that have not met this data directory yet. The default is none. */
+  readonly missingMembers?: () => readonly string[];
+  /** Makes a Raft core with an empty log. */
+  readonly newCore: (group: Group, id: MemberId) => Raft;
+}
+
+/** Drives the Raft cores of all groups of the node. */
+export class GroupHost {
+  /** The groups by partition, including those without a replica here. */
+  readonly groups: readonly Group[];
+  readonly meta: Group;
+  /** The meta group, then the others. The index is the id of the group. */
+  readonly allGroups: readonly Group[];
+  readonly nodeId: string;
+  readonly tickMs: number;
+  readonly writeOrigins: WriteOrigins;
+  readonly proposing: Proposing;
+  readonly leadership: Leadership;
+  readonly changes: ReplicaChanges;
+  /** What this node knows of the clocks of the others. */
+  readonly clusterClocks: ClusterClocks;
+  readonly #engine: Engine;
+  readonly #revisionClock: RevisionClock;
+  readonly #loop: TurnLoop;
+  readonly #memory = new EntryMemory();
+  readonly #fences: FencedCommits;
+  readonly #deadlines: Deadlines;
+  readonly #ticking: Ticking;
+  readonly #logWatch: LogMonitor;
+  readonly #missingMembers: () => readonly string[];
+  #stopped = false;
+
+  constructor(options: GroupHostOptions) {
+    const { engine, log, clock, meta } = options;
+    const groups = [meta, ...options.groups];
+    this.groups = options.groups;
+    this.meta = meta;
+    this.allGroups = groups;
+    this.nodeId = options.nodeId;
+    this.tickMs = options.tickMs;
+    this.#engine = engine;
+    this.#revisionClock = options.revisionClock;
+    this.clusterClocks = new ClusterClocks(meta, groups, clock, options.revisionClock);
+    // When the engine closes, it aborts imports of snapshots. That does no harm: the manifest still
+    // has the old replica.
+    const onFatal = (error: Error): void => {
+      if (!this.#stopped) options.onFatal(error);
+    };
+    const loop = new TurnLoop({ ...options, groups, onFatal });
+    this.#loop = loop;
+    this.proposing = new Proposing({ engine, log, clock, loop, memory: this.#memory });
+    this.changes = new ReplicaChanges({ engine, loop, newCore: options.newCore, onFailed: onFatal });
+    this.#fences = new FencedCommits(clock, loop.turns);
+    this.writeOrigins = new WriteOrigins(options.groups.length, options.nodeId);
+    this.leadership = new Leadership(groups, clock, loop.turns, this.writeOrigins);
+    this.#deadlines = new Deadlines(groups, clock, loop, options.requestTimeoutMs);
+    this.#missingMembers = options.missingMembers ?? (() => NOBODY);
+    this.#logWatch = options.logWatch;
+    this.#ticking = new Ticking({
+      groups,
+      clock,
+      isUnable: () => this.proposing.isUnable,
+      logWatch: this.#logWatch,
+      turns: loop.turns,
+      leadership: this.leadership,
+      persisting: loop.persisting,
+      tickMs: options.tickMs,
+      isClosed: () => this.proposing.isClosed,
+      takesPart: () => this.missingMembers.length === 0,
+    });
+  }
+
+  /**
+   * Members that have not met this data directory yet. Until all have, this node neither votes nor
+   * acknowledges (rule new-directory-new-member): its cores get no messages and no ticks.
+   */
+  get missingMembers(): readonly string[] {
+    return this.#missingMembers();
+  }
+
+  get snapshots(): SnapshotStreams {
+    return this.#loop.snapshots;
+  }
+
+  /** How many entries were read back from the log for followers that were behind. */
+  get loadedEntries(): number {
+    return this.#loop.loads.loaded;
+  }
+
+  // --- Inputs.
+
+  /** All log records up to `sequence` are durable. */
+  durable(sequence: number): void {
+    this.#loop.persisting.durable(sequence);
+  }
+
+  /**
+   * The log no longer has the entries of these replicas up to `maxIndex`. Those that are not in
+   * memory either are gone.
+   */
+  logReleased(ranges: Iterable<ReplicaRange>): void {
+    for (const { group: groupId, replicaId, maxIndex } of ranges) {
+      const group = this.allGroups[groupId];
+      if (group?.replicaId === replicaId) group.raft.compact(Math.min(maxIndex, group.raft.memoryFirst - 1));
+    }
+  }
+
+  /** The log may have room again for entries that wait. */
+  admissionChanged(): void {
+    this.#loop.turns.requestSeal();
+  }
+
+  /** Takes Raft messages that a peer sent. */
+  receive(from: DataDirectory, messages: readonly Message[]): void {
+    if (this.#stopped || this.missingMembers.length > 0) return;
+    let heardClock = -1;
+    let hasReads = false;
+    for (const message of messages) {
+      const group = this.allGroups[message.group];
+      if (group === undefined) continue;
+      if (message.to !== group.raft.id) {
+        this.changes.meet(group, message);
+        continue;
+      }
+      // Drops messages that don't come from the data directory of their sender (rules
+      // later-term-steps-down and one-member-one-directory).
+      const sender = message.from;
+      if (!isDirectoryOf(group.raft.configuration.member(sender) ?? from, from)) continue;
+      const { type } = message;
+      if (type === 'append' && this.#isBehind()) continue;
+      if (type === 'timeout_now' && !this.#mayLead) continue;
+      if (type === 'append' || type === 'commit' || type === 'heartbeat') {
+        if (message.commit > group.heardCommit) group.heardCommit = message.commit;
+      } else if (type === 'append_reply' || type === 'heartbeat_reply' || type === 'append_reject') {
+        // Each answer to a leader carries the wall clock of its sender. Those of a frame mostly
+        // have the same.
+        if (message.clock !== heardClock) this.clusterClocks.heard(from.nodeId, (heardClock = message.clock));
+      } else if (type === 'read' && group !== this.meta) hasReads = true;
+      group.raft.step(type === 'append' || type === 'tail' ? this.#withOwnEntries(group, message) : message);
+      this.#loop.nodes.heard(group, sender, from);
+      this.#loop.turns.schedule(group);
+    }
+    if (hasReads) this.readElsewhere();
+    this.#loop.hearCores();
+  }
+
+  /**
+   * The transport is about to send. If this turn has something for other nodes, it goes with that.
+   */
+  beforeSending(): void {
+    this.#loop.turns.endNow();
+  }
+
+  #withOwnEntries(owner: Group, message: AppendMessage | TailMessage): Message {
+    const entries = this.#memory.own(owner, message.entries);
+    if (message.type === 'tail') return { ...message, entries };
+    // Not a spread: its result would have another shape for V8 than other appends.
+    const { type, group, from, to, term, prevIndex, prevTerm, commit } = message;
+    return { type, group, from, to, term, prevIndex, prevTerm, commit, entries };
+  }
+
+  /** Whether this node has no room for more entries. Leaders send them again. */
+  #isBehind(): boolean {
+    return this.#loop.persisting.backlogBytes > MAX_BACKLOG_BYTES || this.#engine.pressure === 'stop';
+  }
+
+  /** False while this node shuts down or can't write. */
+  get #mayLead(): boolean {
+    return !this.leadership.isLeaving && !this.#logWatch.isHanging && !this.proposing.isUnable;
+  }
+
+  /** Takes a snapshot that another node streams. */
+  receiveBulk(header: Uint8Array, source: BulkSource): void {
+    if (this.#stopped) source.refuse('the receiving node shuts down');
+    else if (this.missingMembers.length > 0) source.refuse('the receiving node has not met all members yet');
+    else this.snapshots.receive((groupId) => this.allGroups[groupId], header, source);
+  }
+
+  /** What this node's wall clock shows. */
+  get wallClock(): Revision {
+    return this.#revisionClock.wall;
+  }
+
+  /**
+   * The connection to a peer is lost. Leaders here send it one append at a time until it answers
+   * again.
+   */
+  peerDown(nodeId: string): void {
+    this.leadership.peerDown(nodeId);
+    for (const group of this.allGroups) {
+      for (const member of group.raft.configuration.members) {
+        if (member.nodeId !== nodeId) continue;
+        group.raft.reportUnreachable(member.id);
+        this.#loop.turns.schedule(group);
+      }
+    }
+  }
+
+  // --- Writes.
+
+  /** Writes that this node appended as leader and has not applied yet. */
+  get unappliedEntries(): number {
+    return this.allGroups.reduce((sum, group) => sum + group.pendingCount, 0);
+  }
+
+  /** Why a write to this group can't be taken now; null if it can. */
+  refusalFor(group: Group): CairnError | null {
+    return this.proposing.refusal() ?? (group.isServing ? null : this.notServing(group));
+  }
+
+  /**
+   * The error for a request to a group that this node does not serve as leader. Nothing was
+   * executed.
+   */
+  notServing(group: Group): CairnError {
+    return this.#loop.nodes.notServing(group);
+  }
+
+  /**
+   * The revision of the group's next entry, if the caller appends it in this same synchronous step.
+   * It is above `above`.
+   */
+  nextRevision(group: Group, above: Revision = 0): Revision {
+    const last = group.lastRevision;
+    return this.#revisionClock.next(last > above ? last : above, group.partition, this.groups.length);
+  }
+
+  /** The revision of an entry that a core appends by itself. */
+  nextRevisionAbove(partition: number, above: Revision): Revision {
+    const revision = this.#revisionClock.next(above, partition, this.groups.length);
+    this.#loop.bounds.gave(revision);
+    return revision;
+  }
+
+  // --- Reads.
+
+  /** The token of the ReadIndex round of this loop turn. */
+  get readToken(): number {
+    return this.#loop.reads.token;
+  }
+
+  /** Another node reads, so followers get entries and commit notices at once for a while. */
+  readElsewhere(): void {
+    this.#loop.windows.readElsewhere();
+  }
+
+  /** The current timestamp, for reads. */
+  now(): Revision {
+    return this.#loop.bounds.now();
+  }
+
+  /**
+   * How far this node's wall clock is ahead of its revisions, as long as these can't follow it:
+   * after a start it has not heard the clocks of enough other nodes. Usually 0. Soon the revisions
+   * may jump by the time for which the node was off, and what is written now must not expire by
+   * that.
+   */
+  get clockLag(): Revision {
+    if (this.clusterClocks.isKnown || bugPlanted('cluster-clock-lag-ignored')) return 0;
+    return Math.max(0, this.wallClock - this.#revisionClock.now());
+  }
+
+  /** The latest timestamp that another node may make this one rely on. */
+  get latestTrusted(): Revision {
+    return this.clusterClocks.latestTrusted(this.now());
+  }
+
+  /**
+   * Whether this node is the whole cluster and serves the group as its only voter. If there are
+   * other nodes, a scan through one of them may fence commits here.
+   */
+  leadsAlone(group: Group): boolean {
+    return this.isAlone && group.isServing && group.raft.isSoleVoter;
+  }
+
+  /**
+   * Whether a read of this replica needs no ReadIndex round. All that is committed must be applied.
+   * Applying pauses between groups, so a write may be answered while an earlier write of another
+   * group is committed but not applied. A read that missed the earlier one would contradict a scan
+   * at a timestamp between the two.
+   */
+  readsAlone(group: Group): boolean {
+    return this.leadsAlone(group) && group.appliedIndex === group.raft.commitIndex;
+  }
+
+  /** The cluster has no other node. */
+  get isAlone(): boolean {
+    return this.meta.raft.configuration.members.length === 1;
+  }
+
+  /**
+   * Passes a ReadIndex round. Resolves when this replica has applied all that was answered before
+   * the call, to the timestamp at which the read judges expiry. Rejects with `not_leader` or
+   * `not_ready` if no leader confirms the read, and with `unavailable` after the request timeout.
+   */
+  linearize(group: Group): Promise<Revision> {
+    if (this.readsAlone(group) || bugPlanted('cluster-read-without-round')) return Promise.resolve(this.now());
+    return this.#loop.reads.linearize(group);
+  }
+
+  /**
+   * Resolves when this replica has applied everything up to `index`; null if it has. Rejects after
+   * the request timeout.
+   */
+  whenReached(group: Group, index: number): Promise<void> | null {
+    return group.appliedIndex >= index ? null : this.#loop.applying.reached(group, index);
+  }
+
+  /** Nothing above `revision` commits in the group; Infinity removes the fence. */
+  fenceCommits(group: Group, revision: Revision): void {
+    this.#fences.fence(group, revision);
+  }
+
+  /** Resolves when no fence lies below the timestamp; null if none does. */
+  whenNotFenced(group: Group, timestamp: Revision): Promise<void> | null {
+    return this.#fences.whenNotFenced(group, timestamp);
+  }
+
+  /** Resolves when everything appended so far is applied. Rejects after the request timeout. */
+  async barrier(): Promise<void> {
+    const waiting: Promise<void>[] = [];
+    for (const group of this.allGroups) if (group.pendingCount > 0) waiting.push(this.whenApplied(group));
+    if (waiting.length > 0) await Promise.all(waiting);
+  }
+
+  /** Calls back when all writes that are unapplied now are applied. */
+  afterUnapplied(group: Group, done: Done): void {
+    this.#loop.applying.afterUnapplied(group, done);
+  }
+
+  /** Resolves when all writes that are unapplied now are applied. */
+  whenApplied(group: Group): Promise<void> {
+    return this.#loop.applying.whenApplied(group);
+  }
+
+  /**
+   * Binds all later revisions above the timestamp. Resolves when that is durable; null if it is.
+   */
+  rely(timestamp: Revision): Promise<void> | null {
+    return this.#loop.bounds.rely(timestamp);
+  }
+
+  // --- Members.
+
+  /** Begins to change the configuration that is in force now. This node must lead the group. */
+  changeMembers(group: Group, change: ConfigChange): ConfigProposal | ConfigRefusal {
+    const outcome = group.raft.proposeConfig(change, group.raft.configurationIndex);
+    this.#loop.turns.schedule(group);
+    return outcome;
+  }
+
+  // --- Leadership.
+
+  /** The node that leads the group, as far as this one knows. */
+  leaderOf(group: Group): string | null {
+    return this.#loop.nodes.leaderOf(group);
+  }
+
+  /**
+   * Makes this node lead each group whose only voter it is. Resolves when these groups serve.
+   * Rejects if the log has no room for their first entries.
+   */
+  async startAlone(): Promise<void> {
+    if (this.missingMembers.length > 0) return;
+    const started: Promise<void>[] = [];
+    for (const group of this.allGroups) {
+      const { raft } = group;
+      // A member that lost entries does not stand for election, even as the only voter: the former
+      // leader has the entries and still sends them.
+      if (!group.isPresent || raft.repairing || raft.configuration.soleVoter !== raft.id) continue;
+      while (group.raft.role === 'follower') group.raft.tick();
+      this.#loop.turns.schedule(group);
+      started.push(
+        new Promise((resolve, reject) => {
+          this.#loop.applying.whenReached(group, group.raft.lastIndex + 1, Infinity, settling(resolve, reject));
+        }),
+      );
+    }
+    if (started.length === 0) return;
+    this.#loop.endTurn();
+    if (this.#loop.persisting.hasBacklog) throw this.proposing.logRefusal();
+    await Promise.all(started);
+  }
+
+  /**
+   * Refuses new writes. Resolves when the accepted ones are answered: after they are applied, or as
+   * unknown after the request timeout.
+   */
+  async close(): Promise<void> {
+    this.proposing.close();
+    await this.barrier().catch(() => undefined);
+    this.proposing.answerAll();
+    // The log writes this record when it closes.
+    this.#loop.persisting.recordCommits(this.allGroups);
+    this.#stopped = true;
+    this.#ticking.close();
+    this.#deadlines.close();
+  }
+}

@@ -1,0 +1,141 @@
+import type { CairnError } from '../../../base/errors.js';
+import { Fifo } from '../../../base/fifo.js';
+import { detour, failpoint } from '../../../base/failpoints.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import { PrefetchList } from '../../../storage/lsm/memtable/hash-index.js';
+import { CLUSTER_DATA, TRANSACTIONS } from '../../../storage/lsm/row-key.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Entry } from '../../raft/entry.js';
+import { applyWrite, hasNamespace, listKeys } from '../apply.js';
+import type { Group } from '../group.js';
+import { settling, Waiters, type Done } from '../waiters.js';
+import { SLICE_MS } from '../../../ports/slice.js';
+
+/** So many entries share a reading of the clock, and a prefetch of their keys. */
+const STEP_ENTRIES = 32;
+
+/**
+ * Applies committed entries to the engine, in order and in slices. Notifies callers when an index
+ * is applied.
+ */
+export class Applying {
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  /** Committed entries that are not applied yet, in the order in which they committed. */
+  readonly #committed = new Fifo<{ readonly group: Group; next: number; readonly to: number }>();
+  /** The index is the id of the group. */
+  readonly #waiters: readonly Waiters[];
+  readonly #prefetchList = new PrefetchList();
+  #draining = false;
+  readonly #drain = (): void => {
+    this.#draining = false;
+    this.run();
+  };
+
+  constructor(groups: readonly Group[], engine: Engine, clock: Clock) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#waiters = groups.map(() => new Waiters());
+  }
+
+  committed(group: Group, from: number, to: number): void {
+    this.#committed.push({ group, next: from, to });
+  }
+
+  /** A snapshot covers all that was committed before. */
+  dropCommitted(group: Group): void {
+    this.#committed.removeWhere((range) => range.group === group);
+  }
+
+  /** A snapshot has replaced everything up to `index`. */
+  skippedTo(group: Group, index: number): void {
+    this.#waiters[group.groupId]!.settleUpTo(index, null);
+  }
+
+  run(): void {
+    if (this.#draining || this.#committed.length === 0) return;
+    const startedMs = this.#clock.monotonicMs();
+    let count = 0;
+    for (let range = this.#committed.peek(); range !== undefined; range = this.#committed.peek()) {
+      const { group, to } = range;
+      while (range.next <= to) {
+        if (count % STEP_ENTRIES === 0) this.#prefetch();
+        const isOver = ++count % STEP_ENTRIES === 0 && this.#clock.monotonicMs() - startedMs > SLICE_MS;
+        if (isOver || detour('cluster-applying-paused')) {
+          group.raft.applied(range.next - 1);
+          this.#draining = true;
+          this.#clock.defer(this.#drain);
+          return;
+        }
+        this.#applyEntry(group, group.raft.entry(range.next++));
+      }
+      this.#committed.shift();
+      group.raft.applied(to);
+      failpoint('cluster-entries-applied');
+      this.#waiters[group.groupId]!.settleUpTo(to, null);
+    }
+  }
+
+  /** Lets the CPU load what the next entries will need of the memtable, for all of them at once. */
+  #prefetch(): void {
+    const list = this.#prefetchList;
+    let left = STEP_ENTRIES;
+    for (let i = 0; i < this.#committed.length && left > 0; i++) {
+      const { group, next, to } = this.#committed.at(i)!;
+      for (let index = next; index <= to && left > 0; index++, left--) {
+        const entry = group.raft.entry(index);
+        if (entry.kind === 'normal') listKeys(list, group.replicaId, entry.data, group.keyHashOf(entry));
+      }
+    }
+    this.#engine.prefetch(list);
+  }
+
+  #applyEntry(group: Group, entry: Entry): void {
+    const { revision, data } = entry;
+    if (entry.kind === 'normal') {
+      const keyHash = group.keyHashOf(entry);
+      const namespaces = applyWrite(this.#engine, group.replicaId, revision, data, 0, data.length, keyHash);
+      if (hasNamespace(namespaces, CLUSTER_DATA)) group.clusterDataChanges++;
+      if (hasNamespace(namespaces, TRANSACTIONS)) {
+        group.hasOpenTransactions = true;
+        group.onTransaction?.(entry);
+      }
+    }
+    group.applied(entry);
+  }
+
+  /**
+   * Calls back when `index` is applied, at once if it is. `sinceMs`: when the caller began to wait.
+   */
+  whenReached(group: Group, index: number, sinceMs: number, done: Done): void {
+    if (group.appliedIndex >= index) done(null, 0);
+    else this.#waiters[group.groupId]!.add(index, sinceMs, done);
+  }
+
+  /** Resolves when `index` is applied. */
+  reached(group: Group, index: number): Promise<void> {
+    const sinceMs = this.#clock.monotonicMs();
+    return new Promise((resolve, reject) => this.whenReached(group, index, sinceMs, settling(resolve, reject)));
+  }
+
+  /** Calls back when all writes that are unapplied now are applied; at once if there are none. */
+  afterUnapplied(group: Group, done: Done): void {
+    if (group.pendingCount === 0) done(null, 0);
+    else this.whenReached(group, group.raft.lastIndex, this.#clock.monotonicMs(), done);
+  }
+
+  /** Resolves when all writes that are unapplied now are applied. */
+  whenApplied(group: Group): Promise<void> {
+    return new Promise((resolve, reject) => this.afterUnapplied(group, settling(resolve, reject)));
+  }
+
+  /** This replica applies nothing any more. All that wait for it get the error `why`. */
+  forget(group: Group, why: CairnError): void {
+    this.dropCommitted(group);
+    this.#waiters[group.groupId]!.settleAll(why, 0);
+  }
+
+  failBefore(group: Group, latestMs: number, why: () => CairnError): void {
+    this.#waiters[group.groupId]!.failBefore(latestMs, why);
+  }
+}

@@ -1,0 +1,99 @@
+import type { CairnError } from '../../../base/errors.js';
+import { Fifo } from '../../../base/fifo.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { failpoint } from '../../../base/failpoints.js';
+import type { Revision } from '../../../base/times.js';
+import type { Log } from '../../../storage/log/log.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { RevisionClock } from '../revision-clock.js';
+import { settling, Waiters } from '../waiters.js';
+import type { TurnSchedule } from './turn-schedule.js';
+
+/**
+ * Writes the bound of the revision clock to the log. Notifies callers when a timestamp is durably
+ * bound.
+ */
+export class ClockBounds {
+  readonly #revisionClock: RevisionClock;
+  readonly #log: Log;
+  readonly #clock: Clock;
+  readonly #turns: TurnSchedule;
+  /** The highest timestamp that an entry has or that somebody relies on. */
+  #highest: Revision = 0;
+  /** Bounds in log records that are not durable yet. */
+  readonly #written = new Fifo<{ readonly sequence: number; readonly bound: Revision }>();
+  readonly #relying = new Waiters();
+
+  constructor(revisionClock: RevisionClock, log: Log, clock: Clock, turns: TurnSchedule) {
+    this.#revisionClock = revisionClock;
+    this.#log = log;
+    this.#clock = clock;
+    this.#turns = turns;
+  }
+
+  /** An entry got this revision. */
+  gave(revision: Revision): void {
+    this.mustReach(revision);
+    this.#revisionClock.give(revision);
+  }
+
+  /** The bound in the next log record must reach `timestamp`. */
+  mustReach(timestamp: Revision): void {
+    if (timestamp > this.#highest) this.#highest = timestamp;
+  }
+
+  /**
+   * The current timestamp, for reads. While the disk is full, the log can't take a higher bound.
+   * Then this stands still at the durable one, and reads go on.
+   */
+  now(): Revision {
+    const now = this.#revisionClock.now();
+    const bound = this.#revisionClock.durableBound;
+    return now > bound && this.#log.admission === 'disk_full' ? bound : now;
+  }
+
+  /**
+   * The caller is about to rely on `timestamp`: no later revision may be at or below it. This
+   * process heeds that at once. Resolves when later ones will too; null if they do already. Rejects
+   * after the request timeout.
+   */
+  rely(timestamp: Revision): Promise<void> | null {
+    this.#revisionClock.raise(timestamp);
+    if (timestamp <= this.#revisionClock.durableBound) return null;
+    this.mustReach(timestamp);
+    return new Promise((resolve, reject) => {
+      this.#relying.add(timestamp, this.#clock.monotonicMs(), settling(resolve, reject));
+      this.#turns.requestSeal();
+    });
+  }
+
+  /** The bound that the next log record must carry, or 0 if it needs none. */
+  toAppend(): Revision {
+    return this.#revisionClock.boundToAppend(this.#highest);
+  }
+
+  append(bound: Revision): void {
+    if (!bugPlanted('cluster-clock-bound-unwritten')) this.#log.appendClockBound(bound);
+    failpoint('cluster-clock-bound-appended');
+  }
+
+  /** The log record with this sequence has the bound. */
+  appended(sequence: number, bound: Revision): void {
+    this.#written.push({ sequence, bound });
+  }
+
+  /** The log is durable up to `sequence`. */
+  durable(sequence: number): void {
+    let head = this.#written.peek();
+    while (head !== undefined && head.sequence <= sequence) {
+      this.#revisionClock.boundIsDurable(head.bound);
+      this.#written.shift();
+      head = this.#written.peek();
+    }
+    this.#relying.settleUpTo(this.#revisionClock.durableBound, null);
+  }
+
+  failBefore(latestMs: number, why: () => CairnError): void {
+    this.#relying.failBefore(latestMs, why);
+  }
+}

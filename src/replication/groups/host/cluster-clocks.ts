@@ -1,0 +1,180 @@
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Revision } from '../../../base/times.js';
+import type { Clock } from '../../../ports/clock.js';
+import { quorumValue } from '../../raft/quorum.js';
+import type { Raft } from '../../raft/raft.js';
+import { REVISIONS_PER_MS, revisionToMs, type RevisionClock } from '../revision-clock.js';
+
+/** How far the revision clock may be ahead of the median of the voters' wall clocks. */
+export const AHEAD = 500 * REVISIONS_PER_MS;
+/**
+ * How much later than that a timestamp may be that another node names. Correct nodes differ by
+ * less: by twice that half second, and by 3 s for each crash, as they then start at the durable
+ * bound.
+ */
+const TRUSTED = 60_000 * REVISIONS_PER_MS;
+/**
+ * How often the median is computed again, as wall clocks jump and drift. In between it moves with
+ * the monotonic clock.
+ */
+const RENEW_MS = 20;
+
+/**
+ * A node that was not heard for this long after the start is down, and its clock does not count.
+ */
+const FIRST_CONTACT_MS = 10_000;
+
+/** The part of `Group` that this needs. */
+interface Voting {
+  readonly raft: Pick<Raft, 'configuration' | 'id'>;
+}
+
+/**
+ * Keeps the revision clock near the wall clocks of the other nodes, even if this node's own is far
+ * ahead (rule revisions-only-rise). Each answer to a leader and each pong names the sender's clock.
+ * This class keeps its distance to the monotonic clock, so it stays valid without further messages,
+ * and when this node's wall clock jumps.
+ *
+ * A node that has not heard from a quorum since its start does not follow its wall clock at all,
+ * but goes on from the last promised timestamp. A leader has heard from a quorum before its first
+ * entry is committed.
+ */
+export class ClusterClocks {
+  readonly #meta: Voting;
+  readonly #groups: readonly Voting[];
+  readonly #clock: Clock;
+  readonly #own: Pick<RevisionClock, 'wall'>;
+  /** By node: its wall clock less this node's monotonic one, in revisions. */
+  readonly #distances = new Map<string, number>();
+  readonly #startedMs: number;
+  #median = -Infinity;
+  #renewedMs = -Infinity;
+
+  /** `meta` is the group that all nodes are members of. `groups` includes it. */
+  constructor(meta: Voting, groups: readonly Voting[], clock: Clock, own: Pick<RevisionClock, 'wall'>) {
+    this.#meta = meta;
+    this.#groups = groups;
+    this.#clock = clock;
+    this.#startedMs = clock.monotonicMs();
+    this.#own = own;
+  }
+
+  /** The wall clock of another node shows `clock`. */
+  heard(nodeId: string, clock: Revision): void {
+    const distance = clock - this.#clock.monotonicMs() * REVISIONS_PER_MS;
+    if (!this.#distances.has(nodeId)) this.#renewedMs = -Infinity;
+    this.#distances.set(nodeId, distance);
+  }
+
+  /** The revision clock must not follow the wall clock beyond this. */
+  capAt(monotonicMs: number): Revision {
+    if (monotonicMs - this.#renewedMs >= RENEW_MS) {
+      this.#renewedMs = monotonicMs;
+      this.#median = this.#newMedian(monotonicMs);
+    }
+    if (bugPlanted('cluster-clock-uncapped')) return Infinity;
+    return Math.floor(this.#median + monotonicMs * REVISIONS_PER_MS) + AHEAD;
+  }
+
+  /**
+   * False if the revision clock could not follow the wall clock when it was last asked, as too few
+   * other nodes were heard.
+   */
+  get isKnown(): boolean {
+    return this.#median !== -Infinity;
+  }
+
+  /**
+   * The wall clock of this node in milliseconds, or that of most nodes if this one is ahead of it.
+   */
+  get wallMs(): number {
+    const cap = this.capAt(this.#clock.monotonicMs());
+    return revisionToMs(this.isKnown ? Math.min(this.#own.wall, cap) : this.#own.wall);
+  }
+
+  /**
+   * What the slowest wall clock of all nodes showed when this node's showed `past`. That was before
+   * this process began, even if its clock was set back since.
+   */
+  bySlowestClock(past: Revision): Revision {
+    const ownDistance = this.#own.wall - this.#clock.monotonicMs() * REVISIONS_PER_MS;
+    const lag = ownDistance - Math.min(ownDistance, ...this.#distances.values());
+    return Math.floor(Math.min(past, ownDistance + this.#startedMs * REVISIONS_PER_MS) - lag);
+  }
+
+  /**
+   * The latest timestamp that another node may make this one rely on. `now` is that of this node.
+   */
+  latestTrusted(now: Revision): Revision {
+    const cap = this.capAt(this.#clock.monotonicMs());
+    if (!Number.isFinite(cap)) return now + TRUSTED;
+    // If the clocks of the nodes are further ahead already, nodes must still accept each other's
+    // timestamps.
+    return Math.max(cap + TRUSTED, now + 2 * AHEAD);
+  }
+
+  /**
+   * The highest median of all groups, but at most `#medianOfMost`. An unknown clock counts as far
+   * behind.
+   */
+  #newMedian(monotonicMs: number): number {
+    const own = this.#own.wall - monotonicMs * REVISIONS_PER_MS;
+    const distanceOf = (nodeId: string): number => this.#distances.get(nodeId) ?? -Infinity;
+    const most = this.#medianOfMost(monotonicMs, own, distanceOf);
+    let highest = -Infinity;
+    for (const { raft } of this.#groups) {
+      const { configuration, id: self } = raft;
+      if (configuration.voters.length === 0) continue;
+      const median =
+        configuration.soleVoter === self
+          ? this.#medianOfNodes(monotonicMs, own, distanceOf)
+          : quorumValue(configuration, (id) => (id === self ? own : distanceOf(configuration.member(id)!.nodeId)));
+      if (median >= most) return most;
+      highest = Math.max(highest, median);
+    }
+    return highest;
+  }
+
+  /**
+   * The median of the clocks of all nodes. Two wrong clocks of five may be most voters of a group.
+   * If that followed them, no read over several partitions could have a timestamp that the others
+   * accept. Infinity if most are not known, unless this node has just started: it may have heard
+   * the wrong ones first.
+   */
+  #medianOfMost(monotonicMs: number, own: number, distanceOf: (nodeId: string) => number): number {
+    const { configuration, id: self } = this.#meta.raft;
+    const { members } = configuration;
+    // A node alone follows its own clock.
+    if (members.length <= 1) return Infinity;
+    const distances = members.map(({ id, nodeId }) => (id === self ? own : distanceOf(nodeId)));
+    if (monotonicMs - this.#startedMs < FIRST_CONTACT_MS) return medianOf(distances);
+    const known = distances.filter((distance) => distance !== -Infinity);
+    return 2 * known.length > members.length ? medianOf(known) : Infinity;
+  }
+
+  /**
+   * The median for a group whose only voter is this node. All nodes count, so that one wrong clock
+   * of two can't expire keys early. Nodes that are down don't. Otherwise the clock would continue
+   * from the time when this node stopped, and keys would live longer by as long as it was off.
+   */
+  #medianOfNodes(monotonicMs: number, own: number, distanceOf: (nodeId: string) => number): number {
+    const { configuration, id: self } = this.#meta.raft;
+    // A node that has just joined does not know the others yet. It counts those that it has heard.
+    if (configuration.members.length === 0) {
+      const heard = [...this.#distances.values()];
+      return heard.length === 0 ? -Infinity : medianOf([own, ...heard]);
+    }
+    // A node alone follows its own clock.
+    if (configuration.members.length === 1) return Infinity;
+    const isWaiting = monotonicMs - this.#startedMs < FIRST_CONTACT_MS;
+    const distances = configuration.members
+      .map(({ id, nodeId }) => (id === self ? own : distanceOf(nodeId)))
+      .filter((distance) => isWaiting || distance !== -Infinity);
+    return medianOf(distances);
+  }
+}
+
+/** More than half of them are at least this. */
+function medianOf(values: readonly number[]): number {
+  return [...values].sort((a, b) => b - a)[values.length >> 1]!;
+}

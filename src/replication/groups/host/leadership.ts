@@ -1,0 +1,277 @@
+import { CairnError } from '../../../base/errors.js';
+import { failpoint } from '../../../base/failpoints.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Clock } from '../../../ports/clock.js';
+import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
+import type { MemberProgress, Raft } from '../../raft/raft.js';
+import type { Group } from '../group.js';
+import { sleep } from '../../../ports/backoff.js';
+import type { TurnSchedule } from './turn-schedule.js';
+import type { WriteOrigins } from './write-origins.js';
+
+/** Groups that are handed over at a time. Each takes no writes for some milliseconds. */
+const MOVES_AT_A_TIME = 8;
+/** A node that did not take a group is offered none for this long: 30 s. */
+const TICKS_PER_REFUSAL = 600;
+/** Each write is slower while a leader is outside the leader zone, so a node of that zone waits only 15 s. */
+const TICKS_PER_REFUSAL_IN_LEADER_ZONE = 300;
+const HAND_OVER_CHECK_MS = 20;
+/** A node that was told to lead a group keeps it for this long, wherever writes come in. */
+const KEPT_MS = 10 * 60_000;
+
+/** The nodes that should have a partition's replicas, and the one that leads it by default. */
+export interface LeaderGoal {
+  readonly nodes: readonly string[];
+  readonly leader: string | null;
+}
+
+/** What zones mean for the leaders of all groups. */
+export interface LeaderZones {
+  /** The nodes of the leader zone. Empty if any node may lead. */
+  readonly leaders: readonly string[];
+  /** The nodes in other zones than this one. */
+  readonly distant: readonly string[];
+}
+
+const NO_ZONES: LeaderZones = { leaders: [], distant: [] };
+
+/**
+ * Hands groups over to other leaders: to the leader zone, to the node where the writes come in, to
+ * give each node its share, or because this node shuts down or can't write.
+ */
+export class Leadership {
+  readonly #groups: readonly Group[];
+  readonly #clock: Clock;
+  readonly #turns: TurnSchedule;
+  readonly #origins: WriteOrigins;
+  /** Hand-overs in progress. */
+  #offered: { readonly group: Group; readonly nodeId: string; readonly term: number }[] = [];
+  /** Nodes that did not take a group, and until which tick they are offered none. */
+  readonly #unwilling = new Map<string, number>();
+  /** The groups that this node was told to lead, and until when it keeps them. */
+  readonly #kept = new Map<Group, number>();
+  /** The goals by partition. There are none before the first cluster map. */
+  #goals: readonly LeaderGoal[] = [];
+  #zones = NO_ZONES;
+  #tick = 0;
+  /** This node shuts down: it hands its groups over and takes none. */
+  isLeaving = false;
+
+  constructor(groups: readonly Group[], clock: Clock, turns: TurnSchedule, origins: WriteOrigins) {
+    this.#groups = groups;
+    this.#clock = clock;
+    this.#turns = turns;
+    this.#origins = origins;
+  }
+
+  /** Sets the goals of the cluster map. */
+  want(goals: readonly LeaderGoal[], zones: LeaderZones = NO_ZONES): void {
+    // A node that refused a group while it restarted must not hold up a new leader zone.
+    for (const nodeId of zones.leaders) if (!this.#zones.leaders.includes(nodeId)) this.#unwilling.delete(nodeId);
+    this.#goals = goals;
+    this.#zones = zones;
+  }
+
+  /**
+   * Hands groups to the nodes that should lead them. That is the node through which nearly all
+   * writes of the group come in, or else the one that the ring names. If there is a leader zone,
+   * only its nodes get groups (rule leaders-reach-their-zone). Only a voter that keeps up gets a
+   * group, and only a few groups move at a time, so that clients don't notice. `tick`: Raft's ticks
+   * since the start.
+   */
+  balance(tick: number): void {
+    this.#tick = tick;
+    this.#noteRefusals();
+    for (const group of this.#groups) {
+      const { raft } = group;
+      const origin = this.#origins.tick(group.partition, raft.lastIndex, raft.role === 'leader');
+      if (this.#offered.length >= MOVES_AT_A_TIME || this.#keeps(group)) continue;
+      if (!group.isServing || raft.configuration.joint || raft.transferee !== NO_MEMBER) continue;
+      const preferred = this.#preferredVoter(group, origin);
+      const heir =
+        raft.progress.find((member) => member.id === preferred && this.#canTake(group, member)) ??
+        this.#heirInLeaderZone(group);
+      if (heir !== undefined) this.#offer(group, heir);
+    }
+  }
+
+  /**
+   * When this node leads the group, `balance` leaves it here for KEPT_MS. A node that shuts down or
+   * can't write still hands it over.
+   */
+  keep(group: Group): void {
+    this.#kept.set(group, this.#clock.monotonicMs() + KEPT_MS);
+  }
+
+  #keeps(group: Group): boolean {
+    const untilMs = this.#kept.get(group);
+    if (untilMs === undefined) return false;
+    if (this.#clock.monotonicMs() < untilMs) return true;
+    this.#kept.delete(group);
+    return false;
+  }
+
+  /**
+   * Begins to hand a group that this node leads over to `nodeId`. Throws `leadership_refused`, or
+   * `not_ready` while another hand-over is in progress.
+   */
+  give(group: Group, nodeId: string): void {
+    const { raft, partition } = group;
+    const { configuration } = raft;
+    const voters = configuration.members.filter(({ id }) => configuration.voters.includes(id));
+    const voter = voters.find((member) => member.nodeId === nodeId);
+    if (voter === undefined) {
+      const names = voters.map((member) => member.nodeId).join(', ');
+      throw refusal(`expected a voter of partition ${partition} (${names}), found "${nodeId}"`);
+    }
+    if (raft.transferee !== NO_MEMBER) {
+      throw new CairnError('not_ready', `partition ${partition} is being handed over; retry`);
+    }
+    const heir = raft.progress.find(({ id }) => id === voter.id);
+    if (heir === undefined || !isHeir(heir) || raft.transferLeadership(voter.id) !== null) {
+      throw refusal(`node "${nodeId}" is away or has not caught up with partition ${partition}: try again when it has`);
+    }
+    this.#kept.delete(group);
+    this.#turns.schedule(group);
+  }
+
+  /**
+   * Hands the group to a member that stays, before this node's member is removed. False if there is
+   * no such member or no goal. After the removal nobody would hear this node, so a lost message
+   * could not be repeated.
+   */
+  giveAway(group: Group): boolean {
+    const { raft } = group;
+    if (raft.transferee !== NO_MEMBER) return true;
+    this.#noteRefusals();
+    const goal = this.#goals[group.partition];
+    const heirs = raft.progress.filter((member) => {
+      const stays = goal?.nodes.includes(member.nodeId) === true && raft.configuration.voters.includes(member.id);
+      return stays && this.#canTake(group, member);
+    });
+    const heir =
+      heirs.find(({ nodeId }) => nodeId === goal?.leader) ??
+      heirs.find(({ nodeId }) => this.#zones.leaders.includes(nodeId)) ??
+      heirs[group.partition % heirs.length];
+    if (heir === undefined) return false;
+    this.#offer(group, heir);
+    return true;
+  }
+
+  /**
+   * The connection to the node is lost. A node of the leader zone is offered its groups while it
+   * shuts down, and takes none. That must not keep them from it when it is back.
+   */
+  peerDown(nodeId: string): void {
+    if (!this.#zones.leaders.includes(nodeId)) return;
+    this.#offered = this.#offered.filter((offer) => offer.nodeId !== nodeId);
+    this.#unwilling.delete(nodeId);
+  }
+
+  #noteRefusals(): void {
+    this.#offered = this.#offered.filter(({ group: { raft }, nodeId, term }) => {
+      if (raft.role !== 'leader' || raft.term !== term) return false;
+      if (raft.transferee !== NO_MEMBER) return true;
+      // The core has given up the transfer.
+      const ticks = this.#zones.leaders.includes(nodeId) ? TICKS_PER_REFUSAL_IN_LEADER_ZONE : TICKS_PER_REFUSAL;
+      this.#unwilling.set(nodeId, this.#tick + ticks);
+      return false;
+    });
+  }
+
+  /**
+   * A node nearby must have all committed entries but the deferred ones. A node in another zone
+   * never has them while writes come, as nearer ones commit first. It gets the rest in the round
+   * trip with which the hand-over begins.
+   */
+  #canTake({ raft }: Group, heir: MemberProgress): boolean {
+    const isDistant = this.#zones.distant.includes(heir.nodeId) && !bugPlanted('zones-heir-must-match');
+    const keepsUp = isDistant || heir.match + heir.deferredEntries >= raft.commitIndex;
+    return isHeir(heir) && keepsUp && (this.#unwilling.get(heir.nodeId) ?? 0) <= this.#tick;
+  }
+
+  #offer(group: Group, { id, nodeId }: MemberProgress): void {
+    group.raft.transferLeadership(id);
+    failpoint('cluster-leader-offered');
+    this.#offered.push({ group, nodeId, term: group.raft.term });
+    this.#turns.schedule(group);
+  }
+
+  /** This node itself if nobody else should lead, or if that node has no vote yet. */
+  #preferredVoter({ raft, partition }: Group, origin: string | null): MemberId {
+    const { voters, members } = raft.configuration;
+    const goal = this.#goals[partition];
+    const voterOn = (nodeId: string | null): MemberId | undefined => {
+      if (nodeId === null || goal?.nodes.includes(nodeId) === false) return undefined;
+      return members.find((member) => member.nodeId === nodeId && voters.includes(member.id))?.id;
+    };
+    const isFollowed = origin !== null && (this.#mayLead(origin) || bugPlanted('zones-leader-follows-writes'));
+    return voterOn(isFollowed ? origin : null) ?? voterOn(goal?.leader ?? null) ?? raft.id;
+  }
+
+  #mayLead(nodeId: string): boolean {
+    const { leaders } = this.#zones;
+    return leaders.length === 0 || leaders.includes(nodeId);
+  }
+
+  /**
+   * Any voter in the leader zone that can take the group, if this node is outside. The meta group
+   * has no preferred leader, and that of a partition may be down.
+   */
+  #heirInLeaderZone(group: Group): MemberProgress | undefined {
+    const { raft, partition } = group;
+    const { configuration } = raft;
+    const self = configuration.member(raft.id);
+    if (self === undefined || this.#mayLead(self.nodeId)) return undefined;
+    return raft.progress.find(
+      (member) =>
+        this.#mayLead(member.nodeId) &&
+        this.#goals[partition]?.nodes.includes(member.nodeId) !== false &&
+        configuration.voters.includes(member.id) &&
+        this.#canTake(group, member),
+    );
+  }
+
+  /**
+   * A node whose disk hangs calls this. It hands groups only to members whose disks have entries
+   * that this one has not. On a busy machine all disks are slow, and a hand-over would not help.
+   */
+  offerStuck(): void {
+    this.offerAll((raft, { match }) => match > raft.durableIndex);
+  }
+
+  /** Begins to hand over every group that another member can lead. Returns their number. */
+  offerAll(isWanted: (raft: Raft, heir: MemberProgress) => boolean = () => true): number {
+    let led = 0;
+    for (const group of this.#groups) {
+      const { raft } = group;
+      if (raft.role !== 'leader') continue;
+      const { configuration } = raft;
+      const heirs = raft.progress.filter(
+        (member) => isHeir(member) && configuration.voters.includes(member.id) && isWanted(raft, member),
+      );
+      if (heirs.length === 0) continue;
+      led++;
+      const heir = heirs.reduce((best, other) => (other.match > best.match ? other : best));
+      raft.transferLeadership(heir.id);
+      this.#turns.schedule(group);
+    }
+    return led;
+  }
+
+  /** Hands over every group that this node leads, and waits for that up to `timeoutMs`. */
+  async handOver(timeoutMs: number): Promise<void> {
+    this.isLeaving = true;
+    const until = this.#clock.monotonicMs() + timeoutMs;
+    while (this.offerAll() > 0 && this.#clock.monotonicMs() < until) await sleep(this.#clock, HAND_OVER_CHECK_MS);
+  }
+}
+
+function refusal(message: string): CairnError {
+  return new CairnError('leadership_refused', message);
+}
+
+/** Whether the member can lead soon. One that repairs its log does not stand for election. */
+function isHeir({ caughtUp, repairing }: MemberProgress): boolean {
+  return caughtUp && !repairing;
+}

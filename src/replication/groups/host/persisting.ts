@@ -1,0 +1,201 @@
+import { Fifo } from '../../../base/fifo.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { failpoint } from '../../../base/failpoints.js';
+import { copyShared } from '../../../base/shared-copy.js';
+import type { Log } from '../../../storage/log/log.js';
+import type { Entry } from '../../raft/entry.js';
+import type { Raft } from '../../raft/raft.js';
+import type { IndexRange, PersistRequest } from '../../raft/ready.js';
+import { entryKindOf } from '../entry-kinds.js';
+import type { Group } from '../group.js';
+import type { ClockBounds } from './clock-bounds.js';
+import type { TurnSchedule } from './turn-schedule.js';
+
+/** A persist request of a core, on its way to the disk. */
+export interface Writing {
+  readonly group: Group;
+  /** The core that made the request. The group may have another one when it is durable. */
+  readonly raft: Raft;
+  readonly request: PersistRequest;
+  /** Kept here, as the core may cut its log before they are written. */
+  readonly entries: readonly Entry[];
+  written: number;
+  /**
+   * The group's replica when the request came. A snapshot may bring another one while the request
+   * waits for room in the log.
+   */
+  replicaId: number;
+  /** When this log record is durable, all of the request is. -1 until it is sealed. */
+  logSequence: number;
+}
+
+export function writingOf(group: Group, request: PersistRequest): Writing {
+  const { raft } = group;
+  const entries = request.entries === null ? [] : entriesOf(raft, request.entries);
+  return { group, raft, request, entries, written: 0, replicaId: 0, logSequence: -1 };
+}
+
+/** Most requests have one entry, and a `push` into an empty array would allocate room for 17. */
+function entriesOf(raft: Raft, { from, to }: IndexRange): Entry[] {
+  const entries = [raft.entry(from)];
+  for (let index = from + 1; index <= to; index++) entries.push(raft.entry(index));
+  return entries;
+}
+
+/**
+ * Writes entries and hard states of all groups to the log, one record in each turn, and notifies
+ * the cores when they are durable.
+ */
+export class Persisting {
+  readonly #log: Log;
+  readonly #bounds: ClockBounds;
+  readonly #turns: TurnSchedule;
+  /** Called after the cores have heard that something is durable. */
+  readonly #onDurable: () => void;
+  /** Requests that wait for room in the log. */
+  readonly #backlog = new Fifo<Writing>();
+  #backlogBytes = 0;
+  /** Requests in log records that are not durable yet. */
+  readonly #writing = new Fifo<Writing>();
+  /** How many of them, at the end, are in a record that is not sealed yet. */
+  #unsealed = 0;
+  /** The last commit index in the log that `recordCommits` wrote. */
+  readonly #recorded = new Map<Group, number>();
+  #sealedSequence = 0;
+  #durableSequence = 0;
+
+  constructor(log: Log, bounds: ClockBounds, turns: TurnSchedule, onDurable: () => void) {
+    this.#log = log;
+    this.#bounds = bounds;
+    this.#turns = turns;
+    this.#onDurable = onDurable;
+  }
+
+  get hasBacklog(): boolean {
+    return this.#backlog.length > 0;
+  }
+
+  get backlogBytes(): number {
+    return this.#backlogBytes;
+  }
+
+  append(writing: Writing): void {
+    const { entries } = writing;
+    writing.replicaId = writing.group.replicaId;
+    if (this.#backlog.length === 0 && this.#write(writing)) return;
+    this.#backlog.push(writing);
+    failpoint('cluster-log-full');
+    this.#turns.sealNeeded = true;
+    for (const { data } of entries) this.#backlogBytes += data.length;
+  }
+
+  appendBacklog(): void {
+    for (let head = this.#backlog.peek(); head !== undefined && this.#write(head); head = this.#backlog.peek()) {
+      this.#backlog.shift();
+      for (const { data } of head.entries) this.#backlogBytes -= data.length;
+    }
+  }
+
+  /** Seals the log record of this turn. */
+  seal(): void {
+    const bound = this.#bounds.toAppend();
+    if (bound === 0 && !this.#turns.sealNeeded) return;
+    this.#turns.sealNeeded = false;
+    if (bound > 0) this.#bounds.append(bound);
+    this.#sealedSequence = this.#log.seal();
+    failpoint('cluster-turn-sealed');
+    // On a full disk the bound may go into a later record than the entries.
+    if (bound > 0) this.#bounds.appended(this.#log.boundSequence, bound);
+    for (let i = this.#writing.length - this.#unsealed; i < this.#writing.length; i++) {
+      this.#writing.at(i)!.logSequence = this.#sealedSequence;
+    }
+    this.#unsealed = 0;
+    // The log also seals by itself, for example when it releases segments. Then this turn's entries
+    // may be durable already, and nothing else would report them.
+    if (this.#sealedSequence <= this.#durableSequence || bugPlanted('cluster-persisted-before-durable'))
+      this.#takeDurable();
+  }
+
+  /**
+   * Writes to the log how far each group is committed, if that has changed. The next start applies
+   * everything up to there at once, and can answer stale reads with it. It keeps only the rest in
+   * memory until there is a leader. All groups share a record.
+   */
+  recordCommits(groups: readonly Group[]): void {
+    if (this.hasBacklog || this.#log.admission !== 'open') return;
+    for (const group of groups) {
+      const { raft, groupId, replicaId, appliedIndex, isPresent, isInstalling } = group;
+      // All that an only voter has in its log is committed. A snapshot that is being installed
+      // replaces the log.
+      if (!isPresent || isInstalling || raft.isSoleVoter) continue;
+      const commit = bugPlanted('cluster-commit-hint-ahead') ? raft.lastIndex : appliedIndex;
+      if (commit <= (this.#recorded.get(group) ?? 0)) continue;
+      const { term, vote } = raft.hardState;
+      if (!this.#log.appendHardState(groupId, replicaId, term, vote, commit)) return;
+      this.#recorded.set(group, commit);
+      failpoint('cluster-commit-recorded');
+      this.#turns.requestSeal();
+    }
+  }
+
+  /** The group gets another core. */
+  forget(group: Group): void {
+    this.#recorded.delete(group);
+  }
+
+  /** Everything up to `sequence` is on this node's disk. */
+  durable(sequence: number): void {
+    this.#durableSequence = sequence;
+    // Only here: if a turn that finds no room asked for the next one, the loop would spin while the
+    // disk is full.
+    if (this.#backlog.length > 0) this.#turns.requestSeal();
+    this.#takeDurable();
+  }
+
+  /** False if the log has no room for all of it. The next call continues there. */
+  #write(writing: Writing): boolean {
+    const { group, request, entries, replicaId } = writing;
+    const log = this.#log;
+    const { groupId } = group;
+    // The hard state comes first: no entry in the log may have a later term than the hard state
+    // before it.
+    const { hardState } = request;
+    if (hardState !== null && writing.written === 0 && !bugPlanted('cluster-hard-state-unwritten')) {
+      const { term, vote } = hardState;
+      // Recovery applies what a commit index covers as soon as it reads the index. The log before
+      // this point may still have old entries in the place of those below, so the index must not
+      // cover them.
+      const inLog = bugPlanted('cluster-commit-before-entries') ? Infinity : (entries[0]?.index ?? Infinity) - 1;
+      const commit = Math.min(hardState.commit, inLog);
+      if (!log.appendHardState(groupId, replicaId, term, vote, commit)) return false;
+    }
+    for (; writing.written < entries.length; writing.written++) {
+      const { term, index, kind, revision, data } = entries[writing.written]!;
+      // Raft's own entries are urgent: without them a group can't serve, not even reads.
+      const urgent = kind !== 'normal';
+      const at = log.reserveEntry(groupId, replicaId, term, index, revision, entryKindOf(kind), data.length, urgent);
+      if (at < 0) return false;
+      copyShared(log.bytes, at, data);
+    }
+    this.#writing.push(writing);
+    this.#unsealed++;
+    this.#turns.requestSeal();
+    return true;
+  }
+
+  #takeDurable(): void {
+    this.#bounds.durable(this.#durableSequence);
+    let head = this.#writing.peek();
+    const durable = bugPlanted('cluster-persisted-before-durable') ? Infinity : this.#durableSequence;
+    while (head !== undefined && head.logSequence !== -1 && head.logSequence <= durable) {
+      this.#writing.shift();
+      failpoint('cluster-write-durable');
+      head.raft.persisted(head.request.sequence);
+      this.#turns.schedule(head.group);
+      head = this.#writing.peek();
+    }
+    this.#log.release(this.#durableSequence);
+    if (bugPlanted('cluster-full-log-spins') && this.#backlog.length > 0) this.#turns.requestSeal();
+    this.#onDurable();
+  }
+}

@@ -1,0 +1,187 @@
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Revision } from '../../../base/times.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { Log } from '../../../storage/log/log.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { ProposalRefusal } from '../../raft/ready.js';
+import type { EntryDone, Group } from '../group.js';
+import { RowWriter } from '../rows.js';
+import type { EntryMemory } from './entry-memory.js';
+import type { TurnLoop } from './turn-loop.js';
+
+export interface ProposingOptions {
+  readonly engine: Engine;
+  readonly log: Log;
+  readonly clock: Clock;
+  readonly loop: TurnLoop;
+  readonly memory: EntryMemory;
+}
+
+const RECENT_MS = 1_000;
+/**
+ * The delay for each byte of a write, while level 0 has one table too many. Four times as long with
+ * each further table.
+ */
+const DELAY_MS_PER_BYTE = 0.000_05;
+const MAX_DELAY_MS = 500;
+
+/** Appends writes to the groups that this node leads, or says why it can't. */
+export class Proposing {
+  readonly #options: ProposingOptions;
+  readonly #rows = new RowWriter();
+  /** `TurnSchedule.collected` at the last append. */
+  #collected = 0;
+  /** Entries that `Persisting` does not have yet, and their bytes. */
+  #proposed = 0;
+  #proposedBytes = 0;
+  /** When a write last found no space in the log. */
+  #fullMs = -Infinity;
+  #closed = false;
+  readonly #delayed = new Set<() => void>();
+
+  constructor(options: ProposingOptions) {
+    this.#options = options;
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
+  close(): void {
+    this.#closed = true;
+  }
+
+  /** Returns the writer for the rows of the group's next entry. Valid until the next call. */
+  rowsOf(group: Group): RowWriter {
+    return this.#rows.open(this.#options.memory.of(group));
+  }
+
+  /**
+   * Appends what was written to `rowsOf(group)` as one entry to the log of a group that this node
+   * leads. Returns null, or why the entry was not taken. `done` gets `answer` or an error, never
+   * before this returns. `mayWait`: it may be called later while compactions are behind.
+   */
+  append<Answer>(
+    group: Group,
+    revision: Revision,
+    answer: Answer,
+    done: EntryDone<Answer>,
+    mayWait = false,
+  ): CairnError | null {
+    const { log, engine } = this.#options;
+    const { turns, bounds } = this.#options.loop;
+    const { payload, keyHash, count: rowCount } = this.#rows;
+    const { length } = payload;
+    this.#forgetCollected(turns.collected);
+    if (!log.wouldTake(this.#proposed + 1, this.#proposedBytes + length, length)) return this.logRefusal();
+    const entry = group.raft.propose(revision, payload);
+    if (typeof entry === 'string') return refusalOf(entry);
+    this.#rows.keep();
+    this.#proposed++;
+    this.#proposedBytes += length;
+    turns.schedule(group);
+    if (bugPlanted('cluster-answer-before-commit')) this.#options.clock.defer(done.bind(null, answer));
+    const slowed = mayWait && engine.level0Excess > 0 ? this.#slowedDown(done, length) : done;
+    group.appended({ entry, keyHash, rowCount, appendedAtMs: turns.startedMs, answer, done: slowed, rows: null });
+    bounds.gave(revision);
+    return null;
+  }
+
+  /**
+   * Puts the entries of the group into the log ahead of all that are appended later. Otherwise the
+   * groups of a turn come in any order, and a record of the log may end between two of them.
+   */
+  persistFirst(group: Group): void {
+    this.#options.loop.collectOne(group);
+  }
+
+  /**
+   * While compactions are behind, large writes are answered later, so that those who write much
+   * wait for the compactions. Otherwise the node would soon have to refuse all writes, also small
+   * ones of others.
+   */
+  #slowedDown<Answer>(done: EntryDone<Answer>, bytes: number): EntryDone<Answer> {
+    const { engine, clock } = this.#options;
+    const delayMs = Math.min(MAX_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (engine.level0Excess - 1));
+    if (delayMs < 1) return done;
+    return (outcome) => {
+      if (outcome instanceof CairnError || this.#closed) {
+        done(outcome);
+        return;
+      }
+      const answer = (): void => {
+        if (this.#delayed.delete(answer)) done(outcome);
+      };
+      this.#delayed.add(answer);
+      clock.setTimer(delayMs, answer);
+    };
+  }
+
+  /** Gives the answers that `append` has delayed. */
+  answerAll(): void {
+    for (const answer of this.#delayed) answer();
+  }
+
+  /** What was proposed before is with `Persisting` now. */
+  #forgetCollected(collected: number): void {
+    if (collected === this.#collected) return;
+    this.#collected = collected;
+    this.#proposed = 0;
+    this.#proposedBytes = 0;
+  }
+
+  /**
+   * Writes are refused until there is space or somebody repairs a table. Meanwhile another node
+   * should lead.
+   */
+  get isUnable(): boolean {
+    const { log, engine } = this.#options;
+    if (log.isDiskFull) return true;
+    return engine.pressure === 'stop' && (engine.pressureReason === 'disk_full' || engine.hasStoppedCompacting);
+  }
+
+  /**
+   * Why no write can be taken now; null if it can. Checked before every append, so that nothing
+   * accepted can fail for space.
+   */
+  refusal(): CairnError | null {
+    const { log, loop, engine } = this.#options;
+    if (this.#closed) return new CairnError('shutting_down', 'this node is shutting down');
+    if (log.isDiskFull) return diskFull('the log');
+    if (loop.persisting.hasBacklog) return this.logRefusal();
+    if (engine.pressure === 'stop') {
+      const reason = engine.pressureReason;
+      if (reason === 'disk_full') return diskFull('tables');
+      return new CairnError('overloaded', `writes wait for the storage engine (${reason}); retry`);
+    }
+    return null;
+  }
+
+  /**
+   * Why writes are refused, for people who watch the node. A nearly full disk may take small writes
+   * and refuse large ones, so this also tells of a write that found no space a moment ago.
+   */
+  trouble(): CairnError | null {
+    const isRecent = this.#options.clock.monotonicMs() - this.#fullMs < RECENT_MS;
+    return this.refusal() ?? (isRecent ? diskFull('the log') : null);
+  }
+
+  logRefusal(): CairnError {
+    if (this.#options.log.refusal === 'disk_full') {
+      this.#fullMs = this.#options.clock.monotonicMs();
+      return diskFull('the log');
+    }
+    return new CairnError('overloaded', 'more writes wait for the disk than the log can hold; retry');
+  }
+}
+
+function refusalOf(refusal: ProposalRefusal): CairnError {
+  return refusal === 'overloaded'
+    ? new CairnError('overloaded', 'more writes wait for a quorum than this node may hold; retry')
+    : new CairnError('not_ready', 'the leadership of the partition is being handed over; retry');
+}
+
+function diskFull(what: string): CairnError {
+  return new CairnError('disk_full', `no space left for ${what}; reads go on, writes resume when there is space`);
+}

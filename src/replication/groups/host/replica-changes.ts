@@ -1,0 +1,118 @@
+import { bugPlanted } from '../../../base/mutations.js';
+import { CairnError } from '../../../base/errors.js';
+import { failpoint } from '../../../base/failpoints.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import { encodeConfiguration } from '../../raft/configuration-codec.js';
+import { NO_CONFIGURATION } from '../../raft/configuration.js';
+import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
+import type { Message } from '../../raft/message.js';
+import type { Raft } from '../../raft/raft.js';
+import type { Group } from '../group.js';
+import type { TurnLoop } from './turn-loop.js';
+
+export interface ReplicaChangesOptions {
+  readonly engine: Engine;
+  readonly loop: TurnLoop;
+  /**
+   * Makes a core with an empty log: a new member that waits for its leader, or with NO_MEMBER one
+   * that does nothing.
+   */
+  readonly newCore: (group: Group, id: MemberId) => Raft;
+  readonly onFailed: (error: Error) => void;
+}
+
+/**
+ * Adds and removes this node's replicas (rule new-directory-new-member). A node becomes a member
+ * when the group's leader sends messages to a newer member id than the node has had. It writes the
+ * id down before it answers. Ids are never used again, and a group has at most one member on a
+ * node. So a message to a newer id also proves that the old member was removed. Term and vote
+ * outlive the replica.
+ */
+export class ReplicaChanges {
+  readonly #options: ReplicaChangesOptions;
+  /** Groups whose replica is being replaced in the manifest. */
+  readonly #coming = new Set<Group>();
+
+  constructor(options: ReplicaChangesOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Handles a message to a member that this node is not, or not yet. The message is lost; leaders
+   * send again.
+   */
+  meet(group: Group, message: Message): void {
+    const isFromLeader = message.type === 'append' || message.type === 'heartbeat';
+    const addedIn = Math.floor(message.to / MEMBERS_PER_TERM);
+    // A leader that has this member is at least of the term that added it. Members of term 0
+    // founded the group. A new directory can't take their place, as the votes of the old one are
+    // lost.
+    if (!isFromLeader || addedIn > message.term || addedIn === 0) return;
+    if (message.to <= group.lastMemberId && !bugPlanted('membership-old-id-taken')) return;
+    if (this.#coming.has(group) || group.isInstalling) return;
+    this.#coming.add(group);
+    failpoint('cluster-replica-joining');
+    this.#join(group, message.to)
+      .catch((error: unknown) => this.#options.onFailed(error instanceof Error ? error : new Error(String(error))))
+      .finally(() => this.#coming.delete(group));
+  }
+
+  #join(group: Group, id: MemberId): Promise<void> {
+    const { loop, newCore } = this.#options;
+    const { hardState } = group.raft;
+    // From here on nothing of the old replica may reach the disk.
+    this.leave(group);
+    group.isInstalling = true;
+    return this.#empty(group, hardState, { memberId: id, hasLeft: false }, (replicaId) => {
+      group.joined(newCore(group, id), replicaId);
+      group.isInstalling = false;
+      loop.turns.schedule(group);
+    });
+  }
+
+  /**
+   * This node's member was removed for good. Pending writes end as unknown. The data stay for reads
+   * that have begun, until a new replica comes or `forget` is called. False while a snapshot is
+   * being installed.
+   */
+  leave(group: Group): boolean {
+    if (group.isInstalling) return false;
+    if (!group.isPresent) return true;
+    const { loop, newCore } = this.#options;
+    const gone = new CairnError('not_leader', `this node has no replica of partition ${group.partition} any more`, {
+      extra: { partition: group.partition },
+    });
+    group.left(newCore(group, NO_MEMBER));
+    loop.forget(group, gone);
+    failpoint('cluster-replica-left');
+    return true;
+  }
+
+  /** Drops the data of a replica that has left, durably. */
+  async forget(group: Group): Promise<void> {
+    if (group.isPresent || this.#coming.has(group) || group.isInstalling) return;
+    const member = { memberId: group.lastMemberId, hasLeft: true };
+    this.#coming.add(group);
+    try {
+      await this.#empty(group, group.raft.hardState, member, (replicaId) => group.forgotten(replicaId));
+    } finally {
+      this.#coming.delete(group);
+    }
+  }
+
+  /** Replaces the replica by an empty one in the manifest, which keeps the term and the vote. */
+  #empty(
+    { groupId }: Group,
+    { term, vote }: Raft['hardState'],
+    member: { readonly memberId: MemberId; readonly hasLeft: boolean },
+    onReplaced: (replicaId: number) => void,
+  ): Promise<void> {
+    const nothing = { appliedIndex: 0, appliedTerm: 0, revision: 0, configIndex: 0, hasOpenTransactions: false };
+    const state = { ...nothing, ...member, groupId, term, vote, configuration: encodeConfiguration(NO_CONFIGURATION) };
+    let newReplicaId = 0;
+    return this.#options.engine.replaceReplica(
+      (replicaId) => ({ ...state, replicaId: (newReplicaId = replicaId) }),
+      () => onReplaced(newReplicaId),
+    );
+  }
+}

@@ -1,0 +1,131 @@
+import { assert } from '../../../base/assert.js';
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { failpoint } from '../../../base/failpoints.js';
+import type { ReplicaImporter } from '../../../storage/engine/snapshot/replica-importer.js';
+import { encodeConfiguration } from '../../raft/configuration-codec.js';
+import type { SnapshotMessage, SnapshotMeta } from '../../raft/message.js';
+import type { SnapshotVerdict } from '../../raft/ready.js';
+import type { Group } from '../group.js';
+import type { RevisionClock } from '../revision-clock.js';
+import type { Applying } from './applying.js';
+import type { Persisting, Writing } from './persisting.js';
+import type { TurnSchedule } from './turn-schedule.js';
+
+interface Install {
+  /** Received. The core has not decided yet whether it wants the snapshot. */
+  imported: ReplicaImporter | null;
+  /** Persist requests that wait until the snapshot is installed. */
+  readonly held: Writing[];
+}
+
+export interface SnapshotInstallsOptions {
+  readonly groups: readonly Group[];
+  readonly revisionClock: RevisionClock;
+  readonly turns: TurnSchedule;
+  readonly persisting: Persisting;
+  readonly applying: Applying;
+  /** Calls `ready()` of the scheduled cores. */
+  readonly collect: () => void;
+  readonly onFailed: (error: Error) => void;
+}
+
+/**
+ * Installs received snapshots. The group's core decides whether it wants one. Then one manifest
+ * edit replaces the data and the log.
+ */
+export class SnapshotInstalls {
+  readonly #options: SnapshotInstallsOptions;
+  readonly #installs = new Map<Group, Install>();
+
+  constructor(options: SnapshotInstallsOptions) {
+    this.#options = options;
+    for (const group of options.groups) this.#installs.set(group, { imported: null, held: [] });
+  }
+
+  received(group: Group, message: SnapshotMessage, importer: ReplicaImporter): void {
+    const install = this.#installs.get(group)!;
+    // The core would ignore the message, and the import would block all later ones.
+    if (group.raft.id !== message.to)
+      throw new CairnError('unavailable', 'this node left the group while the snapshot came');
+    if (group.isInstalling || install.imported !== null) {
+      throw new CairnError('unavailable', `partition ${group.partition} is installing another snapshot`);
+    }
+    install.imported = importer;
+    failpoint('cluster-snapshot-received');
+    group.raft.step(message);
+    this.#options.turns.schedule(group);
+    // In this same step, as the snapshot may have replaced entries that wait to be applied.
+    this.#options.collect();
+    // Until then there are no compactions.
+    assert(install.imported === null, 'the core decides at once whether it wants a snapshot');
+  }
+
+  judged(group: Group, verdict: SnapshotVerdict): void {
+    if (verdict === 'install') return;
+    const install = this.#installs.get(group)!;
+    void install.imported?.abort();
+    install.imported = null;
+  }
+
+  /** Drops what waited for an install: the replica is gone. */
+  forget(group: Group): void {
+    this.#installs.get(group)!.held.length = 0;
+  }
+
+  /** True if the request is an install or must wait for one. It goes to the log after that. */
+  takes(writing: Writing): boolean {
+    const { group, request } = writing;
+    const isBehind = group.isInstalling && !bugPlanted('cluster-install-overtaken');
+    if (request.snapshot === null && !isBehind) return false;
+    // The install goes through the log too, although the manifest edit has its hard state. Earlier
+    // requests may not be durable yet, and the core must hear of all in their order.
+    this.#installs.get(group)!.held.push(writing);
+    if (request.snapshot !== null) this.#install(writing, request.snapshot);
+    return true;
+  }
+
+  /** The core has replaced its log by the snapshot. Now one manifest edit replaces the data. */
+  #install({ group, request }: Writing, meta: SnapshotMeta): void {
+    const { revisionClock, turns, persisting, applying, onFailed } = this.#options;
+    const install = this.#installs.get(group)!;
+    const importer = install.imported;
+    assert(importer !== null, 'a snapshot is installed after it was received');
+    install.imported = null;
+    group.isInstalling = true;
+    // The snapshot covers these entries.
+    applying.dropCommitted(group);
+    const { term, vote } = request.hardState ?? group.raft.hardState;
+    const lowest = Math.max(meta.revision, meta.floor);
+    revisionClock.raise(lowest);
+    const installed = {
+      groupId: group.groupId,
+      replicaId: importer.replicaId,
+      appliedIndex: meta.index,
+      appliedTerm: meta.term,
+      revision: meta.revision,
+      term,
+      vote,
+      memberId: group.raft.id,
+      hasLeft: false,
+      configIndex: meta.configIndex,
+      configuration: encodeConfiguration(meta.configuration),
+      hasOpenTransactions: true,
+    };
+    const onInstalled = (): void => {
+      group.installed(importer.replicaId, meta.index, meta.term, meta.revision);
+      group.isInstalling = false;
+      group.raft.applied(meta.index);
+    };
+    failpoint('cluster-snapshot-installing');
+    importer.finish(installed, { floor: meta.floor, clockBound: lowest, onInstalled }).then(
+      () => {
+        failpoint('cluster-snapshot-installed');
+        for (const held of install.held.splice(0)) persisting.append(held);
+        applying.skippedTo(group, meta.index);
+        turns.schedule(group);
+      },
+      (error: unknown) => onFailed(error instanceof Error ? error : new Error(String(error))),
+    );
+  }
+}

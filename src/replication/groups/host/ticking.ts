@@ -1,0 +1,89 @@
+import { failpoint } from '../../../base/failpoints.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import type { Raft } from '../../raft/raft.js';
+import type { Group } from '../group.js';
+import type { Leadership } from './leadership.js';
+import type { Persisting } from './persisting.js';
+import type { LogMonitor } from './log-monitor.js';
+import type { TurnSchedule } from './turn-schedule.js';
+
+/** How often leadership is balanced. 64 groups settle within some seconds. */
+const TICKS_PER_BALANCE = 5;
+/** One second after the last write the log knows that it is committed. */
+const TICKS_PER_RECORD = 20;
+
+export interface TickingOptions {
+  readonly groups: readonly Group[];
+  readonly clock: Clock;
+  /** True while the node refuses writes for lack of space or a damaged table. */
+  readonly isUnable: () => boolean;
+  readonly logWatch: LogMonitor;
+  readonly turns: TurnSchedule;
+  readonly leadership: Leadership;
+  readonly persisting: Persisting;
+  readonly tickMs: number;
+  /** True when the node takes no writes any more. Leadership then stays where it is. */
+  readonly isClosed: () => boolean;
+  readonly takesPart: () => boolean;
+}
+
+/**
+ * Gives ticks to all cores. Now and then it also balances leadership and records commit indexes.
+ */
+export class Ticking {
+  readonly #options: TickingOptions;
+  #ticks = 0;
+  #lastMs: number;
+  #timer: Timer;
+
+  constructor(options: TickingOptions) {
+    this.#options = options;
+    this.#lastMs = options.clock.monotonicMs();
+    this.#timer = this.#next();
+  }
+
+  close(): void {
+    this.#timer.cancel();
+  }
+
+  #next(): Timer {
+    const { clock, tickMs } = this.#options;
+    failpoint('cluster-tick-set');
+    return clock.setTimer(tickMs, () => {
+      const now = clock.monotonicMs();
+      const late = now - this.#lastMs > 2 * tickMs;
+      this.#lastMs = now;
+      // After a pause, the node reads what peers have sent before the cores see that time has
+      // passed (rule sockets-before-timers).
+      if (late) clock.defer(() => this.#tick());
+      else this.#tick();
+      this.#timer = this.#next();
+    });
+  }
+
+  #tick(): void {
+    const { groups, isUnable, logWatch, turns, leadership, persisting, isClosed, takesPart } = this.#options;
+    if (!takesPart()) return;
+    if (++this.#ticks % TICKS_PER_BALANCE === 0 && !isClosed()) {
+      // A node that can't write hands its groups over (rule unable-leader-steps-down).
+      if (isUnable()) leadership.offerAll();
+      else if (logWatch.isHanging) leadership.offerStuck();
+      else if (!leadership.isLeaving) leadership.balance(this.#ticks);
+    }
+    if (this.#ticks % TICKS_PER_RECORD === 0) persisting.recordCommits(groups);
+    for (const group of groups) {
+      const { raft } = group;
+      if (!group.isPresent || (group.isServing && isAlone(raft))) continue;
+      raft.tick();
+      if (raft.hasReady) turns.schedule(group);
+    }
+  }
+}
+
+/**
+ * Whether there are no other members. Then nobody waits for heartbeats. A leader that hands its
+ * only place over to another node is no member itself.
+ */
+function isAlone({ id, configuration: { members } }: Raft): boolean {
+  return members.length === 1 && members[0]!.id === id;
+}

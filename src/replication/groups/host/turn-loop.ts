@@ -1,0 +1,154 @@
+import type { CairnError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { Log } from '../../../storage/log/log.js';
+import type { Ready } from '../../raft/ready.js';
+import type { Group } from '../group.js';
+import type { RevisionClock } from '../revision-clock.js';
+import type { Leaders } from '../leaders.js';
+import { SnapshotStreams } from '../snapshot-streams.js';
+import { Applying } from './applying.js';
+import { BatchWindows, type BatchWindowsOptions } from './batch-windows.js';
+import { ClockBounds } from './clock-bounds.js';
+import { EntryLoads } from './entry-loads.js';
+import { Persisting, writingOf } from './persisting.js';
+import { MemberNodes } from './member-nodes.js';
+import type { RaftTransport } from './raft-transport.js';
+import { Reads } from './reads.js';
+import { SnapshotInstalls } from './snapshot-installs.js';
+import { TurnSchedule } from './turn-schedule.js';
+
+export interface TurnLoopOptions extends BatchWindowsOptions {
+  readonly engine: Engine;
+  readonly log: Log;
+  readonly revisionClock: RevisionClock;
+  readonly transport: RaftTransport;
+  readonly logger: Logger;
+  readonly onFatal: (error: Error) => void;
+  readonly directory: Leaders;
+  /** The token of the first ReadIndex round. */
+  readonly firstReadToken: number;
+}
+
+/**
+ * Calls `ready()` of the cores and does what they say: when messages have come, when something is
+ * durable, and at the end of a loop turn.
+ */
+export class TurnLoop {
+  readonly turns: TurnSchedule;
+  readonly windows: BatchWindows;
+  readonly nodes: MemberNodes;
+  readonly bounds: ClockBounds;
+  readonly persisting: Persisting;
+  readonly applying: Applying;
+  readonly reads: Reads;
+  readonly loads: EntryLoads;
+  readonly installs: SnapshotInstalls;
+  readonly snapshots: SnapshotStreams;
+  readonly #transport: RaftTransport;
+
+  constructor(options: TurnLoopOptions) {
+    const { groups, engine, log, clock, revisionClock, transport, logger, onFatal } = options;
+    const turns = new TurnSchedule(engine, clock, () => this.endTurn());
+    const nodes = new MemberNodes(groups, options.directory);
+    const bounds = new ClockBounds(revisionClock, log, clock, turns);
+    const persisting = new Persisting(log, bounds, turns, () => this.hearCores());
+    const applying = new Applying(groups, engine, clock);
+    this.#transport = transport;
+    this.turns = turns;
+    this.windows = new BatchWindows(options, turns);
+    this.nodes = nodes;
+    this.bounds = bounds;
+    this.persisting = persisting;
+    this.applying = applying;
+    this.reads = new Reads({ groups, clock, turns, applying, nodes, firstToken: options.firstReadToken });
+    this.loads = new EntryLoads(log, turns);
+    this.installs = new SnapshotInstalls({
+      groups,
+      revisionClock,
+      turns,
+      persisting,
+      applying,
+      collect: () => this.#collect(),
+      onFailed: onFatal,
+    });
+    this.snapshots = new SnapshotStreams({
+      engine,
+      logger,
+      openBulk: (to, header) => transport.openBulk(to, header),
+      onReceived: (group, message, importer) => this.installs.received(group, message, importer),
+      onSent: (group, member, wasBegun) => {
+        group.raft.reportSnapshot(member, wasBegun);
+        turns.schedule(group);
+      },
+      onFatal,
+    });
+  }
+
+  endTurn(): void {
+    this.turns.begin();
+    this.#collect();
+    this.persisting.appendBacklog();
+    // Sent before this node writes, as the way over another node's disk is longer.
+    this.#transport.flush();
+    this.windows.turnEnded();
+    this.persisting.seal();
+    this.applying.run();
+  }
+
+  /** The group has another core now. Ends all that was in progress for the old one. */
+  forget(group: Group, why: CairnError): void {
+    this.applying.forget(group, why);
+    this.reads.forget(group, why);
+    this.persisting.forget(group);
+    this.installs.forget(group);
+  }
+
+  /**
+   * Called as soon as something is durable or messages have come, as entries may be committed now.
+   * What follows from them, such as answers and further entries, then leaves with the same frames
+   * at the end of the turn.
+   */
+  hearCores(): void {
+    this.#collect();
+    this.applying.run();
+  }
+
+  /** Does what one core says, ahead of the others. It stays scheduled. */
+  collectOne(group: Group): void {
+    this.#take(group, group.raft.ready());
+  }
+
+  /** Calls `ready()` of each scheduled core once. */
+  #collect(): void {
+    const groups = this.turns.takeGroups();
+    if (groups.length === 0) return;
+    for (const group of groups) {
+      group.isScheduled = false;
+      this.#take(group, group.raft.ready());
+    }
+    this.turns.collectionEnded();
+  }
+
+  /** The order of the fields of `Ready` is the order of work. */
+  #take(group: Group, ready: Ready): void {
+    for (const message of ready.messages) {
+      const directory = this.nodes.directoryOf(group, message.to);
+      if (directory !== null) this.#transport.send(directory, message);
+    }
+    if (ready.persist !== null) {
+      const writing = writingOf(group, ready.persist);
+      this.bounds.mustReach(ready.persist.clockBound);
+      if (!this.installs.takes(writing)) this.persisting.append(writing);
+    }
+    if (ready.committed !== null) this.applying.committed(group, ready.committed.from, ready.committed.to);
+    for (const read of ready.reads) this.reads.confirmed(group, read);
+    for (const token of ready.refusedReads) this.reads.refused(group, token);
+    for (const request of ready.loads) this.loads.load(group, request);
+    for (const member of ready.snapshotsTo) {
+      const directory = this.nodes.directoryOf(group, member);
+      if (directory !== null) this.snapshots.send(group, member, directory);
+    }
+    for (const { verdict } of ready.snapshotVerdicts) this.installs.judged(group, verdict);
+  }
+}

@@ -1,0 +1,177 @@
+import { bugPlanted } from '../../base/mutations.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Log, FlushedIndexOf } from '../../storage/log/log.js';
+import type { ReplicaRange } from '../../storage/log/segment.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Group } from './group.js';
+import { copyTail } from './tail-copy.js';
+
+/**
+ * With this many segments or fewer nothing is copied: the entries that keep the oldest one may be
+ * committed and flushed soon.
+ */
+export const FEW_SEGMENTS = 3;
+
+/** The log keeps so much for members that are behind. Then they need another snapshot. */
+const MAX_KEPT_BYTES = 2 * 2 ** 30;
+
+/**
+ * Releases log segments when all their entries are in tables or copied to the end of the log. So
+ * the log has at most four segments, or twice the bytes that wait for a quorum. What waits for a
+ * flush and a copy in progress come on top, and what other nodes need to catch up. Segments under
+ * an old key are released as soon as possible, however few they are.
+ */
+export class LogRelease {
+  readonly #engine: Engine;
+  readonly #log: Log;
+  readonly #clock: Clock;
+  readonly #groups: readonly Group[];
+  readonly #forget: (group: Group) => Promise<void>;
+  #isBusy = false;
+  #isShort = false;
+  #isFlushing = false;
+  #isClosed = false;
+
+  /** `forget` drops the data of a replica that has left. */
+  constructor(
+    engine: Engine,
+    log: Log,
+    clock: Clock,
+    groups: readonly Group[],
+    forget: (group: Group) => Promise<void>,
+  ) {
+    this.#forget = forget;
+    this.#engine = engine;
+    this.#log = log;
+    this.#clock = clock;
+    this.#groups = groups;
+  }
+
+  /**
+   * Call it after a flush. Does nothing while an earlier call runs. `isShort`: disk space is short,
+   * so nothing is kept for other nodes.
+   */
+  async run(isShort = false): Promise<void> {
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    this.#isShort = isShort;
+    try {
+      await this.#log.releaseBefore(this.#flushedIndexes());
+      if (this.#log.segmentCount <= FEW_SEGMENTS && !this.#log.keepsOldKeys) return;
+      await this.#releaseLeft();
+      if (await this.#copyTails()) await this.#log.releaseBefore(this.#flushedIndexes());
+    } finally {
+      this.#isBusy = false;
+    }
+  }
+
+  /** Call it when disk space is short. Flushes if only that keeps the oldest segment. */
+  async shrink(): Promise<void> {
+    await this.run(true);
+    const pinning = this.#log.pinning(this.#flushedIndexes());
+    const isApplied = (range: ReplicaRange): boolean =>
+      this.#groups.some((group) => group.replicaId === range.replicaId && group.appliedIndex >= range.maxIndex);
+    if (pinning.length > 0 && pinning.every(isApplied)) await this.#flush();
+  }
+
+  /**
+   * Call it now and then until the log has no segment under an old key. An idle node would never
+   * flush by itself. What one call can't release yet, a later one does.
+   */
+  async retireOldKeys(): Promise<void> {
+    if (!this.#log.keepsOldKeys || bugPlanted('log-old-keys-stay')) return;
+    const indexes = this.#engine.flushedIndexes();
+    const flushedIndexOf: FlushedIndexOf = (_group, replicaId) => indexes.get(replicaId) ?? Infinity;
+    const gainsByFlush = ({ group: groupId, replicaId }: ReplicaRange): boolean => {
+      const group = this.#groups.find((each) => each.replicaId === replicaId);
+      return (
+        group?.isPresent === true && !group.isInstalling && group.appliedIndex > flushedIndexOf(groupId, replicaId)
+      );
+    };
+    // A flush that finds no space would make the node refuse writes.
+    const flushes = this.#log.pinningAny(flushedIndexOf).some(gainsByFlush) && (await this.#engine.hasSpaceToFlush());
+    if (this.#isClosed) return;
+    if (flushes) await this.#flush();
+    else await this.run();
+  }
+
+  /** Call it before the engine closes. A call of `retireOldKeys` that is under way begins no flush then. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** The engine calls `run` after the flush. */
+  async #flush(): Promise<void> {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
+    // The engine reports its failures itself.
+    await this.#engine.flush().catch(() => undefined);
+    this.#isFlushing = false;
+  }
+
+  /**
+   * Up to which index the log entries of each replica are not needed any more. Valid for the
+   * segments that the log has now.
+   */
+  #flushedIndexes(): FlushedIndexOf {
+    // From the manifest, not from what the flush captured: a replica that came since has its
+    // entries only in the log.
+    const indexes = this.#engine.flushedIndexes();
+    const keepsForOthers =
+      !this.#isShort && this.#log.sizeBytes < MAX_KEPT_BYTES && !bugPlanted('log-released-under-snapshot');
+    for (const { replicaId, raft, isPresent } of this.#groups) {
+      // The core of a replica that has left is empty. But until the manifest says that it left, the
+      // next start still needs its log.
+      if (!isPresent) continue;
+      const flushed = indexes.get(replicaId);
+      // Tables have the replica's whole log. Higher entries in segments were replaced by another
+      // leader.
+      const isAllFlushed = flushed !== undefined && flushed >= raft.lastIndex;
+      if (isAllFlushed && !bugPlanted('cluster-tail-kept')) indexes.set(replicaId, Infinity);
+      const { neededAbove } = raft;
+      if (keepsForOthers && neededAbove < (indexes.get(replicaId) ?? Infinity)) indexes.set(replicaId, neededAbove);
+    }
+    return (_group, replicaId) => indexes.get(replicaId) ?? Infinity;
+  }
+
+  /**
+   * Drops the data of replicas that have left and whose entries keep the oldest segment. The
+   * manifest then says that they left, so their log is not needed.
+   */
+  async #releaseLeft(): Promise<void> {
+    let released = 1;
+    // When one segment is released, another replica that has left may keep the next.
+    while (released > 0) {
+      const pinning = new Set(this.#log.pinning(this.#flushedIndexes()).map(({ replicaId }) => replicaId));
+      const left = this.#groups.filter(({ isPresent, replicaId }) => !isPresent && pinning.has(replicaId));
+      if (left.length === 0) return;
+      for (const group of left) await this.#forget(group);
+      released = await this.#log.releaseBefore(this.#flushedIndexes());
+    }
+  }
+
+  /**
+   * Copies the last entries of groups without a quorum to the end of the log. These entries can be
+   * neither committed nor flushed. They would keep all segments from there on until the disk is
+   * full. True if the oldest segment can be released now.
+   */
+  async #copyTails(): Promise<boolean> {
+    if (bugPlanted('cluster-tail-kept')) return false;
+    const flushedIndexOf = this.#flushedIndexes();
+    const tails: { readonly group: Group; readonly flushed: number }[] = [];
+    let bytes = 0;
+    for (const { group: groupId, replicaId } of this.#log.pinning(flushedIndexOf)) {
+      const group = this.#groups.find((each) => each.replicaId === replicaId);
+      const flushed = flushedIndexOf(groupId, replicaId);
+      if (group === undefined || !group.isPresent || group.raft.commitIndex > flushed) return false;
+      tails.push({ group, flushed });
+      bytes += group.raft.bytesInMemory;
+    }
+    // The log must be twice as large, so at most half of what is written to it are copies.
+    if (this.#log.sizeBytes < 2 * bytes && !this.#log.keepsOldKeys) return false;
+    for (const { group, flushed } of tails) {
+      if (!(await copyTail(this.#log, this.#clock, group, flushed))) return false;
+    }
+    return true;
+  }
+}

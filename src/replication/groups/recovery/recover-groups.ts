@@ -1,0 +1,445 @@
+import { CorruptionError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Revision } from '../../../base/times.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import type { LoggedEntry } from '../../../storage/log/entry-reader.js';
+import type { LogRecoverySink } from '../../../storage/log/recovery.js';
+import type { GroupState } from '../../../storage/lsm/version/version-edit.js';
+import { decodeConfiguration } from '../../raft/configuration-codec.js';
+import type { Configuration } from '../../raft/configuration.js';
+import { entryBytes, NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../../raft/entry.js';
+import type { ConfigurationAt } from '../../raft/membership.js';
+import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
+import type { TermRun } from '../../raft/raft-log.js';
+import { TRANSACTIONS } from '../../../storage/lsm/row-key.js';
+import { applyWrite, hasNamespace } from '../apply.js';
+import { COPIED, COPY_ENDS, kindOfEntry } from '../entry-kinds.js';
+import { MANY_KEYS } from '../rows.js';
+import { bootstrapConfiguration } from './bootstrap-configuration.js';
+import { partitionOfGroup } from '../group-ids.js';
+import { TailBehindDamage } from './tail-behind-damage.js';
+
+/**
+ * Applied entries up to this size stay in memory for slow followers. Older ones are read from the
+ * log.
+ */
+const KEPT_BYTES = 1 << 20;
+
+/** A group as manifest and log describe it. */
+export interface RecoveredGroup {
+  readonly partition: number;
+  readonly replicaId: number;
+  readonly raft: RaftStart;
+  /** The newest member id that this node has had in the group. */
+  readonly lastMemberId: MemberId;
+  readonly appliedTerm: number;
+  readonly revision: Revision;
+  readonly hasOpenTransactions: boolean;
+}
+
+/**
+ * Takes the entries of the log at the start. Applies those that are known to be committed: all of
+ * them if this node is the only voter, otherwise up to a commit index in the log. The rest waits in
+ * memory for the group's leader.
+ */
+export class GroupRecovery implements LogRecoverySink {
+  appliedCount = 0;
+  readonly #engine: Engine;
+  readonly #byReplica = new Map<number, Recovering>();
+
+  /** `births`: the nodes that each group began on, in the order of `states`. */
+  constructor(engine: Engine, nodeId: string, births: readonly (readonly string[])[], states: readonly GroupState[]) {
+    this.#engine = engine;
+    for (const [i, state] of states.entries()) {
+      this.#byReplica.set(state.replicaId, new Recovering(engine, nodeId, births[i]!, state));
+    }
+  }
+
+  entry(
+    _group: number,
+    replicaId: number,
+    term: number,
+    index: number,
+    revision: Revision,
+    kind: number,
+    bytes: Uint8Array,
+    payloadStart: number,
+    payloadLength: number,
+  ): void {
+    const group = this.#byReplica.get(replicaId);
+    if (group === undefined) return;
+    if ((kind & COPIED) === 0) {
+      this.#take(group, { term, index, revision, kind }, bytes, payloadStart, payloadLength);
+      return;
+    }
+    group.copied({ term, index, revision, kind, data: bytes.slice(payloadStart, payloadStart + payloadLength) });
+    if ((kind & COPY_ENDS) === 0) return;
+    for (const entry of group.takeCopy()) this.#take(group, entry, entry.data, 0, entry.data.length);
+  }
+
+  #take(
+    group: Recovering,
+    { term, index, revision, kind }: Omit<LoggedEntry, 'data'>,
+    bytes: Uint8Array,
+    payloadStart: number,
+    payloadLength: number,
+  ): void {
+    if (index <= group.appliedIndex) {
+      group.passed();
+      return;
+    }
+    // Entries of an earlier term than the applied ones were replaced.
+    if (term < group.appliedTerm) return;
+    const entryKind = kindOfEntry(kind);
+    const where = `log, group ${group.groupId}, entry ${index}`;
+    if (entryKind === undefined) throw new CorruptionError(where, 'a known kind', String(kind));
+    const isTrusted = group.trusts(term, index);
+    if (isTrusted && entryKind === 'normal' && group.isOnlyMember && index === group.lastIndex + 1) {
+      // This is the common case, and it needs no copy.
+      const namespaces = applyWrite(
+        this.#engine,
+        group.replicaId,
+        revision,
+        bytes,
+        payloadStart,
+        payloadLength,
+        MANY_KEYS,
+      );
+      if (hasNamespace(namespaces, TRANSACTIONS)) group.hasOpenTransactions = true;
+      group.appliedWithoutKeeping(term, index, revision);
+    } else {
+      const data = payloadLength === 0 ? NO_DATA : bytes.slice(payloadStart, payloadStart + payloadLength);
+      const entry = { term, index, kind: entryKind, revision, data };
+      if (isTrusted) group.append(entry);
+      else group.tailBehindDamage.add(entry);
+    }
+    this.appliedCount += group.takeApplied();
+  }
+
+  hardState(_group: number, replicaId: number, term: number, vote: number, commit: number): void {
+    const group = this.#byReplica.get(replicaId);
+    if (group === undefined) return;
+    group.hardState(term, vote, commit);
+    this.appliedCount += group.takeApplied();
+  }
+
+  /** Lost entries must not count as never written (rule damaged-is-not-absent). */
+  lost(replicaId: number, term: number, index: number, kind: number): void {
+    this.#byReplica.get(replicaId)?.lostUpTo(term, index, kind);
+  }
+
+  damaged(items: number): void {
+    for (const group of this.#byReplica.values()) group.damaged(items);
+  }
+
+  result(): RecoveredGroup[] {
+    return [...this.#byReplica.values()].map((group) => group.result());
+  }
+}
+
+class Recovering {
+  readonly groupId: number;
+  readonly #engine: Engine;
+  readonly #nodeId: string;
+  readonly replicaId: number;
+  readonly #memberId: MemberId;
+  readonly #hasLeft: boolean;
+  hasOpenTransactions: boolean;
+  appliedIndex: number;
+  appliedTerm: number;
+  #revision: Revision;
+  #term: number;
+  #vote: number;
+  #commit: number;
+  /** The configurations in force at the applied index and at the end of the log. */
+  #applied: ConfigurationAt;
+  #newest: Configuration;
+  /** The last entry that is not in the log. */
+  #base: { index: number; term: number };
+  /**
+   * The last entry that is not in memory. `#runs` has the terms of those between `#base` and it.
+   */
+  #released: { index: number; term: number; revision: Revision };
+  #runs: TermRun[] = [];
+  #entries: Entry[] = [];
+  #keptBytes = 0;
+  #newlyApplied = 0;
+  /**
+   * Null while the log is whole. After damage the last entry that this replica had, or, if that is
+   * not known, the highest that it can have been. It may be readable, but does not follow the
+   * entries here.
+   */
+  #lost: { readonly term: number; readonly index: number } | null = null;
+  /** Ends with the entry that `#lost` names, or is empty. */
+  readonly tailBehindDamage = new TailBehindDamage();
+  /** A copy of the end of the log (tail-copy.ts), as far as it was read. */
+  #copy: LoggedEntry[] = [];
+
+  constructor(engine: Engine, nodeId: string, bornOn: readonly string[], state: GroupState) {
+    this.#engine = engine;
+    this.#nodeId = nodeId;
+    this.groupId = state.groupId;
+    this.replicaId = state.replicaId;
+    this.#hasLeft = state.hasLeft;
+    this.hasOpenTransactions = state.hasOpenTransactions;
+    this.appliedIndex = state.appliedIndex;
+    this.appliedTerm = state.appliedTerm;
+    this.#revision = state.revision;
+    this.#term = state.term;
+    this.#vote = state.vote;
+    this.#commit = state.appliedIndex;
+    this.#newest =
+      state.configuration.length === 0
+        ? bootstrapConfiguration(nodeId, bornOn)
+        : decodeConfiguration(state.configuration);
+    // Before the first flush the member is the one that the group began with, even if the log goes
+    // on to its removal.
+    const born = this.#newest.members.find((member) => member.nodeId === nodeId)?.id ?? NO_MEMBER;
+    this.#memberId = state.memberId === NO_MEMBER ? born : state.memberId;
+    this.#applied = { index: state.configIndex, configuration: this.#newest };
+    this.#base = { index: state.appliedIndex, term: state.appliedTerm };
+    this.#released = { ...this.#base, revision: state.revision };
+  }
+
+  get lastIndex(): number {
+    return this.#released.index + this.#entries.length;
+  }
+
+  /** Then all that its log holds is committed. */
+  get isOnlyVoter(): boolean {
+    const { soleVoter } = this.#newest;
+    return soleVoter !== undefined && this.#newest.member(soleVoter)?.nodeId === this.#nodeId;
+  }
+
+  get isOnlyMember(): boolean {
+    return this.isOnlyVoter && this.#newest.members.length === 1;
+  }
+
+  /** How many were applied since the last call. */
+  takeApplied(): number {
+    const count = this.#newlyApplied;
+    this.#newlyApplied = 0;
+    return count;
+  }
+
+  /**
+   * At most `items` entries can't be read. They may include the end of a copy, whose original may
+   * be gone. So a copy that has begun counts as lost too.
+   */
+  damaged(items: number): void {
+    const index = this.#lost?.index ?? this.lastIndex;
+    this.#lost = { term: Infinity, index: index + items + this.takeCopy().length };
+    this.tailBehindDamage.clear();
+  }
+
+  /** Some entries can't be read. This was the last of them. */
+  lostUpTo(term: number, index: number, kind: number): void {
+    if ((kind & COPIED) !== 0) {
+      // The rest must not be taken to follow a part of an earlier copy.
+      this.#copy = [];
+      // The entries are there once more, or the end of the copy shows that they are not.
+      if ((kind & COPY_ENDS) === 0) return;
+    }
+    if (index <= this.appliedIndex) this.passed();
+    // Otherwise it was replaced later, or it is a copy of an entry that is here.
+    else if (term >= this.appliedTerm && (this.#lost !== null || this.#termAt(index) !== term)) {
+      this.#endsBehindDamage(term, index);
+      this.tailBehindDamage.clear();
+    }
+  }
+
+  /**
+   * A copy that was not finished is of no use: what it is a copy of is still there. The next one
+   * begins anew. Nothing in it was committed when it began. An earlier commit index that says
+   * otherwise speaks of other entries, which damage has taken since.
+   */
+  copied(entry: LoggedEntry): void {
+    if (this.#copy.at(-1)?.index !== entry.index - 1) {
+      this.#copy = [];
+      this.#commit = Math.min(this.#commit, entry.index - 1);
+    }
+    this.#copy.push(entry);
+  }
+
+  takeCopy(): readonly LoggedEntry[] {
+    const copy = this.#copy;
+    this.#copy = [];
+    return copy;
+  }
+
+  /**
+   * Whether an entry certainly follows what was read before it. After damage this is so if the
+   * entry before it is here: it is applied, or of the same term, as one leader wrote both. Then the
+   * lost entries had been replaced, or the node has got them again since (`Repairs` knows whether
+   * all). Otherwise the log counts as ending before the damage.
+   */
+  trusts(term: number, index: number): boolean {
+    // A gap without damage: an earlier start found the damage, in a segment that is gone by now.
+    if (this.#lost === null && index <= this.lastIndex + 1) return true;
+    if (index - 1 <= this.appliedIndex || this.#termAt(index - 1) === term) {
+      this.#lost = null;
+      return true;
+    }
+    this.#endsBehindDamage(term, index);
+    return false;
+  }
+
+  /**
+   * An entry takes the place of all that stood at its index and above, also when it can't be read
+   * or does not follow what is here. A leader that still has what stood there sends it again. Then
+   * it stands in the log once more, before whatever follows it.
+   */
+  #endsBehindDamage(term: number, index: number): void {
+    this.#cutFrom(index);
+    this.#lost = { term, index };
+    if (term <= this.#term) return;
+    this.#term = term;
+    this.#vote = 0;
+  }
+
+  /**
+   * The log has an entry that is applied already. So all below it is applied too, and all that the
+   * log has above it so far was cut off when it was written.
+   */
+  passed(): void {
+    this.#cutFrom(this.appliedIndex + 1);
+    this.#lost = null;
+  }
+
+  /** The term of an entry in memory; 0 for another one. */
+  #termAt(index: number): number {
+    return this.#entries[index - 1 - this.#released.index]?.term ?? 0;
+  }
+
+  appliedWithoutKeeping(term: number, index: number, revision: Revision): void {
+    this.#entries = [];
+    this.#keptBytes = 0;
+    // No other node needs the entry.
+    this.#base = { index, term };
+    this.#runs = [];
+    this.#released = { index, term, revision };
+    this.#noteApplied(index, term, revision);
+  }
+
+  append(entry: Entry): void {
+    // A copy of an entry that is here (tail-copy.ts). What follows it stays.
+    if (this.lastIndex >= entry.index && this.#termAt(entry.index) === entry.term) return;
+    if (this.lastIndex >= entry.index && bugPlanted('cluster-recovery-keeps-replaced')) return;
+    this.#cutFrom(entry.index);
+    this.#entries.push(entry);
+    this.#keptBytes += entryBytes(entry);
+    if (entry.kind === 'config') this.#newest = decodeConfiguration(entry.data);
+    this.#applyCommitted();
+  }
+
+  hardState(term: number, vote: number, commit: number): void {
+    if (term < this.#term) return;
+    this.#term = term;
+    this.#vote = vote;
+    // After damage, this index may count entries that replaced those here.
+    if (commit > this.#commit && this.#lost === null) this.#commit = commit;
+    this.#applyCommitted();
+  }
+
+  /** Throws a CorruptionError if entries are lost that no other node has. */
+  result(): RecoveredGroup {
+    if (this.isOnlyVoter && this.#lost !== null) {
+      const where = `log, group ${this.groupId}, behind entry ${this.lastIndex}`;
+      const found = `damage, up to entry ${this.#lost.index} at most`;
+      throw new CorruptionError(where, 'all that its only voter has written', found);
+    }
+    const lastTerm = this.#entries.at(-1)?.term ?? this.#released.term;
+    const currentTerm = Math.max(this.#term, lastTerm);
+    const { index, term } = this.#base;
+    return {
+      partition: partitionOfGroup(this.groupId),
+      replicaId: this.replicaId,
+      lastMemberId: this.#memberId,
+      appliedTerm: this.appliedTerm,
+      revision: this.#revision,
+      hasOpenTransactions: this.hasOpenTransactions,
+      raft: {
+        group: this.groupId,
+        id: this.#hasLeft ? NO_MEMBER : this.#memberId,
+        hardState: {
+          term: currentTerm,
+          vote: lastTerm > this.#term ? 0 : this.#vote,
+          commit: this.#lost !== null ? this.appliedIndex : Math.max(this.appliedIndex, this.#commit),
+        },
+        log: {
+          baseIndex: index,
+          baseTerm: term,
+          runs: this.#runs,
+          revision: this.#released.revision,
+          entries: this.#entries,
+        },
+        appliedIndex: this.appliedIndex,
+        configuration: this.#applied,
+        ...this.#repairBound(currentTerm),
+        tailBehindDamage: this.#lost === null ? [] : this.tailBehindDamage.entries,
+      },
+    };
+  }
+
+  /** Nothing is lost if the log is whole. Nobody would repair a replica that has left. */
+  #repairBound(currentTerm: number): RepairBound {
+    if (this.#lost === null || this.#hasLeft || bugPlanted('cluster-damage-forgotten')) return NOTHING_LOST;
+    // No entry has a later term than its replica had, and that term is known.
+    return { repairIndex: this.#lost.index, repairTerm: Math.min(this.#lost.term, currentTerm) };
+  }
+
+  /** A leader replaced what an earlier one had sent. */
+  #cutFrom(index: number): void {
+    while (this.lastIndex >= index) this.#cutLast();
+  }
+
+  #cutLast(): void {
+    const cut = this.#entries.pop()!;
+    this.#keptBytes -= entryBytes(cut);
+    if (cut.kind !== 'config') return;
+    const before = this.#entries.findLast(({ kind }) => kind === 'config');
+    this.#newest = before === undefined ? this.#applied.configuration : decodeConfiguration(before.data);
+  }
+
+  #applyCommitted(): void {
+    const all = this.isOnlyVoter || bugPlanted('cluster-recovery-applies-tail');
+    while (this.appliedIndex < this.lastIndex && (this.appliedIndex < this.#commit || all)) {
+      const entry = this.#entries[this.appliedIndex - this.#released.index]!;
+      const { index, term, kind, revision, data } = entry;
+      if (kind === 'normal') {
+        const namespaces = applyWrite(this.#engine, this.replicaId, revision, data, 0, data.length, MANY_KEYS);
+        if (hasNamespace(namespaces, TRANSACTIONS)) this.hasOpenTransactions = true;
+      } else if (kind === 'config') {
+        this.#applied = { index, configuration: decodeConfiguration(data) };
+      }
+      this.#noteApplied(index, term, revision);
+    }
+    this.#letGo();
+  }
+
+  #noteApplied(index: number, term: number, revision: Revision): void {
+    this.appliedIndex = index;
+    this.appliedTerm = term;
+    this.#revision = revision;
+    this.#newlyApplied++;
+  }
+
+  /**
+   * Keeps the newest applied entries in memory, for slow followers. Older ones can be read from the
+   * log.
+   */
+  #letGo(): void {
+    if (this.#keptBytes <= 2 * KEPT_BYTES) return;
+    let drop = 0;
+    while (this.#keptBytes > KEPT_BYTES && this.#released.index < this.appliedIndex) {
+      const entry = this.#entries[drop++]!;
+      this.#keptBytes -= entryBytes(entry);
+      const { index, term, revision } = entry;
+      if (this.#runs.at(-1)?.term === term) this.#runs.pop();
+      this.#runs.push({ lastIndex: index, term });
+      this.#released = { index, term, revision };
+    }
+    if (drop === 0) return;
+    this.#entries = this.#entries.slice(drop);
+  }
+}

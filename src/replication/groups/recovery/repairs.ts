@@ -1,0 +1,114 @@
+import { encodeCheckedJson, readCheckedJson, replaceCheckedJson } from '../../../encoding/codec/checked-json.js';
+import { writeNewFile } from '../../../ports/file-io.js';
+import type { Disk, SyncDisk } from '../../../ports/disk.js';
+import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
+
+const FILE = 'repairs.json';
+
+/**
+ * Remembers which replicas lost entries to damage of the log, with the `RepairBound` of each. The
+ * file is `<data-dir>/repairs.json`: one line of JSON, then its CRC32C in hex. A bound holds until
+ * other members have sent all that the replica may have acknowledged (rule damaged-is-not-absent).
+ * So it outlives restarts, and the damaged part of the log.
+ */
+export class Repairs {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  /** The bounds by group. */
+  #bounds: ReadonlyMap<number, RepairBound>;
+  #writing: Promise<void> | null = null;
+
+  private constructor(disk: Disk, directory: string, bounds: ReadonlyMap<number, RepairBound>) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#bounds = bounds;
+  }
+
+  /**
+   * Adds what this start has found; durable when this returns. Throws a CorruptionError or an error
+   * of the disk.
+   */
+  static open(disk: Disk, directory: string, found: readonly RaftStart[]): Repairs {
+    const path = `${directory}/${FILE}`;
+    const before = read(disk.blocking, path);
+    const bounds = new Map(before);
+    for (const { group, ...start } of found) {
+      if (start.repairIndex > 0) bounds.set(group, highestBound(start, before.get(group) ?? NOTHING_LOST));
+    }
+    const hasChanged = [...bounds].some(([group, bound]) => !isSame(bound, before.get(group)));
+    if (hasChanged) replaceCheckedJson(disk.blocking, path, stored(bounds));
+    return new Repairs(disk, directory, bounds);
+  }
+
+  boundOf(group: number): RepairBound {
+    return this.#bounds.get(group) ?? NOTHING_LOST;
+  }
+
+  get count(): number {
+    return this.#bounds.size;
+  }
+
+  /**
+   * Forgets groups that are whole again. The log is still damaged, and the next start would find
+   * the same. So `flush` first puts what is applied into tables. After an error the next call tries
+   * again.
+   */
+  finished(isWhole: (group: number) => boolean, flush: () => Promise<void>): void {
+    const left = new Map([...this.#bounds].filter(([group]) => !isWhole(group)));
+    if (this.#writing !== null || left.size === this.#bounds.size) return;
+    this.#writing = flush()
+      .then(() => this.#replace(left))
+      .catch(() => undefined)
+      .finally(() => {
+        this.#writing = null;
+      });
+  }
+
+  /** Resolves when nothing is written any more. */
+  async close(): Promise<void> {
+    await this.#writing;
+  }
+
+  async #replace(left: ReadonlyMap<number, RepairBound>): Promise<void> {
+    const path = `${this.#directory}/${FILE}`;
+    const temporary = `${path}.new`;
+    if (await this.#disk.exists(temporary)) await this.#disk.remove(temporary);
+    await writeNewFile(this.#disk, temporary, encodeCheckedJson(stored(left)));
+    await this.#disk.rename(temporary, path);
+    await this.#disk.syncDirectory(this.#directory);
+    this.#bounds = left;
+  }
+}
+
+/**
+ * What an earlier start has found still counts: later entries may not have replaced all that was
+ * lost.
+ */
+export function highestBound(a: RepairBound, b: RepairBound): RepairBound {
+  return {
+    repairIndex: Math.max(a.repairIndex, b.repairIndex),
+    repairTerm: Math.max(a.repairTerm, b.repairTerm),
+  };
+}
+
+function isSame(a: RepairBound, b: RepairBound | undefined): boolean {
+  return a.repairIndex === b?.repairIndex && a.repairTerm === b.repairTerm;
+}
+
+/** Group, index, term. */
+type Row = readonly [number, number, number];
+
+interface Stored {
+  readonly groups: readonly Row[];
+}
+
+const NO_REPAIRS: Stored = { groups: [] };
+
+function read(disk: SyncDisk, path: string): Map<number, RepairBound> {
+  const { groups } = (readCheckedJson(disk, path) ?? NO_REPAIRS) as Stored;
+  return new Map(groups.map(([group, repairIndex, repairTerm]) => [group, { repairIndex, repairTerm }]));
+}
+
+function stored(bounds: ReadonlyMap<number, RepairBound>): Stored {
+  return { groups: [...bounds].map(([group, { repairIndex, repairTerm }]) => [group, repairIndex, repairTerm]) };
+}

@@ -1,0 +1,166 @@
+import { assert } from '../../base/assert.js';
+import { revisionAtMs, REVISIONS_PER_MS, type Revision } from '../../base/times.js';
+import { MAX_PEER_REVISION } from '../../encoding/codec/peer-protocol.js';
+import type { Clock } from '../../ports/clock.js';
+
+export { REVISION_EPOCH_MS, REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../base/times.js';
+
+export const MAX_REVISION: Revision = Number.MAX_SAFE_INTEGER - 1;
+
+/**
+ * How far ahead of the clock the durable bound is set. A crash may make expiry early by at most
+ * this.
+ */
+const BOUND_LEAD = 3_000 * REVISIONS_PER_MS;
+/** When less than this is left of the bound, the next log record renews it. */
+const BOUND_RENEWAL = 1_500 * REVISIONS_PER_MS;
+
+/**
+ * The speed of this clock while it is ahead of the wall clock, after a crash or because the wall
+ * clock was set back. It is a little slower than real time, so that the lead ends: the 3 s of a
+ * crash in 48 s. Meanwhile a ttl lasts a little longer.
+ */
+const REVISIONS_PER_MS_AHEAD = (REVISIONS_PER_MS * 15) / 16;
+
+/**
+ * The node's hybrid logical clock. It never goes back, not even if the node restarts with the wall
+ * clock set back: the next process begins at a durable bound. Before a caller relies on a timestamp
+ * above `durableBound`, it must wait until a log record with a higher bound is durable. A write
+ * needs no extra wait, as its own record carries the bound.
+ */
+export class RevisionClock {
+  readonly #clock: Clock;
+  /** New revisions are above this: a read, a scan or an earlier process relied on it. */
+  #floor: Revision;
+  /** The highest revision given to an entry. Entries of other groups may still get lower ones. */
+  #given: Revision = 0;
+  #durableBound: Revision;
+  /** The highest bound handed to the log, durable or not yet. */
+  #requestedBound: Revision;
+  /**
+   * The clock showed `#anchor` at the monotonic time `#anchorMs`. It continues from there while the
+   * wall clock shows less.
+   */
+  #anchor: Revision;
+  #anchorMs: number;
+  #isStopped = false;
+  readonly #capAt: (monotonicMs: number) => Revision;
+
+  /**
+   * `capAt`: the latest timestamp up to which this clock follows the wall clock, as the clocks of
+   * other nodes show much less. Infinity on a node alone.
+   */
+  constructor(clock: Clock, recoveredBound: Revision, capAt: (monotonicMs: number) => Revision = () => Infinity) {
+    this.#clock = clock;
+    this.#capAt = capAt;
+    this.#floor = recoveredBound;
+    this.#durableBound = recoveredBound;
+    this.#requestedBound = recoveredBound;
+    this.#anchor = recoveredBound;
+    this.#anchorMs = clock.monotonicMs();
+  }
+
+  get floor(): Revision {
+    return this.#floor;
+  }
+
+  /** The highest timestamp that somebody relies on or that an entry has. `now()` may be later. */
+  get promised(): Revision {
+    return this.#given > this.#floor ? this.#given : this.#floor;
+  }
+
+  /** What the wall clock shows, but never more than other nodes accept. */
+  get wall(): Revision {
+    return Math.min(revisionAtMs(this.#clock.wallMs()), MAX_PEER_REVISION);
+  }
+
+  get durableBound(): Revision {
+    return this.#durableBound;
+  }
+
+  /**
+   * The current timestamp: at least the wall clock up to its cap, all timestamps that were relied
+   * on, and all revisions that were given. A write judges expiry at its revision. A read that
+   * judged it earlier could bring back a key that the write found expired.
+   */
+  now(): Revision {
+    return this.#time(this.promised);
+  }
+
+  /**
+   * Stops this clock and returns its last timestamp. After a clean end the next process begins
+   * there instead of at the bound. No revision may be given any more.
+   */
+  stop(): Revision {
+    const now = this.now();
+    this.#isStopped = true;
+    this.#durableBound = now;
+    return now;
+  }
+
+  /** At least `least`, at least the wall clock up to its cap, and never back. */
+  #time(least: Revision): Revision {
+    const nowMs = this.#clock.monotonicMs();
+    const running = this.#isStopped
+      ? this.#anchor
+      : this.#anchor + Math.floor((nowMs - this.#anchorMs) * REVISIONS_PER_MS_AHEAD);
+    const wall = this.#isStopped ? 0 : Math.min(this.wall, this.#capAt(nowMs));
+    const shown = wall > least ? wall : least;
+    if (shown < running) return running;
+    // The anchor moves only here. Otherwise calls in quick succession would add up rounding errors.
+    this.#anchor = shown;
+    this.#anchorMs = nowMs;
+    return shown;
+  }
+
+  /** An entry took the revision. */
+  give(revision: Revision): void {
+    if (revision > this.#given) this.#given = revision;
+  }
+
+  /** Binds all later revisions to be above `timestamp`. */
+  raise(timestamp: Revision): void {
+    if (timestamp > this.#floor) this.#floor = timestamp;
+  }
+
+  /**
+   * The current timestamp, but at most the durable bound. Later revisions are above it. For
+   * timestamps that go to disk, as the history floor does: a higher one would be above all scans
+   * after a crash with the wall clock set back.
+   */
+  boundNow(): Revision {
+    const timestamp = Math.min(this.now(), this.#durableBound);
+    this.raise(timestamp);
+    return timestamp;
+  }
+
+  /**
+   * The next revision of a group whose last one was `last`: above it and above the floor, with
+   * `revision % partitionCount === partition`.
+   */
+  next(last: Revision, partition: number, partitionCount: number): Revision {
+    const least = Math.max(this.#time(this.#floor + 1), last + 1);
+    // V8 calls `fmod` for the remainder of a number above 32 bits, which is slower than a division.
+    const remainder = (least - Math.floor(least / partitionCount) * partitionCount) | 0;
+    const revision = least + ((partition - remainder + partitionCount) % partitionCount);
+    assert(revision < MAX_REVISION, 'the revision clock is exhausted: is the wall clock in this century?');
+    return revision;
+  }
+
+  /**
+   * The bound that the next log record must carry, or 0 if it needs none. `highestRevision`: the
+   * highest one in the record.
+   */
+  boundToAppend(highestRevision: Revision): Revision {
+    const needed = Math.max(this.now(), highestRevision);
+    if (needed + BOUND_RENEWAL <= this.#requestedBound) return 0;
+    // With a higher bound the node could never start again.
+    this.#requestedBound = Math.min(needed + BOUND_LEAD, MAX_REVISION);
+    return this.#requestedBound;
+  }
+
+  /** A record that carried `bound` is durable. */
+  boundIsDurable(bound: Revision): void {
+    if (bound > this.#durableBound) this.#durableBound = bound;
+  }
+}

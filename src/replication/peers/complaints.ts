@@ -1,0 +1,43 @@
+import type { Logger, LogFields } from '../../base/logger.js';
+import type { Clock } from '../../ports/clock.js';
+import { format1Problem } from './format-1-peer.js';
+
+const REPEAT_MS = 60_000;
+const MAX_KINDS = 256;
+
+/**
+ * Logs warnings that a faulty peer could cause again and again. Each kind appears at most once a
+ * minute, with the number of warnings left out (`heldBack`).
+ */
+export class Complaints {
+  readonly #logger: Logger;
+  readonly #clock: Clock;
+  readonly #kinds = new Map<string, { loggedMs: number; heldBack: number }>();
+  readonly #format1Nodes = new Set<string>();
+
+  constructor(logger: Logger, clock: Clock) {
+    this.#logger = logger;
+    this.#clock = clock;
+  }
+
+  /** Logs once for each node, whichever end has called: nothing changes until an operator acts. */
+  format1Peer(nodeId: string, address: string): void {
+    if (this.#format1Nodes.has(nodeId) || this.#format1Nodes.size >= MAX_KINDS) return;
+    this.#format1Nodes.add(nodeId);
+    this.#logger.warn({ peer: nodeId, address, code: 'version' }, format1Problem(`node ${nodeId}`));
+  }
+
+  warn(kind: string, fields: LogFields, message: string): void {
+    const nowMs = this.#clock.monotonicMs();
+    const known = this.#kinds.get(kind);
+    if (known !== undefined && nowMs - known.loggedMs < REPEAT_MS) {
+      known.heldBack++;
+      return;
+    }
+    this.#logger.warn(known === undefined ? fields : { ...fields, heldBack: known.heldBack }, message);
+    // To the end of the map, whose first kind is the oldest.
+    this.#kinds.delete(kind);
+    this.#kinds.set(kind, { loggedMs: nowMs, heldBack: 0 });
+    if (this.#kinds.size > MAX_KINDS) this.#kinds.delete(this.#kinds.keys().next().value!);
+  }
+}

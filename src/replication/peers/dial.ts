@@ -1,0 +1,143 @@
+import { decodePeerFrame } from '../../encoding/codec/peer-protocol.js';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
+import type { Timer } from '../../ports/clock.js';
+import type { Connection } from '../../ports/network.js';
+import { isRefusalOfFormat1 } from './format-1-peer.js';
+import { checkHello, helloFields, type PeerIdentity, type Purpose } from './handshake.js';
+import type { PeerHost } from './host.js';
+import { PeerSocket, type SocketOwner } from './peer-socket.js';
+import { refusalOf, type Refusal } from './refusal.js';
+
+/**
+ * How an attempt ends: a socket after both hellos, which needs a new owner at once, or a reason.
+ */
+export type DialOutcome = { readonly socket: PeerSocket; readonly peer: PeerIdentity } | { readonly failure: string };
+
+/**
+ * One attempt to connect to a node and exchange hellos. Calls `done` once, unless it is cancelled.
+ */
+export class Dial implements SocketOwner {
+  readonly #host: PeerHost;
+  readonly #nodeId: string;
+  readonly #purpose: Purpose;
+  readonly #done: (outcome: DialOutcome) => void;
+  #isDone = false;
+  #socket: PeerSocket | null = null;
+  #timer: Timer;
+
+  constructor(host: PeerHost, nodeId: string, purpose: Purpose, done: (outcome: DialOutcome) => void) {
+    this.#host = host;
+    this.#nodeId = nodeId;
+    this.#purpose = purpose;
+    this.#done = done;
+    const { connectTimeoutMs } = host.limits;
+    this.#timer = this.#giveUpAfter(connectTimeoutMs, `no connection within ${connectTimeoutMs} ms`);
+    const address = host.addressOf(nodeId);
+    if (address === undefined) {
+      this.#finish({ failure: 'it has no address' });
+      return;
+    }
+    void host.network.connect(address.host, address.port).then(
+      (stream) => this.#connected(stream),
+      (error: unknown) => this.#finish({ failure: (error as Error).message }),
+    );
+  }
+
+  /** The connection is not established yet. */
+  get isConnecting(): boolean {
+    return !this.#isDone && this.#socket === null;
+  }
+
+  /** Ends the attempt without a call of `done`. */
+  cancel(): void {
+    this.#finish(null);
+  }
+
+  giveUp(failure: string): void {
+    this.#finish({ failure });
+  }
+
+  #connected(stream: Connection): void {
+    if (this.#isDone) {
+      stream.destroy();
+      return;
+    }
+    const { clock, limits, self } = this.#host;
+    this.#timer.cancel();
+    this.#timer = this.#giveUpAfter(limits.helloTimeoutMs, `no hello within ${limits.helloTimeoutMs} ms`);
+    this.#socket = new PeerSocket(stream, clock, limits, this);
+    this.#socket.writeFields({ hello: helloFields(self, this.#nodeId, this.#purpose) });
+  }
+
+  received(frames: PeerFrameSplitter): void {
+    const { limits, self } = this.#host;
+    let fault: Refusal | null;
+    let peer: PeerIdentity | null = null;
+    try {
+      if (!frames.next()) return;
+      const { hello, refusal } = decodePeerFrame(frames.bytes, frames.start, frames.end);
+      if (refusal) {
+        if (isRefusalOfFormat1(refusal)) this.#host.complaints.format1Peer(this.#nodeId, this.#socket!.address);
+        else this.#complain(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
+        this.#finish({ failure: refusal.text ?? 'refused' });
+        if (refusal.code === 'removed') this.#host.listeners.onRemoved?.();
+        return;
+      }
+      const checked = checkHello(hello, self, this.#socket!.certifiedNodes, this.#nodeId);
+      if ('code' in checked) {
+        fault = checked;
+      } else {
+        peer = checked;
+        fault = this.#host.admit(peer);
+      }
+    } catch (error) {
+      fault = refusalOf(error);
+    }
+    if (fault !== null) {
+      this.#host.counters.refusedConnections++;
+      this.#complain(fault.code, fault.text);
+      this.#socket!.refuse(fault);
+      return;
+    }
+    frames.maxBodyBytes = limits.maxFrameBytes;
+    this.#finish({ socket: this.#socket!, peer: peer! });
+  }
+
+  closed(reason: string): void {
+    this.#finish({ failure: reason });
+  }
+
+  #complain(code: string, text: string): void {
+    const { complaints } = this.#host;
+    const fields = { peer: this.#nodeId, address: this.#socket!.address, code, reason: text };
+    complaints.warn(`dial ${this.#nodeId} ${code}`, fields, 'cannot connect to a peer');
+  }
+
+  /**
+   * After a pause of the process, bytes that wait are read before the timer counts (rule
+   * sockets-before-timers).
+   */
+  #giveUpAfter(delayMs: number, failure: string): Timer {
+    let isCancelled = false;
+    const { clock } = this.#host;
+    const timer = clock.setTimer(delayMs, () =>
+      clock.defer(() => {
+        if (!isCancelled) this.#finish({ failure });
+      }),
+    );
+    return {
+      cancel: () => {
+        isCancelled = true;
+        timer.cancel();
+      },
+    };
+  }
+
+  #finish(outcome: DialOutcome | null): void {
+    if (this.#isDone) return;
+    this.#isDone = true;
+    this.#timer.cancel();
+    if (outcome === null || 'failure' in outcome) this.#socket?.destroy('given up');
+    if (outcome !== null) this.#done(outcome);
+  }
+}

@@ -1,0 +1,59 @@
+import { PEER_HEADER_BYTES, writePeerHeader } from '../../encoding/codec/peer-frame.js';
+
+const SLAB_BYTES = 64 << 10;
+/** With less room than this left a new frame begins in a new slab. */
+const MIN_ROOM_BYTES = 4 << 10;
+
+/**
+ * Builds the next frame of one connection. Items are written straight into the frame, so their
+ * bytes are copied once. Frames that were taken belong to the network and are never written again.
+ * The next one follows them in the slab.
+ */
+export class FrameBuilder {
+  bytes: Uint8Array = new Uint8Array(0);
+  /** Where the next item begins. */
+  at = 0;
+  /** Items in the frame, entries included. */
+  items = 0;
+  #start = 0;
+
+  /** Length of the frame so far, with its header. */
+  get pendingBytes(): number {
+    return this.at - this.#start;
+  }
+
+  /** Makes sure that `size` bytes fit at `at`. */
+  reserve(size: number): void {
+    const isFirst = this.at === this.#start;
+    const needed = isFirst ? PEER_HEADER_BYTES + Math.max(size, MIN_ROOM_BYTES) : size;
+    if (this.bytes.length - this.at < needed) {
+      const pending = this.pendingBytes;
+      const slab = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * pending, pending + needed));
+      slab.set(this.bytes.subarray(this.#start, this.at));
+      // A plain Uint8Array, not a Buffer: the writers are faster when they see only one class of
+      // arrays.
+      this.bytes = new Uint8Array(slab.buffer);
+      this.#start = 0;
+      this.at = pending;
+    }
+    if (isFirst) this.at += PEER_HEADER_BYTES;
+  }
+
+  /** The finished frame, or null when there is nothing in it. */
+  take(): Uint8Array | null {
+    if (this.at === this.#start) return null;
+    const frame = this.bytes.subarray(this.#start, this.at);
+    writePeerHeader(this.bytes, this.#start, this.at);
+    this.#start = this.at;
+    this.items = 0;
+    return frame;
+  }
+
+  /** Drops the frame so far. */
+  clear(): void {
+    this.bytes = new Uint8Array(0);
+    this.at = 0;
+    this.items = 0;
+    this.#start = 0;
+  }
+}

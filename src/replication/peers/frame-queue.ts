@@ -1,0 +1,73 @@
+import { Fifo } from '../../base/fifo.js';
+import { PEER_HEADER_BYTES } from '../../encoding/codec/peer-frame.js';
+import { partHead } from './frame-parts.js';
+import type { PeerSocket } from './peer-socket.js';
+
+type Output = Pick<PeerSocket, 'write' | 'bufferedBytes'>;
+
+/**
+ * Frames that wait for one connection, in their order. Long frames are cut into parts, and the
+ * socket gets about one part at a time. So heartbeats, which go straight to the socket, pass the
+ * rest.
+ */
+export class FrameQueue {
+  readonly #partBytes: number;
+  readonly #frames = new Fifo<Uint8Array>();
+  /** Bytes of the first frame's body that the socket has. */
+  #sentBytes = 0;
+  #bytes = 0;
+
+  constructor(partBytes: number) {
+    this.#partBytes = partBytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.#frames.length === 0;
+  }
+
+  /** Bytes that the socket does not have yet. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  push(frame: Uint8Array): void {
+    this.#frames.push(frame);
+    this.#bytes += frame.length;
+  }
+
+  /** Gives the socket about one part. Call this after `push`, and when the socket has drained. */
+  pump(socket: Output): void {
+    while (!this.isEmpty && socket.bufferedBytes < this.#partBytes) this.#writeNext(socket);
+  }
+
+  /** Gives the socket everything. */
+  drain(socket: Output): void {
+    while (!this.isEmpty) this.#writeNext(socket);
+  }
+
+  clear(): void {
+    while (!this.isEmpty) this.#frames.shift();
+    this.#sentBytes = 0;
+    this.#bytes = 0;
+  }
+
+  #writeNext(socket: Output): void {
+    const frame = this.#frames.peek()!;
+    if (frame.length <= this.#partBytes) {
+      this.#frames.shift();
+      this.#bytes -= frame.length;
+      socket.write(frame);
+      return;
+    }
+    const body = frame.subarray(PEER_HEADER_BYTES);
+    const data = body.subarray(this.#sentBytes, this.#sentBytes + this.#partBytes);
+    socket.write(partHead({ totalBytes: this.#sentBytes === 0 ? body.length : 0, data }));
+    socket.write(data);
+    this.#sentBytes += data.length;
+    this.#bytes -= data.length;
+    if (this.#sentBytes < body.length) return;
+    this.#frames.shift();
+    this.#sentBytes = 0;
+    this.#bytes -= PEER_HEADER_BYTES;
+  }
+}

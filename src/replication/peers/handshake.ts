@@ -1,0 +1,147 @@
+import type { Revision } from '../../base/times.js';
+import { LOWEST_VERSION } from '../../base/versions.js';
+import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.js';
+import { FORMAT_1_MAJOR, format1Problem } from './format-1-peer.js';
+import type { PeerAddress } from './host.js';
+import type { Refusal } from './refusal.js';
+
+/** What a node tells its peers about itself. */
+export interface PeerSelf {
+  readonly nodeId: string;
+  readonly clusterId: string;
+  /** The random id of the data directory. */
+  readonly incarnation: string;
+  /** The newest cluster map that it knows, or 0. */
+  readonly mapEpoch: number;
+  /** Where other nodes reach it. Port 0 if unknown. */
+  readonly address: PeerAddress;
+  /** '' or absent for none. */
+  readonly zone?: string;
+  /** It was started with keys for encryption at rest. */
+  readonly hasKeys?: boolean;
+  /** Its wall clock, or 0 if unknown. */
+  readonly wallClock: Revision;
+  /** The highest cluster version that it can run. */
+  readonly highestVersion: number;
+  /** The cluster version that it knows. */
+  readonly clusterVersion: number;
+}
+
+/**
+ * `raft` carries messages, requests and responses, `bulk` one stream of bytes, and `join` one
+ * request of a node that belongs to no cluster yet.
+ */
+export type Purpose = 'raft' | 'bulk' | 'join';
+
+/** The other end of a connection, as its hello says. */
+export interface PeerIdentity {
+  readonly nodeId: string;
+  readonly incarnation: string;
+  readonly purpose: Purpose;
+  readonly mapEpoch: number;
+  readonly address: PeerAddress;
+  /** Absent if it has none. */
+  readonly zone?: string;
+  /** Absent if it has no keys for encryption at rest. */
+  readonly hasKeys?: true;
+  /** The highest cluster version that it can run, and the one that it knows. */
+  readonly highestVersion: number;
+  readonly clusterVersion: number;
+}
+
+const MAX_ID_CHARS = 256;
+
+export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose): HelloFields {
+  return {
+    magic: PEER_MAGIC,
+    versionMajor: PEER_MAJOR,
+    versionMinor: self.highestVersion,
+    clusterId: self.clusterId,
+    nodeId: self.nodeId,
+    incarnation: self.incarnation,
+    toNodeId,
+    purpose,
+    mapEpoch: self.mapEpoch,
+    host: self.address.host,
+    port: self.address.port,
+    zone: self.zone || null,
+    hasKeys: self.hasKeys || null,
+    clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
+  };
+}
+
+/**
+ * The sender of a hello, or why it is refused. `certifiedNodes` are the ids in its TLS certificate.
+ * `dialed` is the node that this end wanted to reach.
+ */
+export function checkHello(
+  hello: HelloFields | null | undefined,
+  self: PeerSelf,
+  certifiedNodes: readonly string[] | undefined,
+  dialed?: string,
+): PeerIdentity | Refusal {
+  if (!hello || hello.magic !== PEER_MAGIC) {
+    return { code: 'magic', text: 'expected a hello of the peer protocol first, found something else' };
+  }
+  const { versionMajor, versionMinor, clusterId, nodeId, incarnation, toNodeId, purpose } = hello;
+  if (versionMajor === FORMAT_1_MAJOR) {
+    const format1Node = (nodeId ?? '').slice(0, MAX_ID_CHARS);
+    return { code: 'version', text: format1Problem(`node ${format1Node}`), format1Node };
+  }
+  if (versionMajor !== PEER_MAJOR) {
+    const found = `${versionMajor ?? 0}.${versionMinor ?? 0}`;
+    return { code: 'version', text: `expected peer protocol ${PEER_MAJOR}.x, found ${found}` };
+  }
+  const isJoining = purpose === 'join';
+  if (clusterId !== self.clusterId && !isJoining) {
+    return {
+      code: 'cluster',
+      text: `expected a node of cluster ${self.clusterId}, found one of ${clusterId || 'none'}`,
+    };
+  }
+  if (!nodeId || !incarnation || nodeId.length > MAX_ID_CHARS || incarnation.length > MAX_ID_CHARS) {
+    return { code: 'protocol', text: `expected a node id and an incarnation of 1 to ${MAX_ID_CHARS} characters` };
+  }
+  if (certifiedNodes?.includes(nodeId) === false) {
+    const found = certifiedNodes.length === 0 ? 'one for no node' : `one for ${certifiedNodes.join(', ')}`;
+    return { code: 'certificate', text: `expected a certificate for node ${nodeId}, found ${found}` };
+  }
+  if (nodeId === self.nodeId) {
+    const same = incarnation === self.incarnation;
+    return {
+      code: 'self',
+      text: same ? 'the connection leads back to its own node' : `another node has the id ${nodeId}`,
+    };
+  }
+  if (dialed !== undefined && nodeId !== dialed) {
+    return { code: 'wrong_node', text: `expected node ${dialed} at this address, found ${nodeId}` };
+  }
+  if (toNodeId !== self.nodeId && !isJoining) {
+    return {
+      code: 'wrong_node',
+      text: `expected a peer that looks for node ${self.nodeId}, found one that looks for ${toNodeId || 'none'}`,
+    };
+  }
+  if (purpose !== 'raft' && purpose !== 'bulk' && purpose !== 'join') {
+    return { code: 'purpose', text: `expected the purpose raft, bulk or join, found ${purpose || 'none'}` };
+  }
+  const address = { host: hello.host ?? '', port: hello.port ?? 0 };
+  if (address.host.length > MAX_ID_CHARS || address.port > 65_535) {
+    return { code: 'protocol', text: `expected an address, found ${address.host.slice(0, 50)}:${address.port}` };
+  }
+  const { zone } = hello;
+  if (zone && zone.length > MAX_ID_CHARS) {
+    return { code: 'protocol', text: `expected a zone of at most ${MAX_ID_CHARS} characters, found ${zone.length}` };
+  }
+  return {
+    nodeId,
+    incarnation,
+    purpose,
+    mapEpoch: hello.mapEpoch ?? 0,
+    address,
+    ...(zone ? { zone } : {}),
+    ...(hello.hasKeys ? { hasKeys: true } : {}),
+    highestVersion: versionMinor ?? 0,
+    clusterVersion: Math.max(LOWEST_VERSION, hello.clusterVersion ?? 0),
+  };
+}

@@ -1,0 +1,63 @@
+import type { Revision } from '../../base/times.js';
+import type { DataDirectory } from '../raft/configuration.js';
+import type { Message } from '../raft/message.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Network } from '../../ports/network.js';
+import type { Random } from '../../ports/random.js';
+import type { Complaints } from './complaints.js';
+import type { PeerIdentity, PeerSelf } from './handshake.js';
+import type { PeerLimits } from './limits.js';
+import type { Refusal } from './refusal.js';
+import type { ReceivedCall, WireResponse } from './rpc.js';
+import type { PeerCounters } from './stats.js';
+
+export interface PeerAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Something that collects output during a loop turn. */
+export interface Flushable {
+  flush(): void;
+}
+
+/** The events that connections report to the user of the transport. */
+export interface LinkListeners {
+  /** A node refused this one because it was removed from the cluster. */
+  readonly onRemoved?: () => void;
+  /**
+   * All messages of one received chunk. The data of entries are views of the chunk. Nobody writes
+   * to it, so they may be kept.
+   */
+  readonly onMessages: (from: DataDirectory, messages: Message[]) => void;
+  /** Messages to this node are sent from now on. The other direction may still be down. */
+  readonly onPeerUp: (nodeId: string) => void;
+  readonly onPeerDown: (nodeId: string, reason: string) => void;
+  /** What the wall clock of a connected node shows, twice a second. */
+  readonly onClock?: (nodeId: string, clock: Revision) => void;
+}
+
+/** What the connections of one transport share. */
+export interface PeerHost {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly self: PeerSelf;
+  readonly limits: PeerLimits;
+  readonly complaints: Complaints;
+  readonly counters: PeerCounters;
+  readonly listeners: LinkListeners;
+  /** Where to connect to the node. */
+  addressOf(nodeId: string): PeerAddress | undefined;
+  /** Where it may be otherwise. */
+  otherAddressesOf(nodeId: string): readonly PeerAddress[];
+  /** Null if the peer is welcome. */
+  admit(peer: PeerIdentity): Refusal | null;
+  /** A connection is in use from now on, until `unlinked`. */
+  linked(peer: PeerIdentity): void;
+  unlinked(peer: PeerIdentity): void;
+  /** Asks for `flush` at the end of this loop turn. */
+  wake(link: Flushable): void;
+  /** `respond` is called once. */
+  handle(nodeId: string, request: ReceivedCall, respond: (response: WireResponse) => void): void;
+}

@@ -1,0 +1,435 @@
+import { CairnError } from '../../base/errors.js';
+import { detour, failpoint } from '../../base/failpoints.js';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
+import { MAX_FRAME_ITEMS, TAG } from '../../encoding/codec/peer-protocol.js';
+import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
+import type { Message } from '../raft/message.js';
+import { backOffMs } from '../../ports/backoff.js';
+import type { Timer } from '../../ports/clock.js';
+import { Dial, type DialOutcome } from './dial.js';
+import { FrameBuilder } from './frame-builder.js';
+import { FrameQueue } from './frame-queue.js';
+import { FrameReader } from './frame-reader.js';
+import type { PeerIdentity } from './handshake.js';
+import { HeartbeatPacker, MAX_ROW_BYTES } from './heartbeat-packer.js';
+import type { Flushable, PeerAddress, PeerHost } from './host.js';
+import { writeBytes, writeMessage, writeNumber } from './message-writer.js';
+import type { PeerSocket, SocketOwner } from './peer-socket.js';
+import { PendingRequests, notDelivered } from './pending-requests.js';
+import { refusalOf, type Refusal } from './refusal.js';
+import { RoundTripSamples } from './round-trips.js';
+import type { Rpc } from './rpc.js';
+import type { PeerState } from './stats.js';
+
+const MAX_REQUEST_FIELDS_BYTES = 40;
+
+/**
+ * This node's own connection to one peer. It carries all that this node sends there, and only
+ * responses and pongs come back. The peer has its own connection for the other direction: see
+ * PEER-PROTOCOL.md, "Connections".
+ */
+export class OutgoingLink implements SocketOwner, Flushable {
+  readonly nodeId: string;
+  readonly address: PeerAddress;
+  readonly #host: PeerHost;
+  /** The address in its hello when the peer last connected to this node. */
+  #saidAddress: PeerAddress | null = null;
+  /** Failed attempts since then. */
+  #misses = 0;
+  #dial: Dial | null = null;
+  #retry: Timer | null = null;
+  /** Since the last connection that lived long, for the back-off. */
+  #failures = 0;
+  #isClosed = false;
+  /** This and the fields below belong to the current connection. */
+  #socket: PeerSocket | null = null;
+  #peer: PeerIdentity | null = null;
+  #upSinceMs = 0;
+  #requests: PendingRequests;
+  readonly #frame = new FrameBuilder();
+  /** Frames that wait for the network, mostly with appends and requests. */
+  readonly #queue: FrameQueue;
+  /** Messages that pass the queue. */
+  readonly #urgent = new FrameBuilder();
+  readonly #heartbeats = new HeartbeatPacker();
+  readonly #reader = new FrameReader();
+  /** About what socket and queue hold. The exact number is read only near a limit. */
+  #bufferedBytes = 0;
+  #isAwake = false;
+  #noticeTimer: Timer | null = null;
+  #pingId = 0;
+  #pingSentMs = 0;
+  #isPingUnderWay = false;
+  #roundTrips: RoundTripSamples;
+
+  constructor(host: PeerHost, nodeId: string, address: PeerAddress) {
+    this.#host = host;
+    this.nodeId = nodeId;
+    this.address = address;
+    this.#queue = new FrameQueue(host.limits.partBytes);
+    this.#requests = new PendingRequests(nodeId, host.counters);
+    this.#roundTrips = new RoundTripSamples(host.limits.nearMs);
+  }
+
+  /** Who is at the other end; null while there is no connection. */
+  get peer(): PeerIdentity | null {
+    return this.#peer;
+  }
+
+  get isUp(): boolean {
+    return this.#socket !== null;
+  }
+
+  get roundTripMs(): number | null {
+    return this.#roundTrips.medianMs;
+  }
+
+  /** The round trip that timeouts add. */
+  get travelMs(): number {
+    return this.#roundTrips.travelMs;
+  }
+
+  get state(): PeerState {
+    return {
+      nodeId: this.nodeId,
+      up: this.isUp,
+      roundTripMs: this.roundTripMs,
+      queuedBytes: this.#pendingBytes + this.#waitingBytes,
+      requests: this.#requests.size,
+    };
+  }
+
+  /**
+   * Where this node connects to. The peer may have moved, and the cluster map can name its new
+   * address only after others have reached it there. So each failed attempt is followed by one at
+   * the next address that is known.
+   */
+  get dialAddress(): PeerAddress {
+    const said = this.#saidAddress === null ? [] : [this.#saidAddress];
+    const addresses = [...said, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
+    return addresses[this.#misses % addresses.length]!;
+  }
+
+  // --- The connection ---
+
+  /** Connects now, unless there is an attempt or a connection. */
+  connect(): void {
+    if (this.#isClosed || this.#dial !== null || this.#socket !== null) return;
+    this.#retry?.cancel();
+    this.#retry = null;
+    this.#dial = new Dial(this.#host, this.nodeId, 'raft', (outcome) => this.#dialed(outcome));
+  }
+
+  /**
+   * The peer has just connected to this node, so it can be reached, at the address in its hello. An
+   * attempt that began while its machine was off would wait for a second or more until the system
+   * repeats a lost packet. So a new one begins.
+   */
+  peerCalled({ address }: PeerIdentity): void {
+    this.#saidAddress = address.port > 0 ? address : null;
+    this.#misses = 0;
+    if (this.#dial?.isConnecting === true) {
+      this.#dial.cancel();
+      this.#dial = null;
+    }
+    this.connect();
+  }
+
+  #dialed(outcome: DialOutcome): void {
+    this.#dial = null;
+    if ('failure' in outcome) {
+      this.#misses++;
+      this.#connectLater();
+      return;
+    }
+    const { socket, peer } = outcome;
+    this.#socket = socket;
+    this.#peer = peer;
+    this.#bufferedBytes = 0;
+    this.#upSinceMs = this.#host.clock.monotonicMs();
+    this.#requests = new PendingRequests(this.nodeId, this.#host.counters);
+    socket.owner = this;
+    failpoint('peers-connected');
+    this.#host.linked(peer);
+    this.#ping();
+    this.#host.listeners.onPeerUp(this.nodeId);
+    if (socket.isOpen) this.received(socket.frames);
+  }
+
+  #connectLater(): void {
+    if (this.#isClosed) return;
+    const { clock, limits, random } = this.#host;
+    const delayMs = backOffMs(random, limits.minBackOffMs, limits.maxBackOffMs, ++this.#failures);
+    this.#retry = clock.setTimer(delayMs, () => this.connect());
+  }
+
+  /** Sends what waits, then closes for good. */
+  close(reason: string): void {
+    this.#isClosed = true;
+    this.#dial?.cancel();
+    this.#dial = null;
+    this.#retry?.cancel();
+    this.#noticeTimer?.cancel();
+    this.#noticeTimer = null;
+    this.flush();
+    if (this.#socket !== null) this.#queue.drain(this.#socket);
+    this.#socket?.finish(null, reason);
+  }
+
+  closed(reason: string): void {
+    const { clock, counters, limits } = this.#host;
+    const peer = this.#peer!;
+    this.#socket = null;
+    this.#peer = null;
+    this.#frame.clear();
+    this.#queue.clear();
+    this.#urgent.clear();
+    this.#heartbeats.clear();
+    this.#isPingUnderWay = false;
+    this.#roundTrips = new RoundTripSamples(limits.nearMs);
+    counters.lostConnections++;
+    if (clock.monotonicMs() - this.#upSinceMs >= limits.healthyMs) this.#failures = 0;
+    this.#connectLater();
+    this.#host.unlinked(peer);
+    this.#requests.fail(reason);
+    this.#host.listeners.onPeerDown(this.nodeId, reason);
+  }
+
+  /** Gives up the requests whose deadline has passed at `expiredMs`. */
+  sweep(expiredMs: number): void {
+    this.#requests.expire(expiredMs);
+    if (this.#socket?.sweep() === true) this.#ping();
+  }
+
+  #ping(): void {
+    if (!this.#isPingUnderWay) {
+      this.#isPingUnderWay = true;
+      this.#pingId++;
+      this.#pingSentMs = this.#host.clock.monotonicMs();
+    }
+    this.#socket!.writeFields({ ping: { id: this.#pingId } });
+  }
+
+  // --- Output ---
+
+  /** Drops the message if there is no connection or too much waits for it. */
+  send(message: Message): void {
+    if (this.#socket === null) {
+      this.#host.counters.droppedMessages++;
+      return;
+    }
+    const { limits } = this.#host;
+    const { type } = message;
+    if (type === 'heartbeat' || type === 'heartbeat_reply') {
+      if (this.#room(limits.maxQueuedBytes) < MAX_ROW_BYTES) {
+        this.#overflow();
+        return;
+      }
+      this.#heartbeats.add(message);
+    } else {
+      const room = this.#room(type === 'append' || type === 'tail' ? this.#bulkyLimit : limits.maxQueuedBytes);
+      const frame = this.#queue.isEmpty || !isUrgent(message) ? this.#frame : this.#urgent;
+      const isFull = detour('peers-queue-full');
+      if (isFull || !writeMessage(frame, message, Math.min(room, limits.maxFrameBytes / 2))) {
+        this.#overflow();
+        return;
+      }
+    }
+    this.#host.counters.sentMessages++;
+    if (type === 'commit') this.#wakeLater();
+    else this.#wakeOrFlush();
+  }
+
+  /**
+   * Nobody waits for a commit notice. It leaves with the next frame, or alone if there is none
+   * soon.
+   */
+  #wakeLater(): void {
+    this.#noticeTimer ??= this.#host.clock.setTimer(this.#host.limits.noticeDelayMs, () => {
+      this.#noticeTimer = null;
+      if (this.#socket !== null && this.#frame.items > 0) this.#wakeOrFlush();
+    });
+  }
+
+  /** Sends a request, and rejects as a `PeerCall` does. */
+  call<Request, Response>(rpc: Rpc<Request, Response>, request: Request, timeoutMs: number): Promise<Response> {
+    const { clock, counters } = this.#host;
+    const body = rpc.request.encode(request);
+    const problem = this.#problemOf(body.length + MAX_REQUEST_FIELDS_BYTES);
+    if (problem !== null) {
+      counters.refusedRequests++;
+      return Promise.reject(problem);
+    }
+    return new Promise((resolve, reject) => {
+      const deadlineMs = clock.monotonicMs() + timeoutMs + this.travelMs;
+      const onResponse = (response: Uint8Array): void => {
+        try {
+          resolve(rpc.response.decode(response));
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const id = this.#requests.add({ deadlineMs, onResponse, reject });
+      this.#writeRequest(id, rpc.number, body, Math.max(1, Math.ceil(timeoutMs)));
+      counters.sentRequests++;
+      this.#wakeOrFlush();
+    });
+  }
+
+  /** Why a request of this size cannot be sent now; null if it can. */
+  #problemOf(size: number): CairnError | null {
+    const { maxFrameBytes, maxRequests } = this.#host.limits;
+    if (this.#socket === null) return notDelivered(this.nodeId, 'there is no connection');
+    if (size > maxFrameBytes / 2) {
+      return new CairnError('too_large', `expected a request of at most ${maxFrameBytes / 2} bytes, found ${size}`);
+    }
+    const isFull = this.#requests.size >= maxRequests || size > this.#room(this.#bulkyLimit);
+    return isFull || detour('peers-queue-full') ? notDelivered(this.nodeId, 'too much waits to be sent there') : null;
+  }
+
+  #writeRequest(id: number, rpc: number, body: Uint8Array, timeoutMs: number): void {
+    const frame = this.#frame;
+    frame.items++;
+    frame.reserve(MAX_REQUEST_FIELDS_BYTES + body.length);
+    const { bytes } = frame;
+    const bodyField = body.length === 0 ? 0 : 1 + varintBytes(body.length) + body.length;
+    bytes[frame.at] = TAG.frame.requests;
+    const fieldsBytes = 2 + varintBytes(id) + bodyField + varintBytes(timeoutMs) + 1 + varintBytes(rpc);
+    let at = writeVarint(bytes, frame.at + 1, fieldsBytes);
+    at = writeNumber(bytes, at, TAG.request.id, id);
+    at = writeBytes(bytes, at, TAG.request.body, body);
+    at = writeNumber(bytes, at, TAG.request.timeoutMs, timeoutMs);
+    frame.at = writeNumber(bytes, at, TAG.request.rpc, rpc);
+  }
+
+  get #pendingBytes(): number {
+    return this.#frame.pendingBytes + this.#urgent.pendingBytes + this.#heartbeats.maxBytes;
+  }
+
+  get #waitingBytes(): number {
+    return this.#queue.bytes + (this.#socket?.bufferedBytes ?? 0);
+  }
+
+  get #bulkyLimit(): number {
+    return (this.#host.limits.maxQueuedBytes / 8) * 7;
+  }
+
+  #room(limit: number): number {
+    const { frameTargetBytes } = this.#host.limits;
+    // Far from the limit an estimate is enough.
+    if (limit - this.#bufferedBytes - this.#pendingBytes <= frameTargetBytes) {
+      this.#bufferedBytes = this.#waitingBytes;
+    }
+    return limit - this.#bufferedBytes - this.#pendingBytes;
+  }
+
+  #overflow(): void {
+    this.#host.counters.droppedMessages++;
+    this.#host.counters.overflowedMessages++;
+    const fields = { peer: this.nodeId, queuedBytes: this.#waitingBytes };
+    this.#host.complaints.warn(`overflow ${this.nodeId}`, fields, 'dropped messages to a slow peer');
+  }
+
+  #wakeOrFlush(): void {
+    const isFull = this.#frame.items >= MAX_FRAME_ITEMS / 2;
+    if (isFull || this.#pendingBytes >= this.#host.limits.frameTargetBytes) {
+      this.flush();
+    } else if (!this.#isAwake) {
+      this.#isAwake = true;
+      this.#host.wake(this);
+    }
+  }
+
+  flush(): void {
+    this.#isAwake = false;
+    const socket = this.#socket;
+    if (socket === null) return;
+    const waits = this.#mustWait();
+    this.#heartbeats.writeTo(waits ? this.#urgent : this.#frame);
+    const urgent = this.#urgent.take();
+    if (urgent !== null) {
+      this.#count(urgent);
+      socket.write(urgent);
+    }
+    const frame = this.#frame.take();
+    if (frame === null) return;
+    this.#requests.allSent();
+    this.#count(frame);
+    if (waits) {
+      this.#queue.push(frame);
+      this.#queue.pump(socket);
+    } else socket.write(frame);
+  }
+
+  /**
+   * Whether the frame must go through the queue: with what the socket holds, it exceeds one part.
+   */
+  #mustWait(): boolean {
+    if (!this.#queue.isEmpty) return true;
+    const { partBytes } = this.#host.limits;
+    const { pendingBytes } = this.#frame;
+    if (this.#bufferedBytes + pendingBytes > partBytes) this.#bufferedBytes = this.#socket!.bufferedBytes;
+    return this.#bufferedBytes + pendingBytes > partBytes;
+  }
+
+  #count(frame: Uint8Array): void {
+    this.#bufferedBytes += frame.length;
+    this.#host.counters.sentFrames++;
+    this.#host.counters.sentBytes += frame.length;
+  }
+
+  drained(): void {
+    this.#queue.pump(this.#socket!);
+    this.#bufferedBytes = this.#queue.bytes;
+  }
+
+  // --- Input ---
+
+  received(frames: PeerFrameSplitter): void {
+    const reader = this.#reader;
+    const socket = this.#socket!;
+    let fault: Refusal | null = null;
+    let refusal: { code?: string | null; text?: string | null } | null = null;
+    try {
+      while (refusal === null && frames.next()) {
+        reader.read(frames.bytes, frames.start, frames.end);
+        refusal = reader.rare?.refusal ?? null;
+      }
+    } catch (error) {
+      fault = refusalOf(error);
+    }
+    // Messages and requests never come on a connection that this end made.
+    reader.messages.length = 0;
+    reader.requests.length = 0;
+    // What arrived whole before a fault counts.
+    for (const response of reader.takeResponses()) this.#requests.onResponse(response);
+    if (reader.pong === this.#pingId && this.#isPingUnderWay) this.#ponged();
+    if (fault !== null) {
+      this.#host.counters.refusedConnections++;
+      this.#complain(fault.code, fault.text);
+      socket.refuse(fault);
+    } else if (refusal?.code === 'drained') {
+      this.#requests.drained(refusal.text ?? '');
+      socket.destroy('the peer shuts down');
+    } else if (refusal !== null) {
+      this.#complain(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
+      socket.destroy(refusal.text ?? 'refused');
+    }
+  }
+
+  #ponged(): void {
+    this.#isPingUnderWay = false;
+    if (this.#reader.pongClock > 0) this.#host.listeners.onClock?.(this.nodeId, this.#reader.pongClock);
+    this.#roundTrips.add(this.#host.clock.monotonicMs() - this.#pingSentMs);
+  }
+
+  #complain(code: string, text: string): void {
+    const fields = { peer: this.nodeId, code, reason: text };
+    this.#host.complaints.warn(`outgoing ${this.nodeId} ${code}`, fields, 'the connection to a peer ended');
+  }
+}
+
+/** Appends and commit notices must keep their order. Other messages don't depend on each other. */
+function isUrgent({ type }: Message): boolean {
+  return type !== 'append' && type !== 'tail' && type !== 'commit' && type !== 'snapshot';
+}

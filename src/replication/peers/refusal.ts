@@ -1,0 +1,49 @@
+import { CairnError } from '../../base/errors.js';
+
+/**
+ * Why a node refuses a connection. The codes are on the wire, and a later version may send others.
+ */
+export type RefusalCode =
+  /** Not the peer protocol. */
+  | 'magic'
+  | 'version'
+  | 'cluster'
+  /** The connection leads back to this node, or to one that has its id. */
+  | 'self'
+  /** Another node answers at this address. */
+  | 'wrong_node'
+  /** The certificate of the connection is that of another node. */
+  | 'certificate'
+  /** The node is no member of this cluster. */
+  | 'not_admitted'
+  /** This data directory was removed from the cluster, for good. */
+  | 'removed'
+  /** Another data directory is connected under this node id. */
+  | 'incarnation'
+  | 'purpose'
+  | 'corruption'
+  | 'too_large'
+  | 'protocol'
+  /** The peer took too long. */
+  | 'late'
+  | 'busy'
+  /**
+   * The node shuts down. It has responded to every request that it took, so requests without a
+   * response were not executed.
+   */
+  | 'drained'
+  | 'aborted';
+
+export interface Refusal {
+  readonly code: RefusalCode;
+  readonly text: string;
+  /** The id of the refused node, if it has data format 1. It is not sent. */
+  readonly format1Node?: string;
+}
+
+/** The refusal for a fault in received bytes. Rethrows an error that is no CairnError. */
+export function refusalOf(error: unknown): Refusal {
+  if (!(error instanceof CairnError)) throw error;
+  const { code, message } = error;
+  return { code: code === 'corruption' || code === 'too_large' ? code : 'protocol', text: message };
+}

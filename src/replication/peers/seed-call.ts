@@ -1,0 +1,75 @@
+import { CairnError } from '../../base/errors.js';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
+import { decodeError } from '../../encoding/codec/client-protocol.js';
+import { decodePeerFrame, peerWire, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Connection, Network } from '../../ports/network.js';
+import { format1Problem, isRefusalOfFormat1 } from './format-1-peer.js';
+import { checkHello, helloFields, type PeerSelf } from './handshake.js';
+import type { PeerAddress } from './host.js';
+import { DEFAULT_PEER_LIMITS } from './limits.js';
+import { PeerSocket, type SocketOwner } from './peer-socket.js';
+import type { Rpc } from './rpc.js';
+
+export interface SeedCallOptions {
+  readonly network: Network;
+  readonly clock: Clock;
+  /** A node without a cluster: its `clusterId` is ''. */
+  readonly self: PeerSelf;
+  readonly timeoutMs: number;
+}
+
+/**
+ * Calls a node of a cluster that this node does not belong to yet: see RequestReceiver. Rejects
+ * with `unavailable` and the reason.
+ */
+export async function callSeed<Request, Response>(
+  { network, clock, self, timeoutMs }: SeedCallOptions,
+  { host, port }: PeerAddress,
+  rpc: Rpc<Request, Response>,
+  request: Request,
+): Promise<Response> {
+  const failed = (reason: string): CairnError => new CairnError('unavailable', `${host}:${port}: ${reason}`);
+  const stream = await network.connect(host, port).catch((error: Error): Connection => {
+    throw failed(error.message);
+  });
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(timeoutMs, () => socket.destroy(`no response within ${timeoutMs} ms`));
+    let isGreeted = false;
+    const take = ({ hello, refusal, answers }: PeerFrameFields): void => {
+      if (refusal) socket.destroy(isRefusalOfFormat1(refusal) ? format1Problem('it') : (refusal.text ?? 'refused'));
+      const response = answers?.[0];
+      if (response) {
+        const body = (response.body ?? new Uint8Array(0)).slice();
+        if (response.status === peerWire.AnswerStatus.FAILED) reject(decodeError(body));
+        else resolve(rpc.response.decode(body));
+        socket.destroy('answered');
+      }
+      if (isGreeted || !hello) return;
+      isGreeted = true;
+      const checked = checkHello(hello, self, socket.certifiedNodes);
+      if ('code' in checked) socket.refuse(checked);
+      else {
+        const body = rpc.request.encode(request);
+        socket.writeFields({ requests: [{ id: 1, body, timeoutMs, rpc: rpc.number }] });
+      }
+    };
+    const owner: SocketOwner = {
+      received(frames: PeerFrameSplitter) {
+        frames.maxBodyBytes = DEFAULT_PEER_LIMITS.maxFrameBytes;
+        try {
+          while (socket.isOpen && frames.next()) take(decodePeerFrame(frames.bytes, frames.start, frames.end));
+        } catch (error) {
+          socket.destroy((error as Error).message);
+        }
+      },
+      closed(reason) {
+        timer.cancel();
+        // No effect after a response.
+        reject(failed(reason));
+      },
+    };
+    const socket = new PeerSocket(stream, clock, DEFAULT_PEER_LIMITS, owner);
+    socket.writeFields({ hello: helloFields(self, '', 'join') });
+  });
+}

@@ -1,0 +1,464 @@
+// The transport between nodes: Raft messages, RPCs and bulk streams (PEER-PROTOCOL.md).
+//
+// A node runs 65 Raft groups, and a connection or a packet for each would cost more than their
+// work. So each node has one outgoing connection to each peer, with mTLS if it is configured, and
+// all that a loop turn sends there leaves in one frame. Queues are bounded. A Raft message that
+// does not fit is dropped, and a request fails with an error that says whether it may have been
+// executed.
+
+import { assert } from '../../base/assert.js';
+import { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { Revision } from '../../base/times.js';
+import { HIGHEST_VERSION } from '../../base/versions.js';
+import { isDirectoryOf, type DataDirectory } from '../raft/configuration.js';
+import type { Message } from '../raft/message.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Connection, Listener, Network } from '../../ports/network.js';
+import type { Random } from '../../ports/random.js';
+import { Bandwidth } from './bandwidth.js';
+import { BulkReceiver, type BulkHandler } from './bulk-receiver.js';
+import { BulkSender } from './bulk-sender.js';
+import { Complaints } from './complaints.js';
+import { Dial } from './dial.js';
+import type { PeerIdentity, PeerSelf } from './handshake.js';
+import type { Flushable, LinkListeners, PeerAddress } from './host.js';
+import { IncomingLink, type IncomingHost } from './incoming-link.js';
+import { DEFAULT_PEER_LIMITS, type PeerLimits } from './limits.js';
+import { OutgoingLink } from './outgoing-link.js';
+import type { PeerSocket } from './peer-socket.js';
+import { notDelivered } from './pending-requests.js';
+import { RequestReceiver } from './request-receiver.js';
+import type { Refusal } from './refusal.js';
+import { PeerRequests, type Handler, type ReceivedCall, type Rpc, type WireResponse } from './rpc.js';
+import { newCounters, type PeerStats } from './stats.js';
+
+const NOWHERE: PeerAddress = { host: '', port: 0 };
+
+export interface PeerTransportOptions {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly nodeId: string;
+  readonly clusterId: string;
+  /** The random id of the data directory. */
+  readonly incarnation: string;
+  /** The hello names this epoch and this address. Without the options it names none. */
+  readonly mapEpoch?: () => number;
+  readonly advertised?: () => PeerAddress;
+  /** The zone in the hello; '' or absent for none. */
+  readonly zone?: string;
+  /** The hello says that the node has keys for encryption at rest. */
+  readonly hasKeys?: boolean;
+  /** The versions in the hello. By default both are the highest version of this release. */
+  readonly version?: { readonly highest: number; readonly current: number };
+  /** Where to listen; port 0 picks a free one. */
+  readonly host: string;
+  readonly port: number;
+  /**
+   * The current addresses of the nodes, with or without this one. Called often. Connections to
+   * nodes that are no longer in it are closed.
+   */
+  readonly addresses: () => ReadonlyMap<string, PeerAddress>;
+  /** Where a node may be that is not at its address. */
+  readonly otherAddresses?: (nodeId: string) => readonly PeerAddress[];
+  /**
+   * Why the peer is refused, or null. Called when it connects, and again while it is connected. It
+   * can compare incarnations with those that the cluster knows. Without it, all nodes with an
+   * address are welcome.
+   */
+  readonly admit?: (peer: PeerIdentity) => Refusal | null;
+  readonly logger: Logger;
+  readonly limits?: Partial<PeerLimits>;
+}
+
+/** Who hears of what comes from other nodes, from the moment when the transport listens. */
+export interface PeerListeners extends LinkListeners {
+  /** Called at the end of a loop turn, before its frames leave. What is sent now shares them. */
+  readonly beforeSending?: () => void;
+  /** The response to a request failed with what must end the process. */
+  readonly onFatal: (error: Error) => void;
+  /** Without it bulk streams are refused. */
+  readonly onBulk?: BulkHandler;
+  /** Reads this node's wall clock for its pongs. Without it they carry none. */
+  readonly wallClock?: () => Revision;
+}
+
+/**
+ * Carries messages between the nodes of a cluster. Each node connects to each other one and sends
+ * on the connection that it made itself (OutgoingLink). It receives on those that others made
+ * (IncomingLink). Messages may be lost at any time, but are never damaged. On one connection
+ * appends stay in order; other messages may pass them.
+ */
+export class PeerTransport implements IncomingHost {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly self: PeerSelf;
+  readonly limits: PeerLimits;
+  readonly complaints: Complaints;
+  readonly counters = newCounters();
+  /** Each sweep renews `longestMs`. */
+  readonly roundTrips = { toMs: (nodeId: string): number => this.#outgoing.get(nodeId)?.travelMs ?? 0, longestMs: 0 };
+  readonly #options: PeerTransportOptions;
+  readonly #bandwidth: Bandwidth;
+  #listener: Listener | null = null;
+  /** Null until it listens: nothing comes before. */
+  #listeners: PeerListeners | null = null;
+  readonly #outgoing = new Map<string, OutgoingLink>();
+  readonly #incoming = new Set<IncomingLink>();
+  /** The newest incoming connection of each node. */
+  readonly #accepted = new Map<string, IncomingLink>();
+  readonly #handlers = new PeerRequests();
+  /** These serve nodes that belong to no cluster yet. */
+  readonly #joinHandlers = new PeerRequests<PeerIdentity>();
+  readonly #bulkReceivers = new Set<BulkReceiver>();
+  readonly #joins = new Set<RequestReceiver>();
+  readonly #bulkSenders = new Set<BulkSender>();
+  readonly #bulkDials = new Set<Dial>();
+  /** By node: the data directory that its open connections belong to, and how many they are. */
+  readonly #incarnations = new Map<string, { readonly incarnation: string; links: number }>();
+  #awake: Flushable[] = [];
+  #sweepTimer: Timer | null = null;
+  #sweptMs = 0;
+  #isClosed = false;
+
+  constructor(options: PeerTransportOptions) {
+    this.#options = options;
+    this.network = options.network;
+    this.clock = options.clock;
+    this.random = options.random;
+    const { nodeId, clusterId, incarnation, mapEpoch, advertised, version } = options;
+    const wallClock = (): Revision => this.#listeners?.wallClock?.() ?? 0;
+    this.self = {
+      nodeId,
+      clusterId,
+      incarnation,
+      zone: options.zone ?? '',
+      hasKeys: options.hasKeys ?? false,
+      get mapEpoch() {
+        return mapEpoch?.() ?? 0;
+      },
+      get address() {
+        return advertised?.() ?? NOWHERE;
+      },
+      get wallClock() {
+        return wallClock();
+      },
+      highestVersion: version?.highest ?? HIGHEST_VERSION,
+      get clusterVersion() {
+        return version?.current ?? HIGHEST_VERSION;
+      },
+    };
+    this.limits = { ...DEFAULT_PEER_LIMITS, ...options.limits };
+    this.complaints = new Complaints(options.logger, options.clock);
+    this.#bandwidth = new Bandwidth(options.clock, this.limits.bulkBytesPerSecond);
+  }
+
+  /** Listens, then calls the other nodes. Rejects with a NetworkError when the port is taken. */
+  async listen(listeners: PeerListeners): Promise<void> {
+    assert(this.#listeners === null && !this.#isClosed, 'a transport listens once');
+    this.#listeners = listeners;
+    const { host, port } = this.#options;
+    const listener = await this.network.listen(host, port, (stream) => this.#incomingConnection(stream));
+    if (this.#isClosed) {
+      await listener.close();
+      return;
+    }
+    this.#listener = listener;
+    this.refresh();
+    this.#sweepLater();
+  }
+
+  /** Where it listens, after `listen`. */
+  get port(): number {
+    return this.#listener!.port;
+  }
+
+  // --- Sending ---
+
+  /**
+   * Sends at the end of this loop turn. Drops the message if the node is not connected, is too
+   * slow, or has another data directory now (rule one-member-one-directory).
+   */
+  send(to: DataDirectory, message: Message): void {
+    const link = this.#outgoing.get(to.nodeId);
+    const peer = link?.peer ?? null;
+    if (link === undefined || peer === null || !isDirectoryOf(to, peer)) this.counters.droppedMessages++;
+    else link.send(message);
+  }
+
+  /**
+   * Sends a request, and rejects as a `PeerCall` does. Time-outs are looked at every `sweepMs`, so
+   * they come up to twice that later.
+   */
+  call<Request, Response>(
+    rpc: Rpc<Request, Response>,
+    nodeId: string,
+    request: Request,
+    timeoutMs: number,
+  ): Promise<Response> {
+    const link = this.#outgoing.get(nodeId);
+    if (link !== undefined) return link.call(rpc, request, timeoutMs);
+    this.counters.refusedRequests++;
+    return Promise.reject(notDelivered(nodeId, 'it has no address'));
+  }
+
+  /** Serves this RPC from now on. */
+  serve<Request, Response>(rpc: Rpc<Request, Response>, handler: Handler<Request, Response>): void {
+    this.#handlers.serve(rpc, handler);
+  }
+
+  /**
+   * Does what `serve` does, for nodes that belong to no cluster yet. `admit` has not seen their
+   * hello, so the handler gets it.
+   */
+  serveJoining<Request, Response>(
+    rpc: Rpc<Request, Response>,
+    handler: Handler<Request, Response, PeerIdentity>,
+  ): void {
+    this.#joinHandlers.serve(rpc, handler);
+  }
+
+  /** Sends what was queued in this loop turn now. */
+  flush(): void {
+    const awake = this.#awake;
+    this.#awake = [];
+    for (const link of awake) link.flush();
+  }
+
+  /** Opens a bulk stream over a connection of its own. Rejects with `unavailable`. */
+  openBulk(to: DataDirectory, header: Uint8Array): Promise<BulkSender> {
+    const { nodeId } = to;
+    const failed = (why: string): CairnError =>
+      new CairnError('unavailable', `no bulk stream to node ${nodeId}: ${why}`);
+    if (this.#isClosed) return Promise.reject(failed('this node shuts down'));
+    if (this.addressOf(nodeId) === undefined) return Promise.reject(failed('it has no address'));
+    if (header.length > this.limits.maxFrameBytes / 2) {
+      return Promise.reject(
+        new CairnError('too_large', `expected a shorter header of a bulk stream, found ${header.length} bytes`),
+      );
+    }
+    return new Promise((resolve, reject) => {
+      const dial = new Dial(this, nodeId, 'bulk', (outcome) => {
+        this.#bulkDials.delete(dial);
+        if ('failure' in outcome) {
+          reject(failed(outcome.failure));
+          return;
+        }
+        if (!isDirectoryOf(to, outcome.peer)) {
+          outcome.socket.destroy('another data directory was expected');
+          reject(failed('it has another data directory now'));
+          return;
+        }
+        const closed = (ended: BulkSender): void => void this.#bulkSenders.delete(ended);
+        const sender = new BulkSender(this, this.#bandwidth, outcome.peer, outcome.socket, header, closed);
+        if (outcome.socket.isOpen) this.#bulkSenders.add(sender);
+        resolve(sender);
+      });
+      this.#bulkDials.add(dial);
+    });
+  }
+
+  /** Whether there is a connection to send on. */
+  isUp(nodeId: string): boolean {
+    return this.#outgoing.get(nodeId)?.isUp ?? false;
+  }
+
+  /** The highest cluster version that the node can run; null while there is no connection to it. */
+  highestVersionOf(nodeId: string): number | null {
+    return this.#outgoing.get(nodeId)?.peer?.highestVersion ?? null;
+  }
+
+  /** The zone in the node's hello; null if it has none, or while there is no connection to it. */
+  zoneOf(nodeId: string): string | null {
+    return this.#outgoing.get(nodeId)?.peer?.zone ?? null;
+  }
+
+  /** Whether the node's hello says that it has keys for encryption at rest. */
+  hasKeys(nodeId: string): boolean {
+    return this.#outgoing.get(nodeId)?.peer?.hasKeys ?? false;
+  }
+
+  /** The median of the last pings; null until measured. */
+  roundTripMs(nodeId: string): number | null {
+    return this.#outgoing.get(nodeId)?.roundTripMs ?? null;
+  }
+
+  stats(): PeerStats {
+    return {
+      ...this.counters,
+      peers: [...this.#outgoing.values()].map(({ state }) => state),
+      incomingConnections: this.#incoming.size,
+      bulkStreams: this.#bulkReceivers.size + this.#bulkSenders.size,
+    };
+  }
+
+  // --- Life ---
+
+  /** Applies changes of the addresses at once instead of at the next sweep. */
+  refresh(): void {
+    if (this.#isClosed || this.#listener === null) return;
+    const addresses = this.#options.addresses();
+    for (const [nodeId, link] of this.#outgoing) {
+      const address = addresses.get(nodeId);
+      if (address?.host === link.address.host && address.port === link.address.port) continue;
+      this.#outgoing.delete(nodeId);
+      link.close(address === undefined ? 'the node has no address any more' : 'the node has moved');
+    }
+    for (const [nodeId, address] of addresses) {
+      if (nodeId === this.self.nodeId || this.#outgoing.has(nodeId)) continue;
+      const link = new OutgoingLink(this, nodeId, address);
+      this.#outgoing.set(nodeId, link);
+      link.connect();
+    }
+    for (const link of this.#incoming) {
+      const refusal = link.peer === null ? null : this.#unwanted(link.peer);
+      if (refusal !== null) link.refuse(refusal);
+    }
+  }
+
+  /** Sends what waits, then closes everything. Requests without a response are rejected. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#sweepTimer?.cancel();
+    for (const link of this.#outgoing.values()) link.close('this node shuts down');
+    for (const link of this.#incoming) link.close('this node shuts down');
+    for (const join of this.#joins) join.destroy('this node shuts down');
+    for (const dial of this.#bulkDials) dial.giveUp('this node shuts down');
+    for (const bulk of [...this.#bulkSenders, ...this.#bulkReceivers]) bulk.destroy('this node shuts down');
+    await this.#listener?.close();
+  }
+
+  #sweepLater(): void {
+    // Sockets that are ready are read before a time-out is checked (rule sockets-before-timers).
+    this.#sweepTimer = this.clock.setTimer(this.limits.sweepMs, () => this.clock.defer(() => this.#sweep()));
+  }
+
+  #sweep(): void {
+    if (this.#isClosed) return;
+    const nowMs = this.clock.monotonicMs();
+    // After a pause a response may still lie in the socket. So a request times out only if its
+    // deadline had passed at the previous sweep.
+    let longestMs = 0;
+    for (const link of this.#outgoing.values()) {
+      link.sweep(this.#sweptMs);
+      longestMs = Math.max(longestMs, link.travelMs);
+    }
+    this.roundTrips.longestMs = longestMs;
+    this.#sweptMs = nowMs;
+    for (const link of this.#incoming) link.sweep();
+    for (const bulk of this.#bulkSenders) bulk.sweep();
+    for (const bulk of this.#bulkReceivers) bulk.sweep();
+    for (const join of this.#joins) join.sweep();
+    this.refresh();
+    this.#sweepLater();
+  }
+
+  #incomingConnection(stream: Connection): void {
+    const link = new IncomingLink(this, stream);
+    this.#incoming.add(link);
+    if (this.#isClosed) link.destroy('this node shuts down');
+    else if (this.#incoming.size + this.#joins.size > this.limits.maxConnections) {
+      link.refuse({ code: 'busy', text: `expected at most ${this.limits.maxConnections} connections of peers` });
+    }
+  }
+
+  // --- For the connections ---
+
+  get listeners(): PeerListeners {
+    return this.#listeners!;
+  }
+
+  addressOf(nodeId: string): PeerAddress | undefined {
+    return this.#outgoing.get(nodeId)?.dialAddress;
+  }
+
+  otherAddressesOf(nodeId: string): readonly PeerAddress[] {
+    return this.#options.otherAddresses?.(nodeId) ?? [];
+  }
+
+  admit(peer: PeerIdentity): Refusal | null {
+    const { nodeId, incarnation } = peer;
+    const unwanted = this.#unwanted(peer);
+    if (unwanted !== null) return unwanted;
+    const present = this.#incarnations.get(nodeId);
+    if (present !== undefined && present.incarnation !== incarnation) {
+      const text = `node ${nodeId} is connected with data directory ${present.incarnation}, found ${incarnation}`;
+      return { code: 'incarnation', text };
+    }
+    return null;
+  }
+
+  admitIncoming(peer: PeerIdentity): Refusal | null {
+    if (peer.purpose === 'bulk') {
+      const { maxBulkStreams } = this.limits;
+      if (this.listeners.onBulk === undefined) return { code: 'purpose', text: 'this node takes no bulk streams' };
+      if (this.#bulkReceivers.size >= maxBulkStreams) {
+        return { code: 'busy', text: `expected at most ${maxBulkStreams} bulk streams` };
+      }
+    }
+    return this.admit(peer);
+  }
+
+  #unwanted(peer: PeerIdentity): Refusal | null {
+    const { addresses, admit } = this.#options;
+    if (admit !== undefined) return admit(peer);
+    if (addresses().has(peer.nodeId)) return null;
+    return { code: 'not_admitted', text: `expected a node of this cluster, found ${peer.nodeId}` };
+  }
+
+  linked({ nodeId, incarnation }: PeerIdentity): void {
+    const present = this.#incarnations.get(nodeId);
+    if (present === undefined) this.#incarnations.set(nodeId, { incarnation, links: 1 });
+    else present.links++;
+  }
+
+  unlinked({ nodeId }: PeerIdentity): void {
+    const present = this.#incarnations.get(nodeId);
+    if (present !== undefined && --present.links === 0) this.#incarnations.delete(nodeId);
+  }
+
+  accepted(link: IncomingLink, peer: PeerIdentity): void {
+    const { nodeId } = peer;
+    const earlier = this.#accepted.get(nodeId);
+    this.#accepted.set(nodeId, link);
+    earlier?.destroy('the peer has made a new connection');
+    this.#outgoing.get(nodeId)?.peerCalled(peer);
+  }
+
+  becameBulk(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {
+    this.#incoming.delete(link);
+    const gone = (ended: BulkReceiver): void => void this.#bulkReceivers.delete(ended);
+    const receiver = new BulkReceiver(this, peer, socket, this.listeners.onBulk!, gone);
+    this.#bulkReceivers.add(receiver);
+  }
+
+  becameJoin(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {
+    this.#incoming.delete(link);
+    const handle = async (request: ReceivedCall): Promise<WireResponse> => this.#joinHandlers.handle(request, peer);
+    const join = new RequestReceiver(socket, handle, () => void this.#joins.delete(join));
+    this.#joins.add(join);
+  }
+
+  gone(link: IncomingLink): void {
+    this.#incoming.delete(link);
+    const nodeId = link.peer?.nodeId;
+    if (nodeId !== undefined && this.#accepted.get(nodeId) === link) this.#accepted.delete(nodeId);
+  }
+
+  wake(link: Flushable): void {
+    if (this.#awake.push(link) === 1) this.clock.defer(this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    if (this.#awake.length === 0) return;
+    this.#listeners?.beforeSending?.();
+    this.flush();
+  };
+
+  handle(nodeId: string, request: ReceivedCall, respond: (response: WireResponse) => void): void {
+    this.#handlers.handle(request, nodeId).then(respond, this.listeners.onFatal);
+  }
+}

@@ -1,0 +1,278 @@
+import { assert, AssertionFailure } from '../../base/assert.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import type { Configuration } from './configuration.js';
+import { Durability } from './durability.js';
+import { NO_MEMBER, type Entry, type EntryKind, type MemberId } from './entry.js';
+import { Membership } from './membership.js';
+import type { Message, SnapshotMeta } from './message.js';
+import type { RaftEnvironment, RaftOptions, RaftStart } from './options.js';
+import { RaftLog } from './raft-log.js';
+import { Repair } from './repair.js';
+import type { LoadRequest, ReadState, Ready, RoleName } from './ready.js';
+
+/**
+ * Leader, follower or candidate. Each change of role makes a new object, so no state is left over.
+ */
+export interface Role {
+  readonly name: RoleName;
+  /** A message of this term. */
+  step(message: Message): void;
+  tick(): void;
+  /** `ready()` calls this before it collects messages: sends what covers a whole loop turn. */
+  flush(): void;
+  /** More of the log or the hard state is durable. */
+  persisted(): void;
+  readIndex(token: number): boolean;
+  leave(): void;
+}
+
+/** Changes of role. `Raft` implements them. */
+export interface Transitions {
+  /** `leader`: NO_MEMBER when unknown. */
+  becomeFollower(term: number, leader: MemberId): void;
+  becomeCandidate(pre: boolean, transfer: boolean): void;
+  becomeLeader(electionClock: number): void;
+}
+
+/**
+ * What all roles share: term and vote, log, configurations, what is durable, and what goes to the
+ * host.
+ */
+export class Core {
+  readonly group: number;
+  readonly id: MemberId;
+  readonly environment: RaftEnvironment;
+  readonly options: RaftOptions;
+  readonly log: RaftLog;
+  readonly membership: Membership;
+  readonly durability: Durability;
+  term: number;
+  vote: MemberId;
+  commit: number;
+  leader: MemberId = NO_MEMBER;
+  /**
+   * Since the start. Groups that start together have the same count, so their heartbeats share
+   * frames.
+   */
+  ticks = 0;
+  /** Since the leader's last message or the start of an election. Ends at `electionTimeout`. */
+  electionElapsed = 0;
+  electionTimeout: number;
+  /** This member has not heard of a leader or an election since its start. */
+  isNew = true;
+  /** The last index that the host has applied, and the last one that it was given to apply. */
+  applied: number;
+  committedHandedOut: number;
+  /** Null unless this member's disk lost entries. */
+  repair: Repair | null;
+  /** The highest clock that a quorum confirmed to a leader, as far as this member has heard. */
+  confirmedClock = 0;
+  /** `ready()` may have something to return. */
+  changed = true;
+  #hardStateChanged = false;
+  #truncatedFrom = 0;
+  #clockBound = 0;
+  #installing: SnapshotMeta | null = null;
+
+  // Contents of the next `Ready`.
+  #outbox: Message[] | null = null;
+  reads: ReadState[] = [];
+  refusedReads: number[] = [];
+  loads: LoadRequest[] = [];
+  snapshotsTo: MemberId[] = [];
+  snapshotVerdicts: Ready['snapshotVerdicts'][number][] = [];
+
+  constructor(start: RaftStart, environment: RaftEnvironment, options: RaftOptions) {
+    this.group = start.group;
+    this.id = start.id;
+    this.environment = environment;
+    this.options = options;
+    this.log = new RaftLog(start.log);
+    this.membership = new Membership(start.configuration);
+    for (const entry of start.log.entries) {
+      // The log may still hold applied entries, for members that are behind.
+      if (entry.kind === 'config' && entry.index > start.configuration.index) this.membership.append(entry);
+    }
+    this.durability = new Durability(this.log.lastIndex);
+    this.term = start.hardState.term;
+    this.vote = start.hardState.vote;
+    this.applied = start.appliedIndex;
+    this.committedHandedOut = start.appliedIndex;
+    this.repair = start.repairIndex > 0 ? new Repair(start) : null;
+    // The hard state's commit index is a hint that may outlive the tail of a damaged log.
+    this.commit = Math.max(start.appliedIndex, Math.min(start.hardState.commit, this.log.lastIndex));
+    this.electionTimeout = options.electionTicks;
+    assert(this.log.lastTerm <= this.term, 'no entry is of a later term than the hard state');
+    assert(start.appliedIndex >= this.log.baseIndex, 'compacted entries were applied');
+    assert(start.appliedIndex <= this.log.lastIndex, 'the applied index is not behind the end of the log');
+    assert(this.log.memoryFirst <= start.appliedIndex + 1, 'entries that are not applied are in memory');
+  }
+
+  get configuration(): Configuration {
+    return this.membership.current;
+  }
+
+  /** Whether an entry of this term is committed, and with it all earlier entries. */
+  get committedInTerm(): boolean {
+    return this.log.term(this.commit) === this.term;
+  }
+
+  get mayStand(): boolean {
+    const isWhole = this.repair === null || bugPlanted('raft-repair-stands');
+    return isWhole && this.membership.mayStand(this.id, this.commit);
+  }
+
+  /**
+   * Whether a leader was heard within the minimum election timeout. Then this member ignores
+   * candidates (rule pre-vote-and-check-quorum).
+   */
+  get hearsLeader(): boolean {
+    return this.leader !== NO_MEMBER && this.electionElapsed < this.options.electionTicks;
+  }
+
+  resetElectionTimer(): void {
+    const ticks = this.isNew ? this.options.firstElectionTicks : this.options.electionTicks;
+    this.electionElapsed = 0;
+    this.electionTimeout = ticks + this.environment.random(ticks);
+  }
+
+  enterTerm(term: number, vote: MemberId): void {
+    if (!(term > this.term)) throw new AssertionFailure(`terms ascend: ${term} after ${this.term}`);
+    this.term = term;
+    this.isNew = false;
+    this.voteFor(vote);
+  }
+
+  voteFor(vote: MemberId): void {
+    this.vote = vote;
+    this.#hardStateChanged = true;
+  }
+
+  // --- messages
+
+  /** Most Readys have one message, and a `push` into an empty array would allocate room for 17. */
+  send(message: Message): void {
+    if (this.#outbox === null) this.#outbox = [message];
+    else this.#outbox.push(message);
+  }
+
+  /** Sends `message` once the current state is durable. */
+  sendWhenDurable(message: Message): void {
+    const sequence = this.savePoint();
+    const early = bugPlanted('raft-vote-before-durable') && message.type === 'vote_reply';
+    if (sequence <= this.durability.completedSequence || early) this.send(message);
+    else this.durability.hold(sequence, message);
+  }
+
+  /** The number of the write that makes the current state durable. */
+  savePoint(): number {
+    return this.durability.sequence + (this.#unsaved() ? 1 : 0);
+  }
+
+  /** Asks the host to make its clock's durable bound reach `instant`. */
+  requestClockBound(instant: number): void {
+    if (instant > this.#clockBound) this.#clockBound = instant;
+  }
+
+  #unsaved(): boolean {
+    return (
+      this.#hardStateChanged ||
+      this.#installing !== null ||
+      this.#clockBound > 0 ||
+      this.log.lastIndex > this.durability.handedOutIndex
+    );
+  }
+
+  // --- log
+
+  /** A leader's own entry. */
+  appendOwn(kind: EntryKind, revision: number, data: Uint8Array): Entry {
+    const entry = { term: this.term, index: this.log.lastIndex + 1, kind, revision, data };
+    this.append(entry);
+    return entry;
+  }
+
+  append(entry: Entry): void {
+    this.log.append(entry);
+    if (entry.kind === 'config') this.membership.append(entry);
+    this.changed = true;
+  }
+
+  /** Drops the entries from `index` on, which differ from the leader's. */
+  truncateFrom(index: number): void {
+    if (!(index > this.commit))
+      throw new AssertionFailure(`entry ${index} is committed (commit index ${this.commit}) and would be replaced`);
+    this.log.truncateFrom(index);
+    this.membership.truncateFrom(index);
+    if (index <= this.durability.handedOutIndex) {
+      this.#truncatedFrom = this.#truncatedFrom === 0 ? index : Math.min(this.#truncatedFrom, index);
+    }
+    this.durability.replacedFrom(index);
+    failpoint('raft-entries-replaced');
+  }
+
+  /** Returns whether the commit index has moved. */
+  commitTo(index: number): boolean {
+    if (index <= this.commit) return false;
+    if (!(index <= this.log.lastIndex))
+      throw new AssertionFailure(`commit index ${index} lies in the log, which ends at ${this.log.lastIndex}`);
+    this.commit = index;
+    return true;
+  }
+
+  /** A snapshot takes the place of the whole log. */
+  install(snapshot: SnapshotMeta): void {
+    assert(
+      snapshot.index > this.commit || bugPlanted('raft-snapshot-goes-back'),
+      'a snapshot is ahead of the commit index',
+    );
+    this.log.reset(snapshot.index, snapshot.term, snapshot.revision);
+    this.membership.reset({ index: snapshot.configIndex, configuration: snapshot.configuration });
+    this.durability.replacedAll();
+    this.durability.handedOutIndex = snapshot.index;
+    this.#truncatedFrom = 0;
+    this.commit = snapshot.index;
+    this.committedHandedOut = snapshot.index;
+    this.#installing = snapshot;
+  }
+
+  // --- ready
+
+  takeMessages(): Message[] | null {
+    const messages = this.#outbox;
+    this.#outbox = null;
+    return messages;
+  }
+
+  takePersist(): Ready['persist'] {
+    if (!this.#unsaved()) return null;
+    const from = this.durability.handedOutIndex + 1;
+    const to = this.log.lastIndex;
+    const vote = bugPlanted('raft-vote-forgotten') ? NO_MEMBER : this.vote;
+    const withState = this.#hardStateChanged || this.#installing !== null;
+    const request = {
+      sequence: this.durability.handOut(to),
+      snapshot: this.#installing,
+      hardState: withState ? { term: this.term, vote, commit: this.commit } : null,
+      truncateFrom: this.#truncatedFrom,
+      entries: to >= from ? { from, to } : null,
+      clockBound: this.#clockBound,
+    };
+    assert(request.truncateFrom === 0 || request.entries !== null, 'entries are only replaced by others');
+    this.#hardStateChanged = false;
+    this.#installing = null;
+    this.#truncatedFrom = 0;
+    this.#clockBound = 0;
+    return request;
+  }
+
+  takeCommitted(): Ready['committed'] {
+    const durable = bugPlanted('raft-apply-undurable') ? this.log.lastIndex : this.durability.lastIndex;
+    const to = Math.min(this.commit, durable);
+    if (to <= this.committedHandedOut) return null;
+    const from = this.committedHandedOut + 1;
+    this.committedHandedOut = to;
+    return { from, to };
+  }
+}

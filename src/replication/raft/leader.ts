@@ -1,0 +1,518 @@
+import { assert } from '../../base/assert.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import { encodeConfiguration } from './configuration-codec.js';
+import { changedConfiguration, leftConfiguration, type ConfigChange, type Configuration } from './configuration.js';
+import type { Core, Role, Transitions } from './core.js';
+import { entryBytes, MEMBERS_PER_TERM, NO_DATA, NO_MEMBER, type Entry, type MemberId } from './entry.js';
+import type { Message } from './message.js';
+import type { Progress } from './progress.js';
+import { isQuorum, quorumValue } from './quorum.js';
+import { ReadRounds, type WaitingRead } from './read-rounds.js';
+import type { ConfigProposal, ConfigRefusal, ProposalRefusal, TransferRefusal } from './ready.js';
+import { Replicator } from './replicator.js';
+
+/** Orders the entries of a group during one term. */
+export class Leader implements Role {
+  readonly name = 'leader';
+  /** The highest clock of the quorum that elected it, itself included. */
+  readonly electionClock: number;
+  readonly replicator: Replicator;
+  readonly #core: Core;
+  readonly #transitions: Transitions;
+  readonly #reads = new ReadRounds();
+  /**
+   * The voter that answered the last heartbeat first, if it and this leader are a quorum. Rounds
+   * ask only this voter. Its answer is enough, and asking the other one too would cost CPU time on
+   * both nodes.
+   */
+  #helper: MemberId = NO_MEMBER;
+  #heartbeatDue = false;
+  #ticksSinceQuorum = 0;
+  #uncommittedBytes = 0;
+  /** Members that this term has added. */
+  #membersAdded = 0;
+  #transferee: MemberId = NO_MEMBER;
+  #transferTicks = 0;
+  #transfereeTold = false;
+  /** Entries above this revision don't commit. Infinity if there is no hold. */
+  #heldAbove = Infinity;
+  /** The latest timestamp that a read of this term was given. */
+  #readClock = 0;
+  /** A field, so that counting creates no closure. */
+  readonly #matchOf = (id: MemberId): number => {
+    if (id !== this.#core.id) return this.replicator.member(id)?.match ?? 0;
+    if (bugPlanted('raft-leader-counts-unsynced')) return this.#core.log.lastIndex;
+    return this.#core.durability.lastIndex;
+  };
+  readonly #roundOf = (id: MemberId): number =>
+    id === this.#core.id ? Infinity : (this.replicator.member(id)?.readToken ?? 0);
+
+  constructor(core: Core, transitions: Transitions, electionClock: number) {
+    this.#core = core;
+    this.#transitions = transitions;
+    this.electionClock = electionClock;
+    this.replicator = new Replicator(core);
+    core.leader = core.id;
+    core.electionElapsed = 0;
+    for (let index = core.commit + 1; index <= core.log.lastIndex; index++) {
+      this.#addUncommitted(entryBytes(core.log.entry(index)));
+    }
+    // Entries of earlier terms commit only together with one of this term (rule
+    // commit-in-current-term).
+    this.#appendOwn('noop', NO_DATA);
+  }
+
+  get transferee(): MemberId {
+    return this.#transferee;
+  }
+
+  step(message: Message): void {
+    const progress = this.replicator.member(message.from);
+    if (progress === undefined) {
+      // A removed member that does not know it yet. Its node can read elsewhere.
+      if (message.type === 'read') this.#refuseRead(message.from, message.token);
+      return;
+    }
+    progress.silentTicks = 0;
+    switch (message.type) {
+      case 'append_reply':
+        heard(progress, message.clock);
+        this.#acknowledged(progress, message.index);
+        break;
+      case 'append_reject':
+        heard(progress, message.clock);
+        this.replicator.rejected(progress, message);
+        break;
+      case 'heartbeat_reply':
+        heard(progress, message.clock);
+        this.#acknowledged(progress, message.index);
+        this.replicator.heartbeatAnswered(progress, message.index);
+        if (bugPlanted('raft-read-any-ack')) progress.readToken = this.#reads.newest;
+        if (message.token > progress.readToken) progress.readToken = message.token;
+        if (this.#helper === NO_MEMBER && this.#isQuorumWith(message.from)) this.#helper = message.from;
+        if (this.#reads.waiting) this.#serveReads();
+        break;
+      case 'read':
+        progress.active = true;
+        this.#addRead(message.from, message.token);
+        break;
+      case 'repair':
+        progress.active = true;
+        this.#onRepair(progress, message.token);
+        break;
+      default:
+        // Late votes.
+        break;
+    }
+  }
+
+  // --- commit
+
+  #acknowledged(progress: Progress, index: number): void {
+    if (this.replicator.acknowledged(progress, index)) this.#maybeCommit();
+    if (progress.id === this.#transferee) this.#tellTransferee(false);
+  }
+
+  persisted(): void {
+    this.#maybeCommit();
+    if (!this.#reads.isEmpty) this.#serveReads();
+  }
+
+  #maybeCommit(): void {
+    const core = this.#core;
+    let index = quorumValue(core.configuration, this.#matchOf);
+    if (index <= core.commit) return;
+    // Rule commit-in-current-term: an entry of an earlier term may be replaced although a majority
+    // has it (paper, figure 8).
+    if (core.log.term(index) !== core.term && !bugPlanted('raft-commit-old-term')) return;
+    if (this.#heldAbove < Infinity) {
+      index = Math.min(index, this.lastIndexUpTo(this.#heldAbove));
+      if (index <= core.commit) return;
+    }
+    if (index === core.log.lastIndex) this.#addUncommitted(-this.#uncommittedBytes);
+    else for (let i = core.commit + 1; i <= index; i++) this.#addUncommitted(-entryBytes(core.log.entry(i)));
+    core.commitTo(index);
+    failpoint('raft-committed');
+    this.#reads.committedInTerm(index);
+    if (this.#reads.waiting) this.#serveReads();
+    this.#finishChange();
+  }
+
+  /**
+   * See `Raft.holdCommit`. An entry of this term is committed, so a hold affects only entries of
+   * this term.
+   */
+  holdCommit(revision: number): void {
+    this.#heldAbove = bugPlanted('raft-hold-ignored') ? Infinity : revision;
+    this.#maybeCommit();
+  }
+
+  /**
+   * The last entry at or below `revision`, or the commit index if that is higher. During a hold
+   * each acknowledgement calls this, so it searches by halves.
+   */
+  lastIndexUpTo(revision: number): number {
+    const { log, commit } = this.#core;
+    let low = commit;
+    let high = log.lastIndex;
+    while (low < high) {
+      const middle = low + Math.ceil((high - low) / 2);
+      if (log.entry(middle).revision <= revision) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+
+  /** See `Raft.latestInstant`. */
+  get latestInstant(): number {
+    return Math.max(this.#core.log.lastRevision, this.electionClock, this.#readClock);
+  }
+
+  /**
+   * Ends a committed joint configuration, also one of an earlier leader. Then a removed leader
+   * leaves.
+   */
+  #finishChange(): void {
+    const { membership, configuration, commit, id, committedInTerm } = this.#core;
+    if (configuration.soleVoter === id || membership.currentIndex > commit || !committedInTerm) return;
+    if (configuration.joint) {
+      const inherited = this.#core.log.term(membership.currentIndex) !== this.#core.term;
+      if (inherited && bugPlanted('raft-leave-skipped')) return;
+      // Tell the leaving members that the change is committed while they are still members.
+      this.replicator.flush(true);
+      this.#appendConfiguration(leftConfiguration(configuration));
+    } else if (!configuration.isVoter(id)) this.#handOver();
+  }
+
+  /**
+   * A leader that is no longer a voter hands over to the voter that has most of its log. It stays
+   * while no voter could lead.
+   */
+  #handOver(): void {
+    if (this.#transferee !== NO_MEMBER) return;
+    const heirs = this.#core.configuration.voters.filter((id) => this.#couldDecide(id));
+    if (heirs.length > 0) this.transfer(heirs.reduce((a, b) => (this.#matchOf(b) > this.#matchOf(a) ? b : a)));
+  }
+
+  /** A committed configuration has removed this leader from the voters. */
+  get #isRemoved(): boolean {
+    const { membership, configuration, commit, id } = this.#core;
+    return membership.currentIndex <= commit && !configuration.isVoter(id);
+  }
+
+  // --- proposals
+
+  /** Appends a command, or returns why it can't. */
+  propose(revision: number, data: Uint8Array): Entry | ProposalRefusal {
+    if (this.#transferee !== NO_MEMBER) return 'transferring';
+    if (!this.#core.environment.uncommitted.hasRoom(this.#uncommittedBytes, data.length)) return 'overloaded';
+    const entry = this.#core.appendOwn('normal', revision, data);
+    this.#addUncommitted(entryBytes(entry));
+    return entry;
+  }
+
+  #addUncommitted(bytes: number): void {
+    this.#uncommittedBytes += bytes;
+    this.#core.environment.uncommitted.add(bytes);
+  }
+
+  #appendOwn(kind: 'noop' | 'config', data: Uint8Array): Entry {
+    const core = this.#core;
+    const revision = core.environment.nextRevision(Math.max(core.log.lastRevision, this.electionClock));
+    const entry = core.appendOwn(kind, revision, data);
+    this.#addUncommitted(entryBytes(entry));
+    return entry;
+  }
+
+  #appendConfiguration(configuration: Configuration): Entry {
+    const entry = this.#appendOwn('config', encodeConfiguration(configuration));
+    failpoint('raft-configuration-appended');
+    this.replicator.configurationChanged();
+    this.#helper = NO_MEMBER;
+    if (!configuration.voters.includes(this.#transferee)) this.#transferee = NO_MEMBER;
+    return entry;
+  }
+
+  /**
+   * Starts a change of the configuration that came from the entry at `expectedIndex` (rules
+   * joint-consensus, new-directory-new-member and moves-carry-map-epoch).
+   */
+  proposeConfig(change: ConfigChange, expectedIndex: number): ConfigProposal | ConfigRefusal {
+    const { membership, configuration, commit, term, committedInTerm } = this.#core;
+    if (this.#transferee !== NO_MEMBER) return 'transferring';
+    if (!committedInTerm && !bugPlanted('raft-change-before-own-commit')) return 'not_ready';
+    const unsettled = membership.currentIndex > commit || configuration.joint;
+    if (unsettled && !bugPlanted('raft-change-in-flight')) return 'change_in_flight';
+    if (membership.currentIndex !== expectedIndex) return 'stale_configuration';
+    const firstId = term * MEMBERS_PER_TERM + this.#membersAdded + 1;
+    const count = change.addLearners?.length ?? 0;
+    if (this.#membersAdded + count >= MEMBERS_PER_TERM) return 'invalid_change';
+    const joined = configuration.joint && bugPlanted('raft-change-in-flight');
+    const next = changedConfiguration(joined ? leftConfiguration(configuration) : configuration, change, firstId);
+    if (next === null) return 'invalid_change';
+    if (!(change.promote ?? []).every((id) => this.isCaughtUp(id))) return 'not_caught_up';
+    // Without a quorum of the new voters a joint configuration commits nothing, not even its own
+    // end.
+    if (next.joint && !isQuorum(leftConfiguration(next), (id) => this.#couldDecide(id))) return 'not_caught_up';
+    this.#membersAdded += count;
+    return { entry: this.#appendConfiguration(next), added: Array.from({ length: count }, (_, i) => firstId + i) };
+  }
+
+  /**
+   * Whether the member answers and has nearly the whole log. The log alone proves little: in a
+   * quiet group a dead member has all of it.
+   */
+  isCaughtUp(id: MemberId): boolean {
+    const { commit, options } = this.#core;
+    const progress = this.replicator.member(id);
+    if (progress?.state !== 'replicate' || progress.silentTicks > options.electionTicks) return false;
+    return progress.match + options.promotionLag >= commit;
+  }
+
+  #couldDecide(id: MemberId): boolean {
+    return id === this.#core.id || (this.isCaughtUp(id) && !this.isRepairing(id));
+  }
+
+  /**
+   * Whether the member said recently that its disk lost entries. It would not stand for election.
+   */
+  isRepairing(id: MemberId): boolean {
+    return (this.replicator.member(id)?.repairTicks ?? 0) > 0;
+  }
+
+  // --- reads
+
+  readIndex(token: number): boolean {
+    this.#addRead(this.#core.id, token);
+    return true;
+  }
+
+  #addRead(from: MemberId, token: number): void {
+    const { environment, commit, committedInTerm } = this.#core;
+    const index = committedInTerm || bugPlanted('raft-read-before-own-commit') ? commit : -1;
+    // During a commit fence no read may judge expiry above the fence. Else it could find a key
+    // expired that the scan at that timestamp still shows.
+    const clock = Math.max(Math.min(environment.clock(), this.#heldAbove), this.#readClock, this.electionClock);
+    if (clock > this.#readClock) this.#readClock = clock;
+    environment.raiseClock(clock);
+    let durableAt = 0;
+    if (clock > environment.durableClock()) {
+      this.#core.requestClockBound(clock);
+      durableAt = this.#core.savePoint();
+    }
+    if (index >= 0 && this.#isQuorumWith(from)) {
+      this.#reads.addConfirmed({ round: 0, from, token, clock, durableAt, index });
+    } else {
+      this.#reads.add({ round: environment.readToken(), from, token, clock, durableAt, index });
+    }
+    this.#serveReads();
+  }
+
+  #refuseRead(from: MemberId, token: number): void {
+    this.#answerRead({ round: 0, from, token, clock: 0, durableAt: 0, index: 0 }, true);
+  }
+
+  /**
+   * Whether this leader and the member are a quorum, as two of three voters are. Then a read of
+   * that member needs no round: it asked in this term, so neither had moved on when the read began,
+   * and nobody led a later term.
+   */
+  #isQuorumWith(from: MemberId): boolean {
+    const { id, configuration } = this.#core;
+    if (from === id) return false;
+    return bugPlanted('raft-read-any-asker') || isQuorum(configuration, (voter) => voter === id || voter === from);
+  }
+
+  #serveReads(): void {
+    const core = this.#core;
+    const confirmed = bugPlanted('raft-read-without-round') ? Infinity : quorumValue(core.configuration, this.#roundOf);
+    const completed = core.durability.completedSequence;
+    for (;;) {
+      const read = this.#reads.take(confirmed, completed);
+      if (read === undefined) return;
+      // Without a round only the asking member's clock is bound, and only when it has the answer.
+      if (read.round > 0 && read.clock > core.confirmedClock) core.confirmedClock = read.clock;
+      this.#answerRead(read, false);
+    }
+  }
+
+  #answerRead({ from, token, index, clock }: WaitingRead, refused: boolean): void {
+    const { id, group, term } = this.#core;
+    if (from !== id) {
+      this.#core.send({
+        type: 'read_reply',
+        group,
+        from: id,
+        to: from,
+        term,
+        token,
+        refused,
+        index: Math.max(index, 0),
+        clock,
+      });
+    } else if (refused) this.#core.refusedReads.push(token);
+    else this.#core.reads.push({ token, index, clock });
+  }
+
+  // --- transfer
+
+  /**
+   * Tells `to` to stand for election once it has the whole log. Takes no proposals until another
+   * member leads or an election timeout has passed.
+   */
+  transfer(to: MemberId): TransferRefusal | null {
+    if (this.#transferee !== NO_MEMBER) return 'transferring';
+    if (to === this.#core.id || !this.#core.configuration.voters.includes(to)) return 'not_a_voter';
+    if (this.isRepairing(to)) return 'repairing';
+    this.#transferee = to;
+    this.#transferTicks = 0;
+    this.#transfereeTold = false;
+    this.#tellTransferee(true);
+    return null;
+  }
+
+  #tellTransferee(again: boolean): void {
+    const progress = this.replicator.member(this.#transferee);
+    // The acknowledgement that completes its log triggers the message. Ticks repeat it, as it may
+    // be lost.
+    if (progress === undefined || progress.match < this.#core.log.lastIndex) return;
+    if (this.#isRemoved) this.#goAway();
+    else if (again || !this.#transfereeTold) this.#sendTimeoutNow(this.#transferee);
+    this.#transfereeTold = true;
+  }
+
+  /**
+   * Steps down. The next leader sends nothing to a removed member, so this one can't wait to hear
+   * of it.
+   */
+  #goAway(): void {
+    // The other members should know what is committed.
+    this.flush();
+    if (this.#matchOf(this.#transferee) === this.#core.log.lastIndex) this.#sendTimeoutNow(this.#transferee);
+    this.#transferee = NO_MEMBER;
+    this.#transitions.becomeFollower(this.#core.term, NO_MEMBER);
+  }
+
+  /**
+   * In this term the member has acknowledged no entry behind the end of this log: see `Repair`. It
+   * can't lead until it is whole.
+   */
+  #onRepair(progress: Progress, token: number): void {
+    const { id, group, term, log, options } = this.#core;
+    progress.repairTicks = options.electionTicks;
+    if (this.#transferee === progress.id) this.#transferee = NO_MEMBER;
+    this.#core.send({
+      type: 'repair_reply',
+      group,
+      from: id,
+      to: progress.id,
+      term,
+      token,
+      lastIndex: log.lastIndex,
+    });
+  }
+
+  #sendTimeoutNow(to: MemberId): void {
+    const { group, id, term } = this.#core;
+    this.#core.send({ type: 'timeout_now', group, from: id, to, term });
+    failpoint('raft-transferee-told');
+  }
+
+  // --- time
+
+  tick(): void {
+    const { options } = this.#core;
+    // All groups of the node send heartbeats in the same tick, so that these share frames.
+    if (this.#core.ticks % options.heartbeatTicks === 0) {
+      this.#heartbeatDue = true;
+      this.#core.changed = true;
+    }
+    this.replicator.tick();
+    if (++this.#ticksSinceQuorum >= options.electionTicks && !this.#checkQuorum()) return;
+    if (this.#transferee !== NO_MEMBER) this.#transferTick();
+    else if (this.#isRemoved) this.#handOver();
+  }
+
+  #transferTick(): void {
+    if (++this.#transferTicks >= this.#core.options.electionTicks && !bugPlanted('raft-transfer-never-ends')) {
+      if (this.#isRemoved) this.#goAway();
+      this.#transferee = NO_MEMBER;
+    } else if (this.#heartbeatDue) this.#tellTransferee(true);
+  }
+
+  /** Rule pre-vote-and-check-quorum: steps down and returns false if no quorum has answered. */
+  #checkQuorum(): boolean {
+    const core = this.#core;
+    this.#ticksSinceQuorum = 0;
+    const { replicator } = this;
+    const held = isQuorum(core.configuration, (id) => id === core.id || replicator.member(id)?.active === true);
+    for (const progress of replicator.members) progress.active = false;
+    if (held || bugPlanted('raft-check-quorum-skipped')) return true;
+    this.#transitions.becomeFollower(core.term, NO_MEMBER);
+    return false;
+  }
+
+  /** Messages to this member were lost. */
+  unreachable(id: MemberId): void {
+    this.replicator.unreachable(id);
+    // Other voters must confirm the rounds that wait for this member.
+    if (id === this.#helper) this.#heartbeatDue = true;
+  }
+
+  flush(): void {
+    if (this.#heartbeatDue) {
+      // A voter that does not answer rounds delays them only until this heartbeat.
+      this.#helper = NO_MEMBER;
+      this.#sendHeartbeats();
+    } else if (this.#reads.newest > this.#reads.sent && this.#reads.waiting) this.#sendRound();
+    this.#heartbeatDue = false;
+    this.replicator.flush(this.#transferee !== NO_MEMBER);
+  }
+
+  #sendHeartbeats(): void {
+    const token = this.#nextRound();
+    for (const { id: to } of this.replicator.members) this.#sendHeartbeat(to, token);
+  }
+
+  #sendRound(): void {
+    const token = this.#nextRound();
+    // Over slow links the first reply may be that of the farthest voter to an earlier heartbeat.
+    const asksAll = this.#core.environment.hasSlowLinks?.() === true && !bugPlanted('latency-round-asks-far-voter');
+    if (this.#helper !== NO_MEMBER && !asksAll) {
+      this.#sendHeartbeat(this.#helper, token);
+      return;
+    }
+    const { configuration } = this.#core;
+    for (const { id: to } of this.replicator.members) if (configuration.isVoter(to)) this.#sendHeartbeat(to, token);
+  }
+
+  /** The round that the next heartbeats ask for, or 0. */
+  #nextRound(): number {
+    if (!this.#reads.waiting) return 0;
+    this.#reads.sent = this.#reads.newest;
+    return this.#reads.newest;
+  }
+
+  #sendHeartbeat(to: MemberId, token: number): void {
+    const { group, id, term, commit, environment, confirmedClock } = this.#core;
+    const clock = token > 0 ? environment.clock() : 0;
+    this.#core.send({ type: 'heartbeat', group, from: id, to, term, commit, token, clock, confirmedClock });
+  }
+
+  leave(): void {
+    failpoint('raft-leader-deposed');
+    this.#addUncommitted(-this.#uncommittedBytes);
+    // The host would send these snapshots under the new term, as if this member led it.
+    this.#core.snapshotsTo = [];
+    for (let read = this.#reads.takeAny(); read !== undefined; read = this.#reads.takeAny()) {
+      this.#answerRead(read, true);
+    }
+    assert(this.#core.leader === this.#core.id, 'a leader knows itself');
+  }
+}
+
+function heard(progress: Progress, clock: number): void {
+  progress.active = true;
+  progress.clock = clock;
+}

@@ -1,0 +1,75 @@
+import { assert } from '../../base/assert.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { decodeConfiguration } from './configuration-codec.js';
+import { NO_CONFIGURATION, type Configuration } from './configuration.js';
+import type { Entry, MemberId } from './entry.js';
+
+/** A configuration and the index of the entry that it comes from. */
+export interface ConfigurationAt {
+  readonly index: number;
+  readonly configuration: Configuration;
+}
+
+/**
+ * The configurations of a log. A configuration is in force as soon as its entry is *appended*
+ * (thesis 4.1), not when it is applied as in etcd. So it depends on the log alone: replicas with
+ * the same log count the same majorities, and the new voters alone can end a joint configuration. A
+ * truncation may take configurations back, but never below the commit index. So the newest applied
+ * one and all later ones are kept.
+ */
+export class Membership {
+  /** Ascending by index; the last one is in force. */
+  #history: ConfigurationAt[];
+  /** That of the last one. Each message asks for it several times. */
+  #current: Configuration;
+
+  constructor(start: ConfigurationAt) {
+    this.#history = [start];
+    this.#current = start.configuration;
+  }
+
+  get current(): Configuration {
+    return this.#current;
+  }
+
+  get currentIndex(): number {
+    return this.#history[this.#history.length - 1]!.index;
+  }
+
+  /** The configuration in force at `index`; undefined if only newer ones are known. */
+  at(index: number): ConfigurationAt | undefined {
+    return this.#history.findLast((known) => known.index <= index);
+  }
+
+  append(entry: Entry): void {
+    assert(entry.index > this.currentIndex, 'configuration entries come in index order');
+    this.#current = decodeConfiguration(entry.data);
+    this.#history.push({ index: entry.index, configuration: this.#current });
+  }
+
+  truncateFrom(index: number): void {
+    if (bugPlanted('raft-configuration-kept')) return;
+    while (this.currentIndex >= index && this.#history.length > 1) this.#history.pop();
+    this.#current = this.#history.at(-1)!.configuration;
+    assert(this.currentIndex < index, 'a configuration below the commit index stays');
+  }
+
+  /** Everything up to `index` is applied: only the newest configuration there is still needed. */
+  forgetBelow(index: number): void {
+    while (this.#history.length > 1 && this.#history[1]!.index <= index) this.#history.shift();
+  }
+
+  reset(start: ConfigurationAt): void {
+    this.#history = [start];
+    this.#current = start.configuration;
+  }
+
+  /**
+   * Whether `id` may stand for election: it is a voter, or only an uncommitted entry removes it.
+   * Others may lack that entry, and then only a member that has it can win (thesis 4.2.2).
+   */
+  mayStand(id: MemberId, commit: number): boolean {
+    if (this.current.isVoter(id)) return true;
+    return this.currentIndex > commit && (this.at(commit)?.configuration ?? NO_CONFIGURATION).isVoter(id);
+  }
+}

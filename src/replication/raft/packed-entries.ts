@@ -1,0 +1,85 @@
+import { Fifo } from '../../base/fifo.js';
+import { ENTRY_OVERHEAD_BYTES, type Entry, type EntryKind } from './entry.js';
+
+const KINDS: readonly EntryKind[] = ['normal', 'noop', 'config'];
+/** The numbers of one entry. */
+const REVISION = 0;
+const OFFSET = 1;
+const LENGTH = 2;
+/** The number of its buffer times `KINDS.length`, plus its kind. */
+const BUFFER_AND_KIND = 3;
+const NUMBERS = 4;
+const FIRST_SLOTS = 16;
+const NO_NUMBERS = new Float64Array(0);
+
+/**
+ * A queue of applied entries, which a replica keeps for slow followers. A node keeps hundreds of
+ * thousands and seldom reads one. As objects they would be copied by two young collections and
+ * marked by every full one, so an entry is four numbers. Neighbours mostly share the buffer of
+ * their data, and then the reference to it.
+ */
+export class PackedEntries {
+  readonly #buffers = new Fifo<ArrayBufferLike>();
+  /** The number of the first of `#buffers`. */
+  #firstBuffer = 0;
+  #length = 0;
+  /** A ring whose length is a power of two. */
+  #numbers = NO_NUMBERS;
+  #head = 0;
+
+  get length(): number {
+    return this.#length;
+  }
+
+  push({ kind, revision, data }: Entry): void {
+    if (this.length * NUMBERS === this.#numbers.length) this.#grow();
+    const numbers = this.#numbers;
+    const at = this.#placeOf(this.#length++);
+    const buffers = this.#buffers;
+    const { buffer } = data;
+    if (buffers.at(buffers.length - 1) !== buffer) buffers.push(buffer);
+    const bufferNumber = this.#firstBuffer + buffers.length - 1;
+    numbers[at + REVISION] = revision;
+    numbers[at + OFFSET] = data.byteOffset;
+    numbers[at + LENGTH] = data.length;
+    numbers[at + BUFFER_AND_KIND] = bufferNumber * KINDS.length + (kind === 'normal' ? 0 : KINDS.indexOf(kind));
+  }
+
+  /** The entry `position` places after the oldest. Only the log knows its term and index. */
+  at(position: number, term: number, index: number): Entry {
+    const numbers = this.#numbers;
+    const at = this.#placeOf(position);
+    const buffer = this.#buffers.at(this.#bufferNumberAt(at) - this.#firstBuffer)!;
+    const kind = KINDS[numbers[at + BUFFER_AND_KIND]! % KINDS.length]!;
+    const data = new Uint8Array(buffer, numbers[at + OFFSET], numbers[at + LENGTH]);
+    return { term, index, kind, revision: numbers[at + REVISION]!, data };
+  }
+
+  /** Drops the oldest entry, and returns its `entryBytes`. */
+  shift(): number {
+    const bytes = this.#numbers[this.#head + LENGTH]! + ENTRY_OVERHEAD_BYTES;
+    this.#head = this.#placeOf(1);
+    if (--this.#length === 0 || this.#bufferNumberAt(this.#head) > this.#firstBuffer) {
+      this.#buffers.shift();
+      this.#firstBuffer++;
+    }
+    return bytes;
+  }
+
+  #bufferNumberAt(at: number): number {
+    return Math.floor(this.#numbers[at + BUFFER_AND_KIND]! / KINDS.length);
+  }
+
+  #placeOf(position: number): number {
+    return (this.#head + position * NUMBERS) & (this.#numbers.length - 1);
+  }
+
+  #grow(): void {
+    const full = this.#numbers;
+    const numbers = new Float64Array(Math.max(2 * full.length, FIRST_SLOTS * NUMBERS));
+    numbers.set(full.subarray(this.#head));
+    numbers.set(full.subarray(0, this.#head), full.length - this.#head);
+    this.#numbers = numbers;
+    this.#head = 0;
+  }
+}

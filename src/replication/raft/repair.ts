@@ -1,0 +1,74 @@
+import { bugPlanted } from '../../base/mutations.js';
+import type { Entry } from './entry.js';
+import type { RepairReply } from './message.js';
+import type { RaftStart } from './options.js';
+
+/**
+ * A member whose disk lost entries that it may have acknowledged (rule damaged-is-not-absent).
+ * Until the repair ends, it takes entries, never stands for election, and votes only for a
+ * candidate whose log reaches (`lastTerm`, `lastIndex`). The repair ends when the disk holds its
+ * leader's log
+ *
+ * - up to `lastIndex`, above which nothing was lost; or
+ * - up to an entry of a term that began after the loss, which replaced all that was above; or
+ * - up to the index that the leader answered to a question from after this member's start.
+ *
+ * README.md, "A member that lost entries", says why.
+ */
+export class Repair {
+  /** The last lost entry had at most this index and this term. */
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  /**
+   * The entries between the damage of the log and its end, without a gap. Perhaps only the newest.
+   */
+  readonly tailBehindDamage: readonly Entry[];
+  /** The member's term when it started. */
+  readonly #term: number;
+  /** The question to the leader of `#askedTerm`. */
+  #token = 0;
+  #askedTerm = 0;
+  /** The last index of that leader's log, from its answer. 0 before that. */
+  #leaderLast = 0;
+
+  constructor({ repairIndex, repairTerm, tailBehindDamage = [], hardState }: RaftStart) {
+    this.lastIndex = repairIndex;
+    this.lastTerm = repairTerm;
+    this.tailBehindDamage = tailBehindDamage;
+    this.#term = hardState.term;
+  }
+
+  /**
+   * The token of the question to the leader of `term`, always the same one. 0 if it was answered.
+   */
+  question(term: number, newToken: () => number): number {
+    if (this.#askedTerm !== term) {
+      this.#askedTerm = term;
+      this.#token = newToken();
+      this.#leaderLast = 0;
+    }
+    return this.#leaderLast > 0 ? 0 : this.#token;
+  }
+
+  /**
+   * Takes an answer of the current leader. A late answer to a question from before this start does
+   * not cover what this member acknowledged since, and is ignored.
+   */
+  answered({ term, token, lastIndex }: RepairReply): void {
+    const isMine = term === this.#askedTerm && token === this.#token;
+    if (!isMine && !bugPlanted('raft-repair-any-answer')) return;
+    if (this.#leaderLast > 0) return;
+    this.#askedTerm = term;
+    this.#leaderLast = lastIndex;
+  }
+
+  /**
+   * Whether the repair ends when the disk holds the log of the leader of `term` up to `index`, an
+   * entry of `entryTerm`.
+   */
+  endsAt(index: number, entryTerm: number, term: number): boolean {
+    if (index >= this.lastIndex || entryTerm > this.#term) return true;
+    if (this.#askedTerm !== term || this.#leaderLast === 0) return false;
+    return index >= this.#leaderLast || bugPlanted('raft-repair-at-answer');
+  }
+}

@@ -1,0 +1,280 @@
+import { AssertionFailure } from '../../base/assert.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import type { Core } from './core.js';
+import { entryBytes, type Entry, type MemberId } from './entry.js';
+import type { AppendReject } from './message.js';
+import { Progress } from './progress.js';
+import { UNKNOWN_TERM } from './term-runs.js';
+
+/** The longest wait before a refused snapshot is sent again, in election timeouts: 30 s. */
+const MAX_TIMEOUTS = 30;
+/** So many bytes of entries are a batch by themselves, and are not deferred. */
+const BATCH_BYTES = 16_384;
+
+/** Sends a leader's log to the other members, and evaluates their answers. */
+export class Replicator {
+  readonly #core: Core;
+  /** All members but this one, learners included. They are few, so a walk costs less than a map. */
+  members: readonly Progress[] = [];
+  /** Ticks since the last commit while entries wait to be committed. */
+  #stuckTicks = 0;
+  #lastCommit = 0;
+  /** A change of voters needs its messages at once. */
+  #hasStableVoters = false;
+  /** The last `flush` has left something for the next batch. */
+  hasDeferred = false;
+
+  constructor(core: Core) {
+    this.#core = core;
+    this.configurationChanged();
+  }
+
+  member(id: MemberId): Progress | undefined {
+    const { members } = this;
+    for (let i = 0; i < members.length; i++) if (members[i]!.id === id) return members[i];
+    return undefined;
+  }
+
+  configurationChanged(): void {
+    const { configuration, id: self, log, environment } = this.#core;
+    const members = this.members.filter(({ id }) => configuration.has(id));
+    for (const { id, nodeId } of configuration.members) {
+      if (id === self || this.member(id) !== undefined) continue;
+      const rank = environment.pacing?.rankOf(nodeId) ?? { value: 0 };
+      members.push(new Progress(id, nodeId, log.lastIndex + 1, rank));
+    }
+    this.members = members;
+    this.#hasStableVoters = !configuration.joint && configuration.isVoter(self);
+    const followers = members.filter(({ id }) => configuration.isVoter(id));
+    for (const progress of this.members) {
+      const isOfPair = this.#hasStableVoters && followers.length === 2 && followers.includes(progress);
+      progress.partner = isOfPair ? followers.find((other) => other !== progress)! : null;
+    }
+  }
+
+  /**
+   * Sends all that the windows allow. Runs once in a loop turn, so that proposals share messages.
+   * `isUrgent`: nothing is deferred.
+   */
+  flush(isUrgent: boolean): void {
+    this.hasDeferred = false;
+    if (this.members.length === 0) return;
+    const defers = !isUrgent && this.#hasStableVoters && this.#core.environment.pacing?.defers === true;
+    for (const progress of this.members) {
+      if (progress.state === 'probe') this.#sendProbe(progress);
+      else if (progress.state === 'replicate') this.#sendEntries(progress, defers);
+    }
+  }
+
+  #sendProbe(progress: Progress): void {
+    if (progress.paused || !this.#reaches(progress)) return;
+    const { log, options } = this.#core;
+    const entries = progress.next <= log.lastIndex ? log.slice(progress.next, options.maxAppendBytes) : [];
+    this.#send(progress, progress.next - 1, entries);
+  }
+
+  #sendEntries(progress: Progress, defers: boolean): void {
+    const { log, options, commit, environment } = this.#core;
+    progress.deferredEntries = defers && this.#mayWait(progress) ? log.lastIndex + 1 - progress.next : 0;
+    if (progress.deferredEntries > 0) {
+      this.hasDeferred = true;
+      return;
+    }
+    let sent = false;
+    while (progress.next <= log.lastIndex && !this.#isFull(progress)) {
+      if (!this.#reaches(progress)) return;
+      this.#send(progress, progress.next - 1, log.slice(progress.next, options.maxAppendBytes));
+      sent = true;
+    }
+    if (progress.next > log.lastIndex) progress.sentUpToBytes = log.appendedBytes;
+    if (sent && environment.pacing !== undefined) environment.pacing.hasSentEntries = true;
+    if (sent || progress.sentCommit >= commit) return;
+    if (defers) {
+      this.hasDeferred = true;
+      return;
+    }
+    const { group, id, term } = this.#core;
+    progress.sentCommit = commit;
+    this.#core.send({ type: 'commit', group, from: id, to: progress.id, term, commit });
+  }
+
+  /**
+   * Whether the member is the spare, and lacks less than a batch. Its entries must not leave memory
+   * meanwhile.
+   */
+  #mayWait(progress: Progress): boolean {
+    const { partner, rank, sentUpToBytes } = progress;
+    if (partner === null || partner.state !== 'replicate' || partner.rank.value <= rank.value) return false;
+    const { log, options } = this.#core;
+    const batchBytes = Math.min(BATCH_BYTES, options.maxBytesInMemory / 2);
+    return log.appendedBytes - sentUpToBytes < batchBytes && !this.#isFull(progress);
+  }
+
+  #isFull({ sentMessages, sentBytes, mostMessages }: Progress): boolean {
+    const { maxSentMessages, maxSentBytes } = this.#core.options;
+    return sentMessages >= Math.min(maxSentMessages, mostMessages) || sentBytes >= maxSentBytes;
+  }
+
+  /**
+   * Whether the next entries are in memory. If not, asks the host for them, or for a snapshot if
+   * they are compacted.
+   */
+  #reaches(progress: Progress): boolean {
+    const { log, options, loads } = this.#core;
+    const { next, id } = progress;
+    if (next <= log.baseIndex || log.term(next - 1) === UNKNOWN_TERM) {
+      this.#needsSnapshot(progress);
+      return false;
+    }
+    if (next >= log.memoryFirst) return true;
+    // Entries from disk take memory for this member alone. So the next ones are read when less than
+    // one append is in progress.
+    if (progress.loadingFrom === 0 && progress.sentBytes < options.maxAppendBytes) {
+      progress.loadingFrom = next;
+      loads.push({ follower: id, from: next, to: log.memoryFirst - 1, maxBytes: options.maxAppendBytes });
+    }
+    return false;
+  }
+
+  /**
+   * The members that answer still need the entries above this index, and memory does not have them
+   * all. Infinity if there is no such member. Without them a member that has got a snapshot would
+   * need the next one.
+   */
+  get neededAbove(): number {
+    const { log, options } = this.#core;
+    let lowest = Infinity;
+    for (const { state, snapshotIndex, match, silentTicks } of this.members) {
+      const index = state === 'snapshot' ? snapshotIndex : match;
+      const isAway = silentTicks > options.electionTicks;
+      if (!isAway && index >= log.baseIndex && index < log.memoryFirst - 1) lowest = Math.min(lowest, index);
+    }
+    return lowest;
+  }
+
+  /** The host's answer to a load request; null if its log no longer has the entries. */
+  loaded(id: MemberId, from: number, entries: readonly Entry[] | null): void {
+    const progress = this.member(id);
+    if (progress === undefined || progress.loadingFrom !== from) return;
+    progress.loadingFrom = 0;
+    if (progress.state === 'snapshot' || progress.next !== from || progress.paused) return;
+    if (entries === null) {
+      this.#needsSnapshot(progress);
+      return;
+    }
+    const { log } = this.#core;
+    if (log.term(from - 1) === UNKNOWN_TERM) return;
+    for (const [i, { index, term }] of entries.entries()) {
+      if (!(index === from + i && term === log.term(index)))
+        throw new AssertionFailure(`entry ${from + i} was loaded as it is in the log`);
+    }
+    if (entries.length > 0) this.#send(progress, from - 1, entries);
+  }
+
+  #needsSnapshot(progress: Progress): void {
+    progress.becomeSnapshot();
+    this.#core.snapshotsTo.push(progress.id);
+    failpoint('raft-snapshot-needed');
+  }
+
+  #send(progress: Progress, prevIndex: number, entries: readonly Entry[]): void {
+    const { group, id, term, commit, log } = this.#core;
+    const prevTerm = log.term(prevIndex);
+    if (prevTerm === UNKNOWN_TERM) throw new AssertionFailure(`entry ${prevIndex} has a term`);
+    this.#core.send({ type: 'append', group, from: id, to: progress.id, term, prevIndex, prevTerm, commit, entries });
+    progress.sentCommit = commit;
+    let bytes = 0;
+    for (const entry of entries) bytes += entryBytes(entry);
+    if (entries.length > 0 || progress.state === 'probe') progress.sent(prevIndex + entries.length, bytes);
+  }
+
+  /**
+   * Asks with an empty append whether the member holds `prevIndex`. It does not count in the
+   * window.
+   */
+  #ask(progress: Progress, prevIndex: number): void {
+    if (this.#core.log.term(prevIndex) !== UNKNOWN_TERM) this.#send(progress, prevIndex, []);
+    // Compacted while the member was away. Probing finds out that it needs a snapshot.
+    else progress.becomeProbe(progress.match + 1);
+  }
+
+  /** The member's disk holds the log up to `index`. Returns whether the commit index may move. */
+  acknowledged(progress: Progress, index: number): boolean {
+    const { log } = this.#core;
+    if (!(index <= log.lastIndex))
+      throw new AssertionFailure(`member ${progress.id} acknowledges ${index}; the log ends at ${log.lastIndex}`);
+    const moved = progress.matched(index);
+    if (moved) progress.refusedSnapshots = 0;
+    const { partner } = progress;
+    if (moved && partner !== null && index > partner.match)
+      this.#core.environment.pacing?.cameFirst(progress.rank, partner.rank);
+    if (progress.state === 'probe' && index >= progress.next - 1) progress.becomeReplicate();
+    // Only a new acknowledgement shows that the snapshot has arrived.
+    else if (moved && progress.state === 'snapshot' && index >= log.baseIndex) progress.becomeProbe(index + 1);
+    return moved;
+  }
+
+  rejected(progress: Progress, { rejectedIndex, hintIndex, hintTerm, lost }: AppendReject): void {
+    const { log, options } = this.#core;
+    if (lost) progress.repairTicks = options.electionTicks;
+    // Entries here of a later term than the hint's can't match.
+    const hint = Math.min(hintIndex, log.highestAtOrBelow(hintIndex, hintTerm));
+    // A member that rejects the last entry that it acknowledged has lost it without knowing: the
+    // end of its log was damaged, or its disk was set back to an earlier state.
+    const isForgotten = rejectedIndex === progress.match && !bugPlanted('raft-forgotten-tail-trusted');
+    if ((lost || isForgotten) && hint < progress.match) {
+      // Rule damaged-is-not-absent: lost entries must not count when later ones are committed.
+      progress.match = hint;
+      failpoint('raft-acknowledgement-lost');
+      progress.becomeProbe(hint + 1);
+      return;
+    }
+    if (!bugPlanted('raft-conflict-stuck')) progress.rejected(rejectedIndex, hint);
+  }
+
+  /** A heartbeat was answered, so messages arrive. Makes up for those that were lost before. */
+  heartbeatAnswered(progress: Progress, index: number): void {
+    if (progress.state === 'probe') progress.paused = false;
+    if (progress.state !== 'replicate') return;
+    // After a restart the member does not know how much of its log matches this leader's.
+    if (index < progress.match) this.#ask(progress, progress.match);
+    // An append or its answer may be lost. A member that lacks the entries will reject this one.
+    else if (progress.match < progress.next - 1) this.#ask(progress, progress.next - 1);
+  }
+
+  unreachable(id: MemberId): void {
+    const progress = this.member(id);
+    if (progress?.state === 'replicate') progress.becomeProbe(progress.match + 1);
+  }
+
+  /**
+   * A snapshot has arrived or failed; the member's next answer tells which. Without one the leader
+   * probes the member again after a while. This wait doubles with each snapshot that the member
+   * does not take although it answers.
+   */
+  snapshotReported(id: MemberId, wasBegun: boolean): void {
+    const progress = this.member(id);
+    if (progress?.state !== 'snapshot') return;
+    const { electionTicks } = this.#core.options;
+    progress.retryTicks = electionTicks * Math.min(2 ** progress.refusedSnapshots, MAX_TIMEOUTS);
+    if (progress.silentTicks > electionTicks) progress.refusedSnapshots = 0;
+    else if (wasBegun && !bugPlanted('raft-snapshot-hammered')) progress.refusedSnapshots++;
+  }
+
+  tick(): void {
+    const { commit, log, options } = this.#core;
+    this.#stuckTicks = commit < log.lastIndex && commit === this.#lastCommit ? this.#stuckTicks + 1 : 0;
+    this.#lastCommit = commit;
+    const isStuck = this.#stuckTicks > options.electionTicks;
+    for (const progress of this.members) {
+      progress.silentTicks++;
+      if (progress.repairTicks > 0) progress.repairTicks--;
+      // The quorum may lack just this member.
+      if (isStuck && progress.retryTicks > options.electionTicks) progress.retryTicks = options.electionTicks;
+      if (progress.state !== 'snapshot' || progress.retryTicks === 0 || --progress.retryTicks > 0) continue;
+      progress.becomeProbe(progress.match + 1);
+      this.#core.changed = true;
+    }
+  }
+}

@@ -1,0 +1,171 @@
+// Requests come in over HTTP, over the binary protocol and from other nodes, and a rule that holds
+// on one way only is a hole. So the decisions that do not depend on the protocol are made here:
+// authentication (who sends it), authorization (RBAC rights to the cluster), rate limiting, and at
+// the end of a request its metrics, its line in the audit log and the slow request log. A protocol
+// only finds the token and the address. Rights to keys are checked by the service that a user gets
+// (access/guarded-service.ts). No method allocates unless it refuses, audits or logs.
+
+import type { Authenticator } from '../../database/access/authenticator.js';
+import type { Identity } from '../../database/access/identity.js';
+import { NO_RATE_LIMITS, type Allowance, type RateLimits } from '../../database/access/rate-limits.js';
+import type { ClusterRight } from '../../database/access/roles.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Principal } from '../../base/principal.js';
+import type { AuditLog } from '../observability/audit-log.js';
+import { FIELD_NAMES, type RequestOutcome, type RequestSeries } from '../observability/request-metrics.js';
+import { NO_SLOW_REQUEST_LOG, type SlowRequestLog } from '../observability/slow-requests.js';
+
+/**
+ * Who may make a call while authentication is on. With `keys`, the user's service checks the right
+ * to each key. `user` is any user.
+ */
+export type Right = 'anybody' | 'keys' | 'user' | ClusterRight;
+
+export interface Demand {
+  readonly right: Right;
+  /** The call can reach users and rights, so it needs a user as soon as there is one. */
+  readonly isAboutAccess?: boolean;
+}
+
+/** What the audit log says of a request. It is noted at the start, and written at the end. */
+export interface AuditedCall {
+  /** For example `PUT /api/v1/kv/{key}`, or `put` in the binary protocol. */
+  readonly what: string;
+  /** The key, the range, or whatever else the request names. */
+  readonly names: Record<string, string>;
+  user: string | null;
+}
+
+export interface AdmittedRequest {
+  readonly series: RequestSeries;
+  /** It stands in the answer and in each log line about the request. */
+  readonly requestId: string;
+  /** The client's address; '' while nothing needs it. */
+  readonly address: string;
+  /** The partition of the key; -1 without a key and with several. */
+  readonly partition: number;
+  /** Null without an audit log. */
+  readonly audited: AuditedCall | null;
+}
+
+/** What is missing is turned off. */
+export interface AdmissionOptions {
+  readonly access?: Authenticator | null;
+  readonly rateLimits?: RateLimits;
+  readonly audit?: Pick<AuditLog, 'record'> | null;
+  readonly slowRequests?: SlowRequestLog;
+}
+
+/** What calls for data demand. */
+export const FOR_KEYS: Demand = { right: 'keys', isAboutAccess: false };
+/** If a client puts a token in a path by mistake, the audit log has only its beginning. */
+export const MAX_AUDITED_ID_LENGTH = 64;
+
+export class Admission {
+  readonly #access: Authenticator | null;
+  readonly #rateLimits: RateLimits;
+  readonly #audit: Pick<AuditLog, 'record'> | null;
+  readonly #slowRequests: SlowRequestLog;
+
+  constructor({ access = null, rateLimits = NO_RATE_LIMITS, audit = null, slowRequests }: AdmissionOptions) {
+    this.#access = access;
+    this.#rateLimits = rateLimits;
+    this.#audit = audit;
+    this.#slowRequests = slowRequests ?? NO_SLOW_REQUEST_LOG;
+  }
+
+  get isAudited(): boolean {
+    return this.#audit !== null;
+  }
+
+  needsUser({ right, isAboutAccess }: Demand): boolean {
+    return this.#access !== null && right !== 'anybody' && this.#access.needsUser(isAboutAccess === true);
+  }
+
+  needsAddress(identity: Identity | null): boolean {
+    return this.#audit !== null || (identity === null && this.#rateLimits.countsAddresses);
+  }
+
+  /**
+   * Finds the user of a token or of a client certificate (mTLS). Call it only if `needsUser`.
+   * Throws `unauthenticated`, or `forbidden` if the user lacks the right.
+   */
+  identify(proof: string | { readonly user: string; readonly untilMs: number }, demand: Demand): Identity {
+    const access = this.#access!;
+    const identity =
+      typeof proof === 'string' ? access.identify(proof) : access.ofCertificate(proof.user, proof.untilMs);
+    const refusal = this.refusal(identity, demand);
+    if (refusal !== null) throw refusal;
+    return identity;
+  }
+
+  /** The user for whom a mirror sends a write. Call it only if `needsUser`, and ask for its `refusal`. */
+  namedUser(user: Principal): Identity {
+    return this.#access!.ofUser(user);
+  }
+
+  /**
+   * Why a client that was admitted may not make the call now, or null. Tokens end, and rights
+   * change.
+   */
+  refusal(identity: Identity | null, { right, isAboutAccess }: Demand): CairnError | null {
+    if (right === 'anybody' || this.#access === null) return null;
+    if (identity === null) return this.#access.strangerRefusal(isAboutAccess);
+    return right === 'keys' || right === 'user' ? identity.refusal() : identity.clusterRefusal(right);
+  }
+
+  /**
+   * The token bucket of the user, or of the network of an anonymous client. Null: there is no
+   * limit.
+   */
+  allowance(identity: Identity | null, network: string): Allowance | null {
+    return identity === null ? this.#rateLimits.ofNetwork(network) : this.#rateLimits.ofUser(identity);
+  }
+
+  /** Counts, times and logs a request. It must be called exactly once for each. */
+  ended(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
+    const { series } = request;
+    series.count(outcome, durationMs);
+    if (this.#audit !== null) this.record(request, outcome, durationMs);
+    if (durationMs < this.#slowRequests.thresholdMs) return;
+    const { partition, requestId } = request;
+    this.#slowRequests.report({
+      protocol: series.protocol,
+      kind: series.label,
+      partition,
+      durationMs,
+      outcome,
+      requestId,
+    });
+  }
+
+  /** Writes the line of the audit log. Call it only if `isAudited`. */
+  record({ series, audited, address, requestId }: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
+    const { user, what, names } = audited!;
+    // Anonymous clients must not fill the disk with long names.
+    const shown = user === null && (outcome === 401 || outcome === 429) ? shortened(names) : names;
+    const result = { [FIELD_NAMES[series.protocol].outcome]: outcome, durationMs: Math.round(durationMs * 100) / 100 };
+    this.#audit!.record({ user, address, requestId, what, ...shown, ...result });
+  }
+}
+
+/**
+ * Admits a call that another node has forwarded, and returns whether this node checks the rights of
+ * its user again. The other node has limited, counted and audited the call. It has also checked the
+ * rights, but may not have heard that they have changed. If this node may not know the newest
+ * rights itself, it trusts the other one: otherwise its partitions would take no writes meanwhile.
+ */
+export function admitForwarded(access: Authenticator | undefined, user: Principal): boolean {
+  if (access?.isEnabled !== true) return false;
+  if (user === '' && !bugPlanted('access-forwarded-unchecked')) {
+    const text = 'authentication was turned on; send the request again with a token';
+    // After a restart, this node may not know yet that it was turned off again.
+    throw access.problem ?? new CairnError('unauthenticated', text);
+  }
+  return user !== '' && access.problem === null;
+}
+
+function shortened(names: AuditedCall['names']): AuditedCall['names'] {
+  return Object.fromEntries(Object.entries(names).map(([name, text]) => [name, text.slice(0, MAX_AUDITED_ID_LENGTH)]));
+}

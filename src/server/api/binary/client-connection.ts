@@ -1,0 +1,615 @@
+import type { Identity } from '../../../database/access/identity.js';
+import { AssertionFailure } from '../../../base/assert.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import {
+  maxGetAnswerFrameBytes,
+  writeAbsentAnswerFrame,
+  writeGetAnswerFrame,
+  type HotRequestReader,
+} from '../../../encoding/codec/client-hot-codec.js';
+import {
+  CONNECTION_ID,
+  decodeRequest,
+  errorToWire,
+  MAX_HELLO_BYTES,
+  maxWatchFrameBytes,
+  type Request,
+  type ResponseFields,
+} from '../../../encoding/codec/client-protocol.js';
+import { FrameSplitter } from '../../../encoding/codec/frame.js';
+import { keyLengthProblem } from '../../../database/commands/write-limits.js';
+import type { Source } from '../../../streams/mirror/source.js';
+import { OK, type RequestSeries } from '../../observability/request-metrics.js';
+import type { Connection } from '../../../ports/network.js';
+import type { ReadOptions } from '../../../database/reads/scan.js';
+import type { Service } from '../../../database/service/service.js';
+import { FOR_KEYS, type Admission, type AuditedCall } from '../admission.js';
+import type { BodyBudget } from '../body-budget.js';
+import { networkOf } from '../client-address.js';
+import { keyText, type Body, type Session } from '../operations/binary-request.js';
+import { operationOf } from '../operations/table.js';
+import type { WriterPool } from '../writer-pool.js';
+import type { ClusterMapFields } from './cluster-map-answer.js';
+import { ConnectionOutput, type OutputHost } from './connection-output.js';
+import { ConnectionTimeouts } from './connection-timeouts.js';
+import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
+import type { TcpLimits } from './limits.js';
+import type { PageFrame, PageStream } from './page-stream.js';
+import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
+import { LATEST_READ, stalenessField, staleRead } from './requests.js';
+import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
+
+/** What the connections of one server share. */
+export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObservers {
+  readonly logger: Logger;
+  readonly source: Source | null;
+  /** Executes the requests of anonymous clients. */
+  readonly requests: UnaryRequests;
+  requestsOf(service: Service, user: string): UnaryRequests;
+  readonly putSeries: RequestSeries;
+  seriesOf(body: Body | undefined): RequestSeries;
+  clusterMap(): ClusterMapFields;
+  readonly writers: WriterPool;
+  readonly reader: HotRequestReader;
+  readonly draining: boolean;
+  /** Limits the memory of requests that have arrived only in part. */
+  readonly bodies: BodyBudget;
+  /** Asks for `finishTurn` at the end of this loop turn. */
+  wake(connection: ClientConnection): void;
+  closed(connection: ClientConnection): void;
+}
+
+type State =
+  /** Waits for the hello. */
+  | 'hello'
+  | 'open'
+  /** The last answer is being sent. Further input is dropped. */
+  | 'closing'
+  | 'closed';
+
+/**
+ * The connection of one client. Gets that memory can answer are answered at once, other requests
+ * when the service calls back. All answers of one loop turn leave in one write. An error here costs
+ * only this connection (rule bad-input-costs-one-connection).
+ */
+export class ClientConnection implements Session {
+  readonly #host: ConnectionHost;
+  readonly #stream: Connection;
+  readonly #underWay: RequestsUnderWay;
+  readonly #output: ConnectionOutput;
+  readonly #timeouts: ConnectionTimeouts;
+  /** Anonymous clients share a rate limit with their network. */
+  readonly #network: string;
+  /** The partition of the request that is being read; -1 without a key and with several. */
+  #partition = -1;
+  readonly #splitter: FrameSplitter;
+  #state: State = 'hello';
+  identity: Identity | null = null;
+  service: Service;
+  requests: UnaryRequests;
+  #inFlight = 0;
+  #waitingReads = 0;
+  /** Ranges, watches and queries. */
+  readonly #streams = new Map<number, PageStream>();
+  #reading = false;
+  #paused = false;
+  #peerEnded = false;
+  #awake = false;
+  /** Input has arrived since the last sweep. */
+  #active = true;
+  #framesRead = 0;
+
+  constructor(stream: Connection, host: ConnectionHost, nowMs: number) {
+    this.#stream = stream;
+    this.#host = host;
+    this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, host.bodies);
+    this.service = host.service;
+    this.requests = host.requests;
+    this.#underWay = new RequestsUnderWay(host, stream.peer);
+    this.#network = networkOf(this.#underWay.address);
+    this.#output = new ConnectionOutput(stream, host, this.#underWay);
+    this.#timeouts = new ConnectionTimeouts(host.limits, nowMs);
+    stream.onData = (chunk) => this.#receive(chunk);
+    stream.onDrain = () => this.#drained();
+    stream.onEnd = () => {
+      this.#peerEnded = true;
+      this.#endWhenDone();
+    };
+    stream.onClose = () => this.#closed();
+  }
+
+  get isOpen(): boolean {
+    return this.#state !== 'closed';
+  }
+
+  get source(): Source | null {
+    return this.#host.source;
+  }
+
+  get limits(): TcpLimits {
+    return this.#host.limits;
+  }
+
+  get admission(): Admission {
+    return this.#host.admission;
+  }
+
+  get readMs(): number {
+    return this.#underWay.readMs;
+  }
+
+  clusterMap(): ClusterMapFields {
+    return this.#host.clusterMap();
+  }
+
+  get acceptsPages(): boolean {
+    return !this.#output.isFull;
+  }
+
+  // --- Input ---
+
+  #receive(chunk: Uint8Array): void {
+    if (this.#state === 'closing' || this.#state === 'closed') return;
+    this.#active = true;
+    this.#splitter.push(chunk);
+    this.#readRequests();
+  }
+
+  /** Reads requests until the input ends or a limit is reached, then writes the answers so far. */
+  #readRequests(): void {
+    if (this.#reading) return;
+    this.#reading = true;
+    this.#underWay.readingBegins();
+    let waits = false;
+    while (this.#state === 'hello' || this.#state === 'open') {
+      if (this.#mustWait()) {
+        waits = true;
+        break;
+      }
+      if (!this.#nextRequest()) break;
+      if (this.#host.writer.pendingBytes >= this.#host.limits.maxBufferedBytes) this.#output.flush();
+    }
+    this.#output.flush(true);
+    this.#reading = false;
+    if (waits !== this.#paused && this.#state !== 'closed') {
+      this.#paused = waits;
+      if (waits) this.#stream.pause();
+      else this.#stream.resume();
+    }
+    if (!waits && this.#peerEnded) this.#endWhenDone();
+  }
+
+  #mustWait(): boolean {
+    const limits = this.#host.limits;
+    return this.#inFlight >= limits.maxInFlight || this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
+  }
+
+  /** False when the next request is incomplete, or the connection ends. */
+  #nextRequest(): boolean {
+    try {
+      if (!this.#splitter.next()) return false;
+    } catch (error) {
+      this.refuse(errorOrThrow(error));
+      return false;
+    }
+    this.#framesRead++;
+    const { bytes, start, end } = this.#splitter;
+    const { reader, getSeries, putSeries } = this.#host;
+    if (this.#state === 'open') {
+      const plain = reader.read(bytes, start, end);
+      if (plain !== 'other') {
+        this.#admit(reader.id, plain === 'get' ? getSeries : putSeries, null);
+        return true;
+      }
+    }
+    let request: Request;
+    try {
+      request = decodeRequest(bytes, start, end);
+    } catch (error) {
+      this.refuse(errorOrThrow(error));
+      return false;
+    }
+    this.#admit(request.id, this.#host.seriesOf(request.body), request);
+    return true;
+  }
+
+  /**
+   * Every request of the binary protocol passes here first, so this checks what must hold for all.
+   * `request` is null for a plain Get or Put: the host's reader then has its fields.
+   */
+  #admit(id: number, series: RequestSeries, request: Request | null): void {
+    const underWay = this.#underWay;
+    underWay.begin(id, series, this.#host.admission.isAudited ? this.#auditedNames(request) : null);
+    this.#partition = -1;
+    if (request !== null && this.#state === 'hello') this.#hello(request);
+    else if (id === CONNECTION_ID) {
+      const problem = 'expected a request id of at least 1, found 0 or none';
+      this.refuse(new CairnError('protocol_error', problem));
+    } else if (this.#host.draining) this.answerError(id, shuttingDown());
+    else if (this.#mayCall(id) && this.#isWithinLimit(id, request)) {
+      if (request !== null) this.#dispatch(request);
+      else this.#plain(series);
+    }
+    if (underWay.waits) underWay.wait(this.#partition);
+  }
+
+  /**
+   * False if the connection ends, because its token does not count any more, or it needs one now.
+   */
+  #mayCall(id: number): boolean {
+    const { admission } = this.#host;
+    if (!admission.needsUser(FOR_KEYS)) {
+      if (this.identity !== null) this.#serve(null);
+      return true;
+    }
+    const refusal = admission.refusal(this.identity, FOR_KEYS);
+    if (refusal === null) return true;
+    this.fail(id, refusal);
+    return false;
+  }
+
+  /** False if it has answered the request, as the client sends too many. */
+  #isWithinLimit(id: number, request: Request | null): boolean {
+    const allowance = this.#host.admission.allowance(this.identity, this.#network);
+    if (allowance === null) return true;
+    const keys = request === null ? 1 : this.#costOf(request);
+    if (keys === 0) return true;
+    const refusal = allowance.take(this.#underWay.readMs);
+    if (refusal === null) allowance.charge(keys);
+    else this.answerError(id, refusal);
+    return refusal === null;
+  }
+
+  #costOf(request: Request): number {
+    if (request.body === undefined) return 0;
+    const accounting = operationOf(request.body).request;
+    const fields = request[request.body]!;
+    return accounting.isExempt?.(fields, this) === true ? 0 : accounting.cost(fields);
+  }
+
+  #auditedNames(request: Request | null): AuditedCall['names'] {
+    if (request !== null)
+      return request.body === undefined ? {} : operationOf(request.body).request.audited(request[request.body]!);
+    const { keyStart, keyLength } = this.#host.reader;
+    return { key: keyText(this.#splitter.bytes.subarray(keyStart, keyStart + keyLength)) };
+  }
+
+  /** Executes the Get or Put that the host's reader has just read. */
+  #plain(series: RequestSeries): void {
+    const { reader, putSeries } = this.#host;
+    const { bytes } = this.#splitter;
+    if (series === putSeries) this.requests.plainPut(this, bytes, reader);
+    else
+      this.#get(
+        reader.id,
+        bytes,
+        reader.keyStart,
+        reader.keyLength,
+        reader.isStale ? staleRead(0, reader.minRevision) : LATEST_READ,
+      );
+  }
+
+  #hello(request: Request): void {
+    const host = this.#host;
+    try {
+      const hello = helloOf(request);
+      this.#serve(authenticate(host, this.#stream, hello));
+      const response = helloResponse(host, hello, this.identity !== null);
+      if (host.draining) throw shuttingDown();
+      this.#state = 'open';
+      this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
+      this.answer({ id: request.id, hello: response });
+    } catch (error) {
+      this.fail(request.id, errorOrThrow(error));
+    }
+  }
+
+  #serve(identity: Identity | null): void {
+    const { service, requests } = this.#host;
+    this.identity = identity;
+    this.#underWay.user = identity?.user ?? null;
+    this.service = identity === null ? service : identity.over(service);
+    this.requests = identity === null ? requests : this.#host.requestsOf(this.service, identity.user);
+  }
+
+  #dispatch(request: Request): void {
+    const { id, body } = request;
+    try {
+      if (body === undefined) {
+        throw new CairnError('not_implemented', 'expected a request kind that this version knows, found another');
+      }
+      operationOf(body).request.handle(this, request, request[body]!);
+    } catch (error) {
+      this.answerError(id, errorOrThrow(error));
+    }
+  }
+
+  // --- Requests ---
+
+  get(id: number, key: Uint8Array, options: ReadOptions): void {
+    if (options.at === 0) this.#get(id, key, 0, key.length, options);
+    else this.requests.get(this, id, key, options);
+  }
+
+  /** Answers at once when the key is in memory. */
+  #get(id: number, bytes: Uint8Array, keyStart: number, keyLength: number, options: ReadOptions): void {
+    const problem = keyLengthProblem(keyLength);
+    if (problem !== null) {
+      this.answerError(id, problem);
+      return;
+    }
+    const { writer } = this.#host;
+    const service = this.service;
+    const isStale = options.consistency === 'stale';
+    const outcome = service.tryGet(bytes, keyStart, keyLength, isStale, options.minRevision);
+    if (outcome === 'blocked') {
+      this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
+      return;
+    }
+    this.#underWay.memoryGet();
+    const found = service.found;
+    const stalenessMs = isStale ? stalenessField(service.stalenessMs) : 0;
+    if (outcome === 'absent') {
+      writer.reserve(maxGetAnswerFrameBytes(0, 0));
+      writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id, stalenessMs);
+      return;
+    }
+    writer.reserve(maxGetAnswerFrameBytes(found.length, found.contentType.length));
+    writer.at = writeGetAnswerFrame(
+      writer.bytes,
+      writer.at,
+      id,
+      found.bytes,
+      found.start,
+      found.length,
+      found.revision,
+      found.expiresAtMs,
+      found.contentType,
+      stalenessMs,
+    );
+  }
+
+  addStream(stream: PageStream): boolean {
+    const { limits } = this.#host;
+    const { id } = stream;
+    if (this.#streams.has(id)) {
+      const problem = `expected a new request id, found ${id}, which a range or watch under way has`;
+      this.fail(id, new CairnError('protocol_error', problem));
+      return false;
+    }
+    if (this.#streams.size >= limits.maxRanges) {
+      const problem = `expected at most ${limits.maxRanges} ranges, watches and queries under way on one connection, found one more`;
+      this.answerError(id, new CairnError('overloaded', problem, { extra: { maxRanges: limits.maxRanges } }));
+      return false;
+    }
+    this.#streams.set(id, stream);
+    return true;
+  }
+
+  continueStream(id: number, credits: number): void {
+    this.#underWay.forget();
+    this.#streams.get(id)?.more(credits);
+  }
+
+  endStream(id: number): void {
+    this.#underWay.forget();
+    if (this.#streams.has(id)) this.#underWay.answered(id, OK);
+    this.#stopStream(id);
+  }
+
+  leaveUnrecorded(id: number): void {
+    this.#underWay.drop(id);
+  }
+
+  allowSlowLink(): void {
+    this.#timeouts.isLinkSlow = true;
+  }
+
+  #stopStream(id: number): void {
+    this.#streams.get(id)?.stop();
+    this.#streams.delete(id);
+  }
+
+  get isDraining(): boolean {
+    return this.#host.draining;
+  }
+
+  watchBegan(id: number): void {
+    this.#underWay.answered(id, OK);
+  }
+
+  sendPart(id: number, watch: NonNullable<ResponseFields['watch']>): void {
+    const { maxFrameBytes, maxValueBytes } = this.#host.limits;
+    this.answer({ id, watch }, maxWatchFrameBytes(maxFrameBytes, maxValueBytes));
+    this.#output.flush();
+  }
+
+  sendProgress(id: number, revision: number): void {
+    if (this.#state === 'closed') return;
+    this.#output.addProgress(id, revision);
+    this.#wake();
+  }
+
+  get writers(): WriterPool {
+    return this.#host.writers;
+  }
+
+  sendPage(id: number, page: PageFrame): void {
+    if (this.#state === 'closed') return;
+    const { limits } = this.#host;
+    if (page.maxBytes > limits.maxFrameBytes) this.answerError(id, answerTooLarge(limits.maxFrameBytes));
+    else this.#output.addPage(page);
+    // The stream reads on in the same turn, so `acceptsPages` must already count this page.
+    this.#output.flush();
+  }
+
+  streamEnded(id: number, error: CairnError | null): void {
+    this.#streams.delete(id);
+    if (error !== null) this.answerError(id, error);
+    else this.#underWay.answered(id, OK);
+    this.#wake();
+  }
+
+  unexpected(error: unknown, id: number): CairnError {
+    // A broken invariant is not answered: as an unhandled rejection it ends the process.
+    if (error instanceof AssertionFailure) throw error;
+    const requestId = this.#underWay.nameOf(id);
+    this.#host.logger.error({ err: error, requestId }, 'a client request failed unexpectedly');
+    return new CairnError('internal', 'the request failed; the log of the node says why', { cause: error });
+  }
+
+  began(kind: CallKind, partition: number): void {
+    this.#partition = partition;
+    this.#inFlight++;
+    if (kind === 'read') this.#waitingReads++;
+  }
+
+  ended(kind: CallKind): void {
+    this.#inFlight--;
+    if (kind === 'read') this.#waitingReads--;
+    this.#wake();
+  }
+
+  // --- Output ---
+
+  answerPut(id: number, revision: number): void {
+    this.#output.addPut(id, revision);
+  }
+
+  answer(response: ResponseFields, maxFrameBytes = this.#host.limits.maxFrameBytes): void {
+    if (this.#state === 'closed') return;
+    this.#output.add(response, maxFrameBytes);
+    this.#wake();
+  }
+
+  answerError(id: number, error: CairnError): void {
+    this.answer({ id, error: errorToWire(error) });
+  }
+
+  #wake(): void {
+    if (this.#awake || this.#reading || this.#state === 'closed') return;
+    this.#awake = true;
+    this.#host.wake(this);
+  }
+
+  /** Called at the end of a loop turn in which there were answers. */
+  finishTurn(): void {
+    this.#awake = false;
+    if (this.#state === 'closed') return;
+    this.#output.flush(true);
+    if (this.#paused) this.#readRequests();
+    this.#endWhenDone();
+  }
+
+  #drained(): void {
+    if (!this.#output.drained()) return;
+    for (const range of this.#streams.values()) range.resume();
+    if (this.#paused) this.#readRequests();
+  }
+
+  // --- The end ---
+
+  /** Answers with the error, then closes. Input that is still to come is dropped. */
+  fail(id: number, error: CairnError): void {
+    this.#host.logger.debug(
+      { peer: this.#stream.peer, code: error.code, reason: error.message },
+      'closing a client connection',
+    );
+    this.answerError(id, error);
+    this.#close();
+  }
+
+  #close(): void {
+    if (this.#state === 'closing' || this.#state === 'closed') return;
+    this.#output.flush();
+    this.#state = 'closing';
+    this.#stopStreams();
+    this.#stream.end();
+  }
+
+  /** Ends the connection with an error that belongs to no request. */
+  refuse(error: CairnError): void {
+    this.fail(CONNECTION_ID, error);
+  }
+
+  get #isIdle(): boolean {
+    return this.#inFlight === 0 && this.#streams.size === 0;
+  }
+
+  #endWhenDone(): void {
+    if (!this.#peerEnded || this.#paused) return;
+    for (const stream of this.#streams.values()) if (stream.endsWithInput) this.#stopStream(stream.id);
+    if (this.#isIdle) this.#close();
+  }
+
+  /** Tells the client that the node shuts down. Requests under way are still answered. */
+  startDrain(): void {
+    if (this.#state !== 'open') return;
+    this.answer({ id: CONNECTION_ID, error: errorToWire(shuttingDown()) });
+  }
+
+  /**
+   * Closes the connection when every request that was read has been answered. Its last message
+   * tells the client that requests without an answer were not executed.
+   */
+  endDrain(): void {
+    if (this.#state === 'hello') this.refuse(shuttingDown());
+    if (this.#state !== 'open' || !this.#isIdle) return;
+    const drained = new CairnError('shutting_down', 'the node is shutting down', { extra: { drained: true } });
+    this.refuse(drained);
+  }
+
+  destroy(): void {
+    if (this.#state === 'closed') return;
+    this.#stream.destroy();
+  }
+
+  #closed(): void {
+    this.#state = 'closed';
+    this.#output.close();
+    this.#splitter.drop();
+    this.#underWay.abort();
+    this.#stopStreams();
+    this.#host.closed(this);
+  }
+
+  #stopStreams(): void {
+    for (const range of this.#streams.values()) range.stop();
+    this.#streams.clear();
+  }
+
+  /** Checks all timeouts. Called every `sweepMs`. */
+  sweep(nowMs: number): void {
+    if (this.#state === 'closed') return;
+    const { limits, logger } = this.#host;
+    const timeouts = this.#timeouts;
+    const { peer, bufferedBytes } = this.#stream;
+    const isStalled = timeouts.isOutputStalled(nowMs, bufferedBytes, this.#output.writtenBytes);
+    if (this.#state === 'closing') {
+      if (timeouts.hasLingered(nowMs, bufferedBytes > 0 && !isStalled)) this.#stream.destroy();
+    } else if (this.#state === 'hello' && timeouts.isHelloLate(nowMs)) {
+      this.refuse(new CairnError('protocol_error', `expected a hello within ${limits.helloTimeoutMs} ms`));
+    } else if (isStalled) {
+      logger.debug({ peer, bufferedBytes }, 'closing a client connection: the client does not read its answers');
+      this.#stream.destroy();
+    } else if (timeouts.isFrameStalled(nowMs, this.#splitter.inFrame && !this.#paused, this.#framesRead)) {
+      this.refuse(new CairnError('protocol_error', `expected the rest of a frame within ${limits.frameTimeoutMs} ms`));
+    } else {
+      const patienceMs = timeouts.streamPatienceMs(bufferedBytes);
+      for (const range of this.#streams.values()) if (range.isAbandoned(nowMs, patienceMs)) this.#abandon(range);
+      if (timeouts.isIdleTooLong(nowMs, !this.#active && this.#isIdle)) this.#close();
+      this.#active = false;
+    }
+  }
+
+  #abandon(range: PageStream): void {
+    this.#stopStream(range.id);
+    const problem = `expected a request for more pages within ${this.#host.limits.rangeTimeoutMs} ms`;
+    this.answerError(range.id, new CairnError('deadline_exceeded', problem));
+  }
+}
+
+function shuttingDown(): CairnError {
+  return new CairnError('shutting_down', 'the node is shutting down; nothing was executed');
+}

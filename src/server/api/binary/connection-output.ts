@@ -1,0 +1,194 @@
+// A write to a socket costs more than a small request. So the responses of one loop turn are
+// collected and leave in one write. A client that reads slowly gets backpressure: its connection
+// stops reading requests, and large responses count against a budget that all connections share.
+
+import { CairnError } from '../../../base/errors.js';
+import {
+  MAX_PROGRESS_FRAME_BYTES,
+  MAX_PUT_ANSWER_FRAME_BYTES,
+  writeProgressFrame,
+  writePutAnswerFrame,
+} from '../../../encoding/codec/client-hot-codec.js';
+import {
+  CONNECTION_ID,
+  encodeResponse,
+  errorToWire,
+  frame,
+  type ResponseFields,
+} from '../../../encoding/codec/client-protocol.js';
+import { OK } from '../../observability/request-metrics.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Connection } from '../../../ports/network.js';
+import type { AnswerWriter } from './answer-writer.js';
+import type { TcpLimits } from './limits.js';
+import { PageBuffers } from './page-buffers.js';
+import type { PageFrame } from './page-stream.js';
+import type { RequestsUnderWay } from './requests-under-way.js';
+import { answerTooLarge } from './unary-requests.js';
+
+export interface OutputHost {
+  readonly limits: TcpLimits;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly writer: AnswerWriter;
+  readonly sparePageBuffers: Uint8Array[];
+  /** The output of all connections that waits for slow clients. */
+  unreadBytes: number;
+}
+
+/** Larger responses are written without another copy, and only while `maxUnreadBytes` has room. */
+const LARGE_ANSWER_BYTES = 64 << 10;
+
+export class ConnectionOutput {
+  /** At least `maxBufferedBytes` wait for the client, until `drained` is called. */
+  isFull = false;
+  writtenBytes = 0;
+  readonly #stream: Connection;
+  readonly #host: OutputHost;
+  readonly #underWay: RequestsUnderWay;
+  readonly #pageBuffers: PageBuffers;
+  /** The puts that were acknowledged since the last write: id, revision, id, revision. */
+  #putAnswers: number[] = [];
+  /** The progress notices of watches, in the same form. */
+  #progress: number[] = [];
+  #frames: Uint8Array[] = [];
+  /** What this connection has added to `unreadBytes` of the host. */
+  #unreadBytes = 0;
+  #isClosed = false;
+
+  constructor(stream: Connection, host: OutputHost, underWay: RequestsUnderWay) {
+    this.#stream = stream;
+    this.#host = host;
+    this.#underWay = underWay;
+    this.#pageBuffers = new PageBuffers(stream, host.sparePageBuffers);
+  }
+
+  addPut(id: number, revision: number): void {
+    this.#putAnswers.push(id, revision);
+  }
+
+  addProgress(id: number, revision: number): void {
+    this.#progress.push(id, revision);
+  }
+
+  /** Call `flush` next. */
+  addPage({ maxBytes, write }: PageFrame): void {
+    const { writer } = this.#host;
+    const buffer = this.#pageBuffers.lend(maxBytes);
+    if (buffer === null) {
+      writer.reserve(maxBytes);
+      writer.at = write(writer.bytes, writer.at);
+    } else {
+      this.#write(writer.take());
+      this.#write(buffer.subarray(0, write(buffer, 0)));
+    }
+  }
+
+  /** Queues the response, or an error instead if it is too large. */
+  add(response: ResponseFields, maxFrameBytes: number): void {
+    const id = response.id ?? CONNECTION_ID;
+    let message = encodeResponse(response);
+    let code = response.error?.code ?? OK;
+    const error =
+      message.len > maxFrameBytes
+        ? answerTooLarge(maxFrameBytes)
+        : message.len > LARGE_ANSWER_BYTES
+          ? this.#noRoomFor(response, message.len)
+          : null;
+    if (error !== null) {
+      message = encodeResponse({ id, error: errorToWire(error) });
+      code = error.code;
+    }
+    this.#underWay.answered(id, code);
+    this.#frames.push(frame(message));
+    // The next answer of this turn must find this one counted.
+    if (message.len > LARGE_ANSWER_BYTES) this.#countUnread(this.#unreadBytes + message.len);
+  }
+
+  /**
+   * Null if there is room. A watch sends no more than its client reads, and a batch gets no values.
+   */
+  #noRoomFor({ watch, batch, txn, mirror }: ResponseFields, bytes: number): CairnError | null {
+    const { limits, unreadBytes } = this.#host;
+    if (watch || batch || unreadBytes + bytes <= limits.maxUnreadBytes) return null;
+    const problem = `${unreadBytes} bytes of answers wait for clients that read slowly; retry`;
+    // A transaction has taken effect already, so its answer must not say that it was refused.
+    return new CairnError(txn || mirror?.written ? 'deadline_exceeded' : 'overloaded', problem);
+  }
+
+  /** `isComplete`: the connection has no more answers for now. */
+  flush(isComplete = false): void {
+    const writer = this.#host.writer;
+    if (this.#putAnswers.length > 0) this.#writePutAnswers();
+    if (this.#progress.length > 0) this.#writeProgress();
+    if (this.#frames.length > 0) {
+      const frames = this.#frames;
+      this.#frames = [];
+      for (const each of frames) {
+        if (each.length <= LARGE_ANSWER_BYTES) writer.append(each);
+        else {
+          this.#write(writer.take());
+          this.#write(each);
+        }
+      }
+    }
+    if (writer.pendingBytes > 0) this.#write(writer.take(), isComplete);
+  }
+
+  #write(bytes: Uint8Array, isComplete = false): void {
+    if (bytes.length === 0 || this.#isClosed) return;
+    this.#underWay.written();
+    this.writtenBytes += bytes.length;
+    // A full connection waits for `onDrain`, which does not follow bytes that leave at once.
+    this.#stream.write(bytes, isComplete && !this.isFull);
+    const { bufferedBytes } = this.#stream;
+    if (bufferedBytes >= this.#host.limits.maxBufferedBytes) {
+      this.isFull = true;
+      this.#countUnread(bufferedBytes);
+    } else if (this.#unreadBytes > 0) this.#countUnread(0);
+  }
+
+  #countUnread(bytes: number): void {
+    this.#host.unreadBytes += bytes - this.#unreadBytes;
+    this.#unreadBytes = bytes;
+  }
+
+  #writePutAnswers(): void {
+    const { writer, clock } = this.#host;
+    const answers = this.#putAnswers;
+    const nowMs = clock.monotonicMs();
+    this.#putAnswers = [];
+    for (let i = 0; i < answers.length; i += 2) {
+      const id = answers[i]!;
+      this.#underWay.answered(id, OK, nowMs);
+      writer.reserve(MAX_PUT_ANSWER_FRAME_BYTES);
+      writer.at = writePutAnswerFrame(writer.bytes, writer.at, id, answers[i + 1]!);
+    }
+  }
+
+  #writeProgress(): void {
+    const { writer } = this.#host;
+    const progress = this.#progress;
+    writer.reserve((progress.length / 2) * MAX_PROGRESS_FRAME_BYTES);
+    for (let i = 0; i < progress.length; i += 2) {
+      writer.at = writeProgressFrame(writer.bytes, writer.at, progress[i]!, progress[i + 1]!);
+    }
+    this.#progress = [];
+  }
+
+  /** The system has taken all bytes. Returns whether the output was full. */
+  drained(): boolean {
+    this.#pageBuffers.reclaim();
+    if (!this.isFull) return false;
+    this.isFull = false;
+    this.#countUnread(0);
+    return true;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#countUnread(0);
+    this.#frames = [];
+    this.#putAnswers = [];
+    this.#progress = [];
+  }
+}

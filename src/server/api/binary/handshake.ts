@@ -1,0 +1,92 @@
+// The first request on a connection is a hello. It names the protocol version, the cluster that the
+// client expects and its token. The response tells the client the limits of this node.
+
+import type { Identity } from '../../../database/access/identity.js';
+import { CairnError } from '../../../base/errors.js';
+import {
+  PROTOCOL_MAGIC,
+  PROTOCOL_MAJOR,
+  PROTOCOL_MINOR,
+  type Request,
+  type ResponseFields,
+} from '../../../encoding/codec/client-protocol.js';
+import type { Source } from '../../../streams/mirror/source.js';
+import type { Connection } from '../../../ports/network.js';
+import type { Service } from '../../../database/service/service.js';
+import { FOR_KEYS, type Admission } from '../admission.js';
+import type { TcpLimits } from './limits.js';
+
+export interface HandshakeHost {
+  readonly service: Service;
+  readonly limits: TcpLimits;
+  readonly admission: Admission;
+  readonly source: Pick<Source, 'store'> | null;
+}
+
+type Hello = NonNullable<Request['hello']>;
+
+/** Throws `protocol_error` unless the request is a hello in this major version of the protocol. */
+export function helloOf({ hello, body }: Request): Hello {
+  if (!hello || hello.magic !== PROTOCOL_MAGIC) {
+    const found = hello ? `magic 0x${(hello.magic ?? 0).toString(16)}` : (body ?? 'something else');
+    throw new CairnError('protocol_error', `expected a hello with magic 0x4e524943 first, found ${found}`);
+  }
+  if (hello.versionMajor === PROTOCOL_MAJOR) return hello;
+  const problem = `expected protocol version ${PROTOCOL_MAJOR}.x, found ${hello.versionMajor ?? 0}.${hello.versionMinor ?? 0}`;
+  const extra = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
+  throw new CairnError('protocol_error', problem, { extra });
+}
+
+/** Returns null while authentication is off. Throws `unauthenticated`. */
+export function authenticate({ admission, service }: HandshakeHost, stream: Connection, hello: Hello): Identity | null {
+  if (!admission.needsUser(FOR_KEYS)) return null;
+  try {
+    return identify(admission, stream, hello.token ?? '');
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    // The cluster id lets a client find out whose port this is before it sends a token.
+    throw new CairnError(error.code, error.message, {
+      extra: { ...error.extra, clusterId: service.status().clusterId },
+    });
+  }
+}
+
+function identify(admission: Admission, stream: Connection, token: string): Identity {
+  const { certifiedUser: user, certifiedUntilMs: untilMs = Infinity, certificateProblem } = stream;
+  if (token === '' && certificateProblem !== undefined) {
+    throw new CairnError(
+      'unauthenticated',
+      `expected a token, or a certificate for one user, found ${certificateProblem}`,
+    );
+  }
+  return admission.identify(token === '' && user !== undefined ? { user, untilMs } : token, FOR_KEYS);
+}
+
+/** Throws `protocol_error` if the client expects another cluster. */
+export function helloResponse(
+  { service, limits, source }: HandshakeHost,
+  hello: Hello,
+  hasUser: boolean,
+): NonNullable<ResponseFields['hello']> {
+  const { clusterId, version, partitions } = service.status();
+  if (hello.clusterId && hello.clusterId !== clusterId) {
+    throw new CairnError(
+      'protocol_error',
+      `expected a client of cluster ${clusterId}, found one of ${hello.clusterId}`,
+    );
+  }
+  return {
+    magic: PROTOCOL_MAGIC,
+    versionMajor: PROTOCOL_MAJOR,
+    versionMinor: PROTOCOL_MINOR,
+    nodeId: service.nodeId,
+    clusterId,
+    serverVersion: version,
+    maxFrameBytes: limits.maxFrameBytes,
+    maxInFlight: limits.maxInFlight,
+    maxValueBytes: limits.maxValueBytes,
+    partitionCount: partitions.length,
+    hasUser,
+    ...(source && { store: source.store }),
+  };
+}

@@ -1,0 +1,140 @@
+import { CairnError } from '../../../base/errors.js';
+import type { WriterPool } from '../writer-pool.js';
+
+/** A page that writes its frame into memory of the connection. */
+export interface PageFrame {
+  readonly maxBytes: number;
+  /** Returns the offset after the frame. */
+  readonly write: (target: Uint8Array, offset: number) => number;
+}
+
+/** The connection, as a stream sees it. */
+export interface StreamOwner {
+  readonly writers: WriterPool;
+  /** False while too much output waits for the peer. `resume` is called when that ends. */
+  readonly acceptsPages: boolean;
+  /** The stream has ended with its last page, or with this error. */
+  streamEnded(id: number, error: CairnError | null): void;
+  /** Logs an unexpected error and returns the one to answer with. */
+  unexpected(error: unknown, id: number): CairnError;
+}
+
+/**
+ * A request that is answered page by page. It reads one when it has a credit and `acceptsPages` is
+ * true.
+ */
+export abstract class PageStream {
+  readonly id: number;
+  readonly #owner: StreamOwner;
+  #credits: number;
+  #isOpen = false;
+  #running = true;
+  #stopped = false;
+  /** When the wait for credits or for the peer began; 0 while a page is being read. */
+  #waitingSinceMs = 0;
+
+  constructor(id: number, credits: number, owner: StreamOwner) {
+    this.id = id;
+    this.#owner = owner;
+    this.#credits = Math.max(1, credits);
+  }
+
+  /** Sends a page, unless `isStopped` by then. Returns whether it was the last one. */
+  protected abstract sendPage(): Promise<boolean>;
+
+  /** Gives back what `open` took. May be called several times. */
+  protected abstract close(): void;
+
+  /** `open` prepares the first page. */
+  protected begin(open: () => Promise<void>): void {
+    // Called here, so that the stream does not keep `open` with the request.
+    const opening = open();
+    void this.#guarded(async () => {
+      await opening;
+      this.#isOpen = true;
+      await this.#sendPages();
+    });
+  }
+
+  protected get isStopped(): boolean {
+    return this.#stopped;
+  }
+
+  /**
+   * Whether there may be a message besides the page that is being read, which has a credit already.
+   */
+  protected get mayAdd(): boolean {
+    return this.#credits > 1 && this.#owner.acceptsPages && !this.#stopped;
+  }
+
+  /**
+   * The page goes out in several messages, of which each takes a credit. Call it for each but one.
+   */
+  protected takeCredit(): void {
+    this.#credits--;
+  }
+
+  more(credits: number): void {
+    this.#credits = Math.min(this.#credits + credits, Number.MAX_SAFE_INTEGER);
+    this.resume();
+  }
+
+  resume(): void {
+    if (this.#running || this.#stopped || !this.#isOpen || !this.#mayRead()) return;
+    this.#running = true;
+    void this.#guarded(() => this.#sendPages());
+  }
+
+  /** Whether it ends when the client sends nothing more: it waits for credits that can't come. */
+  get endsWithInput(): boolean {
+    return !this.#running && this.#credits <= 0;
+  }
+
+  /** Ends the stream without an answer. */
+  stop(): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    // A page being read finds `isStopped`, and the stream is closed after that.
+    if (!this.#running) this.close();
+  }
+
+  /** True when the stream has waited longer than `timeoutMs`. */
+  isAbandoned(nowMs: number, timeoutMs: number): boolean {
+    if (this.#running || this.#stopped) {
+      this.#waitingSinceMs = 0;
+      return false;
+    }
+    if (this.#waitingSinceMs === 0) this.#waitingSinceMs = nowMs;
+    return nowMs - this.#waitingSinceMs > timeoutMs;
+  }
+
+  #mayRead(): boolean {
+    return this.#credits > 0 && this.#owner.acceptsPages;
+  }
+
+  async #sendPages(): Promise<void> {
+    while (!this.#stopped && this.#mayRead()) {
+      this.#waitingSinceMs = 0;
+      const isLast = await this.sendPage();
+      this.#credits--;
+      if (isLast && !this.#stopped) this.#end(null);
+    }
+  }
+
+  /** Runs `work` and ends the stream when it fails. */
+  async #guarded(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!this.#stopped) this.#end(error instanceof CairnError ? error : this.#owner.unexpected(error, this.id));
+    } finally {
+      this.#running = false;
+      if (this.#stopped) this.close();
+    }
+  }
+
+  #end(error: CairnError | null): void {
+    this.#stopped = true;
+    this.#owner.streamEnded(this.id, error);
+  }
+}

@@ -1,0 +1,101 @@
+import { maxPageFrameBytes, writePageFrame, writePageItem } from '../../../encoding/codec/client-hot-codec.js';
+import type { Request } from '../../../encoding/codec/client-protocol.js';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import type { ItemView, StoredItem } from '../../../encoding/codec/versions.js';
+import { countItems, giveItem } from '../../../database/reads/scan-items.js';
+import type { Scan } from '../../../database/reads/scan.js';
+import { shortBound } from '../../../database/reads/user-keys.js';
+import type { Service } from '../../../database/service/service.js';
+import { invalidRequest } from '../problem.js';
+import type { TcpLimits } from './limits.js';
+import { PageLines } from './page-lines.js';
+import { PageStream, type PageFrame, type StreamOwner } from './page-stream.js';
+import { checkBounds, readOptionsOf, stalenessField } from './requests.js';
+
+export type RangeFields = NonNullable<Request['range']>;
+
+export interface RangeOwner extends StreamOwner {
+  sendPage(id: number, page: PageFrame): void;
+}
+
+/** One range under way. */
+export class RangeStream extends PageStream {
+  readonly #rangeOwner: RangeOwner;
+  readonly #pageItems: number;
+  readonly #pageBytes: number;
+  readonly #countOnly: boolean;
+  /** Null: the range sends items. */
+  readonly #lines: { readonly keysOnly: boolean } | null;
+  /** An item that is too large for a line, and is the next page. */
+  #large: StoredItem | null = null;
+  #scan: Scan | null = null;
+  #remaining: number;
+
+  constructor(id: number, fields: RangeFields, owner: RangeOwner, limits: TcpLimits) {
+    super(id, fields.credits ?? 0, owner);
+    this.#rangeOwner = owner;
+    this.#pageItems = Math.min(fields.pageItems || limits.rangePageItems, limits.rangePageItems);
+    this.#pageBytes = limits.rangePageBytes;
+    this.#countOnly = fields.countOnly ?? false;
+    this.#lines = fields.lines ? { keysOnly: fields.keysOnly ?? false } : null;
+    this.#remaining = fields.limit && !this.#countOnly ? fields.limit : Number.MAX_SAFE_INTEGER;
+  }
+
+  start(service: Service, fields: RangeFields): void {
+    this.begin(async () => {
+      const options = readOptionsOf(fields);
+      checkBounds(fields.delimiter);
+      if (fields.lines && (fields.countOnly || fields.delimiter?.length)) {
+        throw invalidRequest('expected no count_only or delimiter in a range with lines, found one');
+      }
+      this.#scan = await service.openScan({
+        startKey: shortBound(fields.startKey ?? new Uint8Array(0)),
+        endKey: fields.endKey ? shortBound(fields.endKey) : null,
+        reverse: fields.reverse ?? false,
+        keysOnly: this.#countOnly || (fields.keysOnly ?? false),
+        ...(this.#countOnly && { countOnly: true }),
+        ...(fields.delimiter?.length && { groups: { delimiter: fields.delimiter, from: fields.groupFrom ?? 0 } }),
+        ...(fields.lines && !fields.limit && !fields.pageItems && { lines: true }),
+        expectedItems: Math.min(this.#remaining, this.#pageItems),
+        ...options,
+      });
+    });
+  }
+
+  protected override sendPage(): Promise<boolean> {
+    return this.#rangeOwner.writers.use((writer) => this.#sendWith(writer));
+  }
+
+  async #sendWith(writer: ByteWriter): Promise<boolean> {
+    const scan = this.#scan!;
+    const take = (item: ItemView): void => {
+      writePageItem(writer, item);
+      this.#remaining--;
+    };
+    const limit = Math.min(this.#remaining, this.#pageItems);
+    let lines: PageLines | null = null;
+    if (this.#countOnly) for (const item of await countItems(scan)) giveItem(item, take);
+    else if (this.#lines === null) await scan.read(limit, this.#pageBytes, take);
+    else if (this.#large !== null) giveItem(this.#large, take);
+    else {
+      lines = new PageLines(writer, this.#lines.keysOnly);
+      await scan.read(limit, this.#pageBytes, lines.take);
+      this.#remaining -= lines.count;
+    }
+    if (this.isStopped) return false;
+    this.#large = lines?.large ?? null;
+    const { revision } = scan;
+    const stalenessMs = stalenessField(scan.stalenessMs);
+    const done = (scan.done && this.#large === null) || this.#remaining <= 0;
+    const items = lines?.end() ?? writer.view();
+    this.#rangeOwner.sendPage(this.id, {
+      maxBytes: maxPageFrameBytes(items.length),
+      write: (target, offset) => writePageFrame(target, offset, this.id, items, revision, done, stalenessMs),
+    });
+    return done;
+  }
+
+  protected override close(): void {
+    this.#scan?.close();
+  }
+}

@@ -1,0 +1,177 @@
+import { CairnError } from '../../../base/errors.js';
+import { SILENT_LOGGER, type Logger } from '../../../base/logger.js';
+import { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
+import type { Metrics } from '../../observability/metrics.js';
+import { RequestMetrics, UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import type { Listener, Network } from '../../../ports/network.js';
+import type { Source } from '../../../streams/mirror/source.js';
+import type { Service } from '../../../database/service/service.js';
+import { Admission, type AdmissionOptions } from '../admission.js';
+import { BodyBudget } from '../body-budget.js';
+import type { Body } from '../operations/binary-request.js';
+import { operationOf } from '../operations/table.js';
+import { statusOfOutcome } from '../problem.js';
+import { WriterPool } from '../writer-pool.js';
+import { AnswerWriter } from './answer-writer.js';
+import { ClientConnection, type ConnectionHost } from './client-connection.js';
+import type { ClusterMapFields } from './cluster-map-answer.js';
+import { DEFAULT_TCP_LIMITS, type TcpLimits } from './limits.js';
+import type { JsonCheck } from './requests.js';
+import { UnaryRequests } from './unary-requests.js';
+
+export interface TcpServerOptions extends AdmissionOptions {
+  readonly service: Service;
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly host: string;
+  /** 0 picks a free port. */
+  readonly port: number;
+  readonly checkJson: JsonCheck;
+  /** The leaders of all partitions, as this node knows them. Default: an empty map. */
+  readonly clusterMap?: () => ClusterMapFields;
+  readonly metrics: Metrics;
+  readonly limits?: Partial<TcpLimits>;
+  readonly logger?: Logger;
+  /** Without it no mirror can follow. */
+  readonly source?: Source;
+}
+
+/** Time between the notice of a shutdown and the end of idle connections. */
+const DRAIN_NOTICE_MS = 100;
+const DRAIN_POLL_MS = 20;
+
+/** The server of the binary client protocol (proto/README.md). */
+export class TcpServer implements ConnectionHost {
+  readonly service: Service;
+  readonly admission: Admission;
+  readonly limits: TcpLimits;
+  readonly logger: Logger;
+  readonly source: Source | null;
+  readonly requests: UnaryRequests;
+  readonly getSeries: RequestSeries;
+  readonly putSeries: RequestSeries;
+  readonly clock: Clock;
+  readonly clusterMap: () => ClusterMapFields;
+  readonly writer = new AnswerWriter();
+  readonly sparePageBuffers: Uint8Array[] = [];
+  readonly writers = new WriterPool();
+  readonly reader = new HotRequestReader();
+  readonly bodies: BodyBudget;
+  draining = false;
+  unreadBytes = 0;
+  readonly #metrics: RequestMetrics;
+  readonly #checkJson: JsonCheck;
+  readonly #network: Network;
+  readonly #connections = new Set<ClientConnection>();
+  #awake: ClientConnection[] = [];
+  #listener: Listener | null = null;
+  #sweepTimer: Timer | null = null;
+  #onEmpty: (() => void) | null = null;
+
+  private constructor(options: TcpServerOptions) {
+    this.service = options.service;
+    this.admission = new Admission(options);
+    this.limits = { ...DEFAULT_TCP_LIMITS, ...options.limits };
+    this.bodies = new BodyBudget(this.limits.maxBodiesBytes);
+    this.logger = options.logger ?? SILENT_LOGGER;
+    this.clusterMap = options.clusterMap ?? (() => ({}));
+    this.#checkJson = options.checkJson;
+    this.source = options.source ?? null;
+    this.requests = this.requestsOf(this.service, '');
+    this.#network = options.network;
+    this.clock = options.clock;
+    this.#metrics = new RequestMetrics(options.metrics, 'tcp', statusOfOutcome);
+    this.getSeries = this.seriesOf('get');
+    this.putSeries = this.seriesOf('put');
+  }
+
+  /** Rejects with a NetworkError when the port is taken. */
+  static async listen(options: TcpServerOptions): Promise<TcpServer> {
+    const server = new TcpServer(options);
+    server.#listener = await server.#network.listen(options.host, options.port, (stream) => {
+      const connection = new ClientConnection(stream, server, server.clock.monotonicMs());
+      server.#connections.add(connection);
+      if (server.#connections.size > server.limits.maxConnections) {
+        const problem = `expected at most ${server.limits.maxConnections} connections, found one more`;
+        connection.refuse(new CairnError('overloaded', problem));
+      }
+    });
+    server.#sweepLater();
+    return server;
+  }
+
+  requestsOf(service: Service, user: string): UnaryRequests {
+    return new UnaryRequests({ service, user, limits: this.limits, checkJson: this.#checkJson });
+  }
+
+  seriesOf(body: Body | undefined): RequestSeries {
+    if (body === undefined) return this.#metrics.series(UNKNOWN_KIND);
+    const operation = operationOf(body);
+    return this.#metrics.series(operation, operation.request.label);
+  }
+
+  get port(): number {
+    return this.#listener!.port;
+  }
+
+  get connectionCount(): number {
+    return this.#connections.size;
+  }
+
+  wake(connection: ClientConnection): void {
+    this.#awake.push(connection);
+    if (this.#awake.length === 1) this.clock.defer(() => this.#finishTurn());
+  }
+
+  #finishTurn(): void {
+    const awake = this.#awake;
+    this.#awake = [];
+    for (const connection of awake) connection.finishTurn();
+  }
+
+  closed(connection: ClientConnection): void {
+    this.#connections.delete(connection);
+    if (this.#connections.size === 0) this.#onEmpty?.();
+  }
+
+  #sweepLater(): void {
+    this.#sweepTimer = this.clock.setTimer(this.limits.sweepMs, () => {
+      const nowMs = this.clock.monotonicMs();
+      for (const connection of this.#connections) connection.sweep(nowMs);
+      this.#sweepLater();
+    });
+  }
+
+  /**
+   * Refuses new connections and requests, answers those under way, then closes. Cuts connections
+   * that are not done after `timeoutMs`.
+   */
+  async close(timeoutMs: number): Promise<void> {
+    this.draining = true;
+    const deadlineMs = this.clock.monotonicMs() + timeoutMs;
+    const listening = this.#listener!.close();
+    for (const connection of this.#connections) connection.startDrain();
+    await this.#emptyWithin(Math.min(DRAIN_NOTICE_MS, timeoutMs));
+    while (this.#connections.size > 0 && this.clock.monotonicMs() < deadlineMs) {
+      for (const connection of this.#connections) connection.endDrain();
+      await this.#emptyWithin(DRAIN_POLL_MS);
+    }
+    for (const connection of this.#connections) connection.destroy();
+    this.#sweepTimer?.cancel();
+    await listening;
+  }
+
+  /** Resolves when the last connection has closed, or after `delayMs`. */
+  async #emptyWithin(delayMs: number): Promise<void> {
+    if (this.#connections.size === 0 || delayMs <= 0) return;
+    await new Promise<void>((resolve) => {
+      const timer = this.clock.setTimer(delayMs, resolve);
+      this.#onEmpty = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+    this.#onEmpty = null;
+  }
+}

@@ -1,0 +1,158 @@
+import type { KeyCalls } from '../../../database/access/guarded-service.js';
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import type { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
+import type { Request, ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import { answerFields } from '../../../database/commands/command-codec.js';
+import { primaryPartitionOf } from '../../../database/commands/command-table.js';
+import type { Answer, Outcome } from '../../../database/commands/command.js';
+import { hashKey } from '../../../database/commands/key.js';
+import { plainPut } from '../../../database/commands/put.js';
+import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
+import type { Caller, ReadOptions } from '../../../database/reads/scan.js';
+import type { TcpLimits } from './limits.js';
+import {
+  clientName,
+  idempotent,
+  slotProblem,
+  stalenessField,
+  versionFields,
+  type CheckedCommand,
+  type CommandChecks,
+  type JsonCheck,
+} from './requests.js';
+
+/** Gets the answers: a client's connection, or the envelope of forwarded requests. */
+export interface AnswerSink extends Caller {
+  readonly requests: UnaryRequests;
+  /** Reads one key. A connection answers from memory if it can. */
+  get(id: number, key: Uint8Array, options: ReadOptions): void;
+  /** Called before the service gets a request. `partition` is -1 without a key and with several. */
+  began(kind: CallKind, partition: number): void;
+  ended(kind: CallKind): void;
+  answer(response: ResponseFields): void;
+  answerPut(id: number, revision: number): void;
+  answerError(id: number, error: CairnError): void;
+  /** Logs an unexpected error and returns the one to answer with. */
+  unexpected(error: unknown, id: number): CairnError;
+}
+
+/** Reads have a limit of their own, because each may hold a whole value. */
+export type CallKind = 'write' | 'read';
+
+export interface UnaryRequestsOptions {
+  readonly service: KeyCalls;
+  /**
+   * The user who sends the requests; '' without authentication. Idempotency keys belong to their
+   * user.
+   */
+  readonly user?: string;
+  readonly limits: Pick<TcpLimits, 'maxValueBytes' | 'maxBatchKeys'>;
+  readonly checkJson: JsonCheck;
+}
+
+/** Executes requests that have one answer: checks them, calls the service and answers. */
+export class UnaryRequests {
+  readonly service: KeyCalls;
+  readonly checks: CommandChecks;
+  readonly #user: string;
+
+  constructor({ service, user = '', limits, checkJson }: UnaryRequestsOptions) {
+    this.service = service;
+    this.#user = user;
+    this.checks = { partitionCount: service.partitionCount, limits, checkJson };
+  }
+
+  /** Executes the put that the reader has just found in `bytes`. */
+  plainPut(sink: AnswerSink, bytes: Uint8Array, reader: HotRequestReader): void {
+    const { id, keyStart, keyLength, valueStart, valueLength } = reader;
+    const problem =
+      keyLengthProblem(keyLength) ??
+      valueProblem(valueLength, this.checks.limits.maxValueBytes) ??
+      this.checks.checkJson(bytes, valueStart, valueLength) ??
+      (reader.clientStart < 0 ? null : slotProblem(reader.slot));
+    if (problem !== null) {
+      sink.answerError(id, problem);
+      return;
+    }
+    const { clientStart, slot, sequence, repeated } = reader;
+    const client = clientStart < 0 ? '' : clientName(bytes, clientStart);
+    const retry = clientStart < 0 ? null : ({ by: 'session', client, slot, sequence, isRepeated: repeated } as const);
+    const value = bytes.subarray(valueStart, valueStart + valueLength);
+    const key = hashKey(bytes.subarray(keyStart, keyStart + keyLength), this.checks.partitionCount);
+    sink.began('write', key.partition);
+    this.service.write(plainPut(key, value, retry), (outcome) => {
+      sink.ended('write');
+      if (outcome instanceof CairnError) sink.answerError(id, outcome);
+      else sink.answerPut(id, outcome.revision);
+    });
+  }
+
+  write(sink: AnswerSink, request: Request, { command: plain, refused, returnsValues }: CheckedCommand): void {
+    const command = idempotent(plain, request, this.#user);
+    // The callback keeps neither the request nor the command, so their bytes can be freed.
+    const { id } = request;
+    const { kind } = command;
+    const call = returnsValues === true ? 'read' : 'write';
+    sink.began(call, kind === 'batch' ? -1 : primaryPartitionOf(command));
+    this.service.write(command, (outcome) => {
+      sink.ended(call);
+      if (outcome instanceof CairnError) sink.answerError(id, outcome);
+      else sink.answer(answerFields(kind, withRefused(outcome, refused), id));
+    });
+  }
+
+  /** Executes a get that may wait. Copies the key. */
+  get(sink: AnswerSink, id: number, bytes: Uint8Array, options: ReadOptions): void {
+    const problem = keyLengthProblem(bytes.length);
+    if (problem !== null) {
+      sink.answerError(id, problem);
+      return;
+    }
+    const key = hashKey(copyBytes(bytes), this.checks.partitionCount);
+    if (options.consistency !== 'stale') {
+      const read = this.service.get(key, { caller: sink, ...options });
+      return answerRead(sink, id, key.partition, read, (version) => ({ id, get: versionFields(version) }));
+    }
+    let stalenessMs = 0;
+    const read = this.service.get(key, {
+      caller: sink,
+      onStaleness: (ms) => (stalenessMs = stalenessField(ms)),
+      ...options,
+    });
+    answerRead(sink, id, key.partition, read, (version) => ({ id, get: { stalenessMs, ...versionFields(version) } }));
+  }
+}
+
+/** Answers when a read settles. `partition` is -1 if it has several keys. */
+export function answerRead<T>(
+  sink: AnswerSink,
+  id: number,
+  partition: number,
+  read: Promise<T>,
+  responseOf: (result: T) => ResponseFields,
+): void {
+  sink.began('read', partition);
+  void read.then(
+    (result) => {
+      sink.ended('read');
+      sink.answer(responseOf(result));
+    },
+    (error: unknown) => {
+      sink.ended('read');
+      sink.answerError(id, error instanceof CairnError ? error : sink.unexpected(error, id));
+    },
+  );
+}
+
+function withRefused(answer: Answer, refused: CheckedCommand['refused']): Answer {
+  if (refused === undefined || refused.size === 0) return answer;
+  const results: Outcome[] = [...answer.results!];
+  for (const [position, error] of refused) results.splice(position, 0, error);
+  return { ...answer, results };
+}
+
+export function answerTooLarge(maxFrameBytes: number): CairnError {
+  const problem = `expected an answer of at most ${maxFrameBytes} bytes, found a larger one: ask for fewer keys at a time`;
+  return new CairnError('too_large', problem, { extra: { maxFrameBytes } });
+}

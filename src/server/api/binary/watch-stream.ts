@@ -1,0 +1,190 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { wire, type Request, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import type { ItemView } from '../../../encoding/codec/versions.js';
+import { RecordView } from '../../../database/reads/record-view.js';
+import type { Service } from '../../../database/service/service.js';
+import type { Change, ChangeKind } from '../../../database/watch/change.js';
+import type { Watch } from '../../../database/watch/watch.js';
+import { invalidRequest } from '../problem.js';
+import { PageStream, type StreamOwner } from './page-stream.js';
+import { checkBounds } from './requests.js';
+
+export type WatchFields = NonNullable<Request['watch']>;
+type Part = NonNullable<ResponseFields['watch']>;
+type EventFields = NonNullable<Part['events']>[number];
+
+const MAX_RANGES = 100;
+const NO_BYTES = new Uint8Array(0);
+/** One revision can have more than a frame may hold. */
+const PART_BYTES = 1 << 20;
+const STATE_ITEMS = 1000;
+const STATE_BYTES = 128 << 10;
+
+const KINDS: Readonly<Record<ChangeKind, number>> = {
+  put: wire.WatchKind.PUT,
+  delete: wire.WatchKind.DELETE,
+  expire: wire.WatchKind.EXPIRE,
+  leave: wire.WatchKind.LEAVE,
+};
+
+export interface WatchOwner extends StreamOwner {
+  /** The node shuts down, so clients should go to another one. */
+  readonly isDraining: boolean;
+  /** The watch has begun. It may go on for days, so it counts as answered. */
+  watchBegan(id: number): void;
+  sendPart(id: number, part: Part): void;
+  /**
+   * Everything up to this revision was delivered. The watches of a connection share one write for
+   * this.
+   */
+  sendProgress(id: number, revision: number): void;
+}
+
+/** One watch under way. */
+export class WatchStream extends PageStream {
+  readonly #watchOwner: WatchOwner;
+  readonly #keysOnly: boolean;
+  #watch: Watch | null = null;
+  /** False until the client has all of the state. */
+  #isLive: boolean;
+  /** The token of the timeline that the client has. */
+  #timeline = '';
+
+  constructor(id: number, fields: WatchFields, owner: WatchOwner) {
+    super(id, fields.credits ?? 0, owner);
+    this.#watchOwner = owner;
+    this.#keysOnly = fields.keysOnly ?? false;
+    this.#isLive = fields.state !== true;
+  }
+
+  start(service: Service, fields: WatchFields): void {
+    const { ranges: given, since, previous, filter, stateFrom, timeline, lastChange } = fields;
+    this.begin(async () => {
+      const count = given?.length ?? 0;
+      if (count === 0 || count > MAX_RANGES) {
+        throw invalidRequest(`expected 1 to ${MAX_RANGES} ranges to watch, found ${count}`);
+      }
+      const ranges = given!.map(({ startKey, endKey }) => {
+        checkBounds(startKey, endKey);
+        // Views would keep the whole request.
+        return { startKey: copyBytes(startKey ?? NO_BYTES), endKey: endKey ? copyBytes(endKey) : null };
+      });
+      checkBounds(stateFrom);
+      this.#watch = await service.openWatch({
+        ranges,
+        since: since ?? 0,
+        ...(timeline && { resumed: { timeline, lastChange: lastChange ?? 0 } }),
+        withState: !this.#isLive,
+        withPrevious: previous ?? false,
+        ...(stateFrom?.length && { stateFrom: copyBytes(stateFrom) }),
+        ...(typeof filter === 'string' && { filter }),
+      });
+      this.#watch.onProgress = (revision) => this.#tellProgress(revision);
+      this.#watchOwner.watchBegan(this.id);
+    });
+  }
+
+  /** A watch waits for its next page most of the time. This ends the wait. */
+  override stop(): void {
+    super.stop();
+    this.close();
+  }
+
+  protected override async sendPage(): Promise<boolean> {
+    const watch = this.#watch!;
+    if (!this.#isLive) return this.#sendState(watch);
+    const before = watch.deliveredRevision;
+    const event = await watch.next();
+    if (event === null || this.isStopped) return false;
+    if (this.#watchOwner.isDraining) throw shuttingDown();
+    if (event.kind === 'stalled') this.#sendPart({ revision: before, stalled: [...event.partitions] });
+    else if (event.kind === 'progress') this.#sendProgress(event.revision);
+    else this.#sendChanges(event.changes, watch.deliveredRevision);
+    return false;
+  }
+
+  /** A part without events shows that the node is alive while a filter finds nothing. */
+  async #sendState({ state, from }: Watch): Promise<boolean> {
+    const events: EventFields[] = [];
+    await state?.read(STATE_ITEMS, STATE_BYTES, (item) => events.push(stateFields(item, this.#keysOnly)));
+    if (this.isStopped) return false;
+    if (this.#watchOwner.isDraining) throw shuttingDown();
+    this.#isLive = state?.done ?? true;
+    this.#sendPart({ events, revision: from, live: this.#isLive });
+    return false;
+  }
+
+  #tellProgress(revision: number): boolean {
+    if (!this.mayAdd || this.#watchOwner.isDraining) return false;
+    this.takeCredit();
+    this.#sendProgress(revision);
+    return true;
+  }
+
+  #sendChanges(changes: readonly Change[], deliveredRevision: number): void {
+    let events: EventFields[] = [];
+    let bytes = 0;
+    for (const [i, change] of changes.entries()) {
+      if (bytes >= PART_BYTES) {
+        // A client that loses the connection now goes on behind the last revision that it has
+        // whole.
+        const last = changes[i - 1]!.revision;
+        this.#sendPart({ events, revision: change.revision > last ? last : last - 1 });
+        this.takeCredit();
+        events = [];
+        bytes = 0;
+      }
+      events.push(eventFields(change, this.#keysOnly));
+      bytes += change.keyLength + change.recordLength + (change.previous?.value.length ?? 0);
+    }
+    this.#sendPart({ events, revision: deliveredRevision });
+  }
+
+  #sendProgress(revision: number): void {
+    if (this.#changedTimeline() === null) this.#watchOwner.sendProgress(this.id, revision);
+    else this.#sendPart({ revision });
+  }
+
+  #sendPart(part: Part): void {
+    const timeline = this.#changedTimeline();
+    if (timeline === null) return this.#watchOwner.sendPart(this.id, part);
+    this.#timeline = timeline;
+    this.#watchOwner.sendPart(this.id, { ...part, timeline, lastChange: this.#watch!.lastChangeBefore });
+  }
+
+  #changedTimeline(): string | null {
+    const timeline = this.#watch!.timeline?.() ?? '';
+    return timeline === this.#timeline ? null : timeline;
+  }
+
+  protected override close(): void {
+    this.#watch?.close();
+  }
+}
+
+function shuttingDown(): CairnError {
+  return new CairnError('shutting_down', 'the node is shutting down; watch at another one');
+}
+
+function stateFields(item: ItemView, keysOnly: boolean): EventFields {
+  const { key, keyStart, keyLength, bytes, start, length, revision, expiresAtMs, contentType } = item;
+  const event = { kind: wire.WatchKind.STATE, key: copyBytes(key, keyStart, keyLength), revision, expiresAtMs };
+  return keysOnly ? event : { ...event, value: copyBytes(bytes, start, length), contentType };
+}
+
+const view = new RecordView();
+
+function eventFields(change: Change, keysOnly: boolean): EventFields {
+  const { kind, revision, bytes, keyStart, keyLength, recordStart, recordLength, previous } = change;
+  const event: EventFields = { kind: KINDS[kind], revision, key: copyBytes(bytes, keyStart, keyLength) };
+  if (previous !== undefined) event.previous = previous ?? {};
+  if (kind !== 'put') return event;
+  view.set(bytes, recordStart, recordLength, revision);
+  const { start, length, expiresAtMs, contentType } = view;
+  return {
+    ...event,
+    expiresAtMs,
+    ...(!keysOnly && { value: view.bytes.subarray(start, start + length), contentType }),
+  };
+}

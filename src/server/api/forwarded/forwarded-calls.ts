@@ -1,0 +1,214 @@
+// A client may call any node, but only the leader of a partition can write to it. So a node
+// forwards the request as a message of the binary protocol, and this file executes it with the
+// handlers that clients use. A call is forwarded once: a node that does not lead answers
+// `not_leader`, and the first node tries again. So calls cannot circle, and one node knows whether
+// a write may have taken effect.
+
+import type { Authenticator } from '../../../database/access/authenticator.js';
+import { GuardedCalls } from '../../../database/access/guarded-service.js';
+import { AssertionFailure } from '../../../base/assert.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { principalOf, userField, type Principal } from '../../../base/principal.js';
+import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
+import {
+  HotRequestReader,
+  MAX_PUT_ANSWER_FRAME_BYTES,
+  writePutAnswerFrame,
+} from '../../../encoding/codec/client-hot-codec.js';
+import {
+  decodeRequest,
+  encodeResponseFrame,
+  errorToWire,
+  type Request,
+  type ResponseFields,
+} from '../../../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { ReadOptions } from '../../../database/reads/scan.js';
+import type { LocalService } from '../../../database/service/service.js';
+import { admitForwarded } from '../admission.js';
+import { DEFAULT_TCP_LIMITS } from '../binary/limits.js';
+import type { CommandChecks } from '../binary/requests.js';
+import { UnaryRequests, type AnswerSink } from '../binary/unary-requests.js';
+import type { BinaryRequest, Body } from '../operations/binary-request.js';
+import { operationOf } from '../operations/table.js';
+import { NeverForwards } from './never-forwards.js';
+
+export interface ForwardedCallsOptions {
+  readonly local: LocalService;
+  readonly map: PartitionMap;
+  /** Default: rights are not checked. */
+  readonly access?: Authenticator;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly requestTimeoutMs: number;
+  /** A write was taken that came in through another node. */
+  readonly onWrite?: (partition: number, nodeId: string) => void;
+  readonly maxCalls?: number;
+  readonly maxBytes?: number;
+  readonly limits?: Partial<CommandChecks['limits']>;
+}
+
+/** Calls that are being executed, and their bytes, of all nodes together. */
+const DEFAULT_MAX_CALLS = 16_384;
+const MAX_SENDERS = 10_000;
+const DEFAULT_MAX_BYTES = 64 << 20;
+/** Values were checked where they came in, and frames between nodes have checksums. */
+const checkedBefore = (): null => null;
+
+export class ForwardedCalls {
+  readonly #requestsFrom: (nodeId: string, user: Principal, isChecked: boolean) => UnaryRequests;
+  readonly #access: Authenticator | undefined;
+  /** The key is the sending node, the user, and whether the rights are checked here too. */
+  readonly #requests = new Map<string, UnaryRequests>();
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #reader = new HotRequestReader();
+  readonly #maxCalls: number;
+  readonly #maxBytes: number;
+  #calls = 0;
+  #bytes = 0;
+
+  constructor({
+    local,
+    map,
+    access,
+    clock,
+    logger,
+    requestTimeoutMs,
+    onWrite,
+    limits,
+    ...bounds
+  }: ForwardedCallsOptions) {
+    this.#maxCalls = bounds.maxCalls ?? DEFAULT_MAX_CALLS;
+    this.#maxBytes = bounds.maxBytes ?? DEFAULT_MAX_BYTES;
+    this.#access = access;
+    this.#requestsFrom = (nodeId, user, isChecked) => {
+      const service = new NeverForwards({
+        local,
+        map,
+        clock,
+        requestTimeoutMs,
+        onWrite: (partition) => onWrite?.(partition, nodeId),
+      });
+      return new UnaryRequests({
+        service: access !== undefined && isChecked ? new GuardedCalls(service, access.ofUser(user)) : service,
+        user: userField(user)!,
+        limits: { ...DEFAULT_TCP_LIMITS, ...limits },
+        checkJson: checkedBefore,
+      });
+    };
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /**
+   * Takes the bytes of a Request and resolves with those of its Response. What it rejects had no
+   * effect.
+   */
+  handle(body: Uint8Array, from: string, timeoutMs: number): Promise<Uint8Array> {
+    return new Promise((resolve) => this.#begin(body, from, timeoutMs, resolve));
+  }
+
+  #begin(body: Uint8Array, from: string, timeoutMs: number, answer: (response: Uint8Array) => void): void {
+    const { length } = body;
+    const isFull = this.#calls >= this.#maxCalls || this.#bytes + length > this.#maxBytes;
+    if (isFull && this.#calls > 0) {
+      const found = `${this.#calls} calls with ${this.#bytes} bytes`;
+      throw new CairnError('overloaded', `the leader is executing ${found} of other nodes; retry`);
+    }
+    const isPlainPut = this.#reader.read(body, 0, length) === 'put';
+    const request = isPlainPut ? null : decodeRequest(body, 0, length);
+    const handler = request && forwardedHandler(request);
+    const requests = this.#of(from, principalOf(request?.user ?? '', request?.roles));
+    this.#calls++;
+    this.#bytes += length;
+    const call = new ForwardedCall(requests, this.#clock, timeoutMs, this.#logger, (response) => {
+      this.#calls--;
+      this.#bytes -= length;
+      answer(response);
+    });
+    if (request === null) return requests.plainPut(call, body, this.#reader);
+    try {
+      handler!.handle(call, request, request[request.body!]!);
+    } catch (error) {
+      call.answerError(request.id, errorOrThrow(error));
+    }
+  }
+
+  #of(nodeId: string, user: Principal): UnaryRequests {
+    const isChecked = admitForwarded(this.#access, user);
+    const name = user === '' ? nodeId : `${nodeId} ${isChecked} ${user}`;
+    let requests = this.#requests.get(name);
+    if (requests === undefined) {
+      if (this.#requests.size >= MAX_SENDERS) this.#requests.clear();
+      this.#requests.set(name, (requests = this.#requestsFrom(nodeId, user, isChecked)));
+    }
+    return requests;
+  }
+}
+
+function forwardedHandler({ body }: Request): BinaryRequest<Body> & { isForwarded: true } {
+  const handler = body && operationOf(body).request;
+  if (handler?.isForwarded === true) return handler;
+  // A node of a later version may forward a kind that this one does not know.
+  throw new CairnError('not_implemented', `expected a write or a read of one key, found ${body ?? 'an unknown kind'}`);
+}
+
+/** One call of another node, until its answer. */
+class ForwardedCall implements AnswerSink {
+  readonly requests: UnaryRequests;
+  readonly #clock: Clock;
+  readonly #deadlineMs: number;
+  readonly #logger: Logger;
+  readonly #resolve: (response: Uint8Array) => void;
+
+  constructor(
+    requests: UnaryRequests,
+    clock: Clock,
+    timeoutMs: number,
+    logger: Logger,
+    resolve: (response: Uint8Array) => void,
+  ) {
+    this.requests = requests;
+    this.#clock = clock;
+    this.#deadlineMs = clock.monotonicMs() + timeoutMs;
+    this.#logger = logger;
+    this.#resolve = resolve;
+  }
+
+  /** The other node waits for the answer. */
+  get isOpen(): boolean {
+    return this.#clock.monotonicMs() < this.#deadlineMs;
+  }
+
+  get(id: number, key: Uint8Array, options: ReadOptions): void {
+    this.requests.get(this, id, key, options);
+  }
+
+  // The connections between nodes count what is under way.
+  began(): void {}
+  ended(): void {}
+
+  answerPut(id: number, revision: number): void {
+    const frame = new Uint8Array(MAX_PUT_ANSWER_FRAME_BYTES);
+    this.#resolve(frame.subarray(FRAME_HEADER_BYTES, writePutAnswerFrame(frame, 0, id, revision)));
+  }
+
+  answer(response: ResponseFields): void {
+    this.#resolve(encodeResponseFrame(response).subarray(FRAME_HEADER_BYTES));
+  }
+
+  answerError(id: number, error: CairnError): void {
+    this.answer({ id, error: errorToWire(error) });
+  }
+
+  unexpected(error: unknown): CairnError {
+    // A broken invariant is not answered: it becomes an unhandled rejection, which ends the
+    // process.
+    if (error instanceof AssertionFailure) throw error;
+    this.#logger.error({ err: error }, 'a forwarded request failed unexpectedly');
+    return new CairnError('internal', 'the request failed; the log of the leader says why', { cause: error });
+  }
+}

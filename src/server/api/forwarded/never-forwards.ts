@@ -1,0 +1,118 @@
+import { CairnError } from '../../../base/errors.js';
+import type { Clock } from '../../../ports/clock.js';
+import { writeParts, type Batch } from '../../../database/commands/batch.js';
+import { unknownOutcome } from '../../../database/service/routing/routed-call.js';
+import type { Command, Done, Outcome } from '../../../database/commands/command.js';
+import { primaryPartitionOf } from '../../../database/commands/command-table.js';
+import type { Key } from '../../../database/commands/key.js';
+import type { StoredVersion } from '../../../encoding/codec/versions.js';
+import type { LocalService } from '../../../database/service/service.js';
+import type { MultiGetResult, ReadOptions, VersionsOptions, VersionsPage } from '../../../database/reads/scan.js';
+import type { KeyCalls } from '../../../database/access/guarded-service.js';
+import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
+
+export interface NeverForwardsOptions {
+  readonly local: LocalService;
+  readonly map: PartitionMap;
+  readonly clock: Pick<Clock, 'setTimer'>;
+  /** How long nodes wait for the answer to a call. */
+  readonly requestTimeoutMs: number;
+  /** Called for each write; for a batch once for each partition. */
+  readonly onWrite: (partition: number) => void;
+}
+
+/**
+ * A batch of several partitions is answered after this share of its time at the latest. Otherwise
+ * one partition without a quorum would hide the results of the others. Writes stop waiting for
+ * locks before that.
+ */
+const TIMEOUT_SHARE = 0.9;
+
+/**
+ * The local service for forwarded requests. It refuses a partition that this node can't serve, and
+ * never forwards a request again.
+ */
+export class NeverForwards implements KeyCalls {
+  readonly #options: NeverForwardsOptions;
+  readonly #local: LocalService;
+  readonly #map: PartitionMap;
+
+  constructor(options: NeverForwardsOptions) {
+    this.#options = options;
+    this.#local = options.local;
+    this.#map = options.map;
+  }
+
+  get partitionCount(): number {
+    return this.#local.partitionCount;
+  }
+
+  write(command: Command, done: Done): void {
+    const partition = primaryPartitionOf(command);
+    if (partition === -1 && command.kind === 'batch' && command.operations.length > 0) this.#writeParts(command, done);
+    else this.#write(partition, command, done);
+  }
+
+  #write(partition: number, command: Command, done: Done): void {
+    const refusal = this.#take(partition, command, done);
+    if (refusal !== null) queueMicrotask(() => done(refusal));
+  }
+
+  #writeParts(batch: Batch, done: Done): void {
+    const { clock, requestTimeoutMs } = this.#options;
+    const unanswered = new Map<number, Done>();
+    const waitMs = Math.round(requestTimeoutMs * TIMEOUT_SHARE);
+    const answer = (partition: number, outcome: Outcome): void => {
+      const partDone = unanswered.get(partition);
+      unanswered.delete(partition);
+      partDone?.(outcome);
+    };
+    const timer = clock.setTimer(waitMs, () => {
+      for (const partition of unanswered.keys()) {
+        answer(partition, unknownOutcome(`partition ${partition} gave no answer within ${waitMs} ms`));
+      }
+    });
+    const write = (partition: number, part: Command, partDone: Done): void => {
+      unanswered.set(partition, partDone);
+      this.#write(partition, part, (outcome) => answer(partition, outcome));
+    };
+    writeParts(batch, { write }, (outcome) => {
+      timer.cancel();
+      done(outcome);
+    });
+  }
+
+  #take(partition: number, command: Command, done: Done): CairnError | null {
+    if (partition === -1) {
+      return new CairnError('protocol_error', 'expected keys of one partition, found none or several');
+    }
+    const leader = this.#map.leaderOf(partition);
+    if (leader?.isLocal !== true) return notLeader(partition, leader?.nodeId);
+    this.#options.onWrite(partition);
+    return this.#local.write(partition, command, done);
+  }
+
+  async get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    this.#mustHave(key);
+    return this.#local.get(key, options);
+  }
+
+  async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+    this.#mustHave(key);
+    return this.#local.versions(key, options);
+  }
+
+  #mustHave({ partition }: Key): void {
+    if (!this.#map.hasReplica(partition)) throw notLeader(partition, this.#map.leaderOf(partition)?.nodeId);
+  }
+
+  async multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
+    return this.#local.multiGet(keys, options);
+  }
+}
+
+function notLeader(partition: number, leader: string | undefined): CairnError {
+  const hint = leader === undefined ? 'no leader is known here' : `${leader} does`;
+  const extra = leader === undefined ? { partition } : { partition, leader };
+  return new CairnError('not_leader', `this node does not lead partition ${partition}; ${hint}`, { extra });
+}

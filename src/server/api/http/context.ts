@@ -1,0 +1,134 @@
+import type { Identity } from '../../../database/access/identity.js';
+import type { Logger } from '../../../base/logger.js';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { JsonScanner } from '../../../encoding/codec/json-scan.js';
+import type { Metrics } from '../../observability/metrics.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Random } from '../../../ports/random.js';
+import type { Service } from '../../../database/service/service.js';
+import { Admission, type AdmissionOptions } from '../admission.js';
+import { BodyBudget } from '../body-budget.js';
+import { WriterPool } from '../writer-pool.js';
+import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
+import { KeyDecoder } from './request/key.js';
+import { Mistakes } from './request/mistakes.js';
+import { RequestHeaders } from './request/request-headers.js';
+import { RequestIds } from './request/request-id.js';
+import { RevisionHead } from './response/revision-head.js';
+import { ShortViews } from './response/short-views.js';
+
+export interface HttpLimits {
+  readonly maxValueBytes: number;
+  /** The largest body of a batch request, and of its answer. */
+  readonly maxBodyBytes: number;
+  /**
+   * The limit for all bodies that are being received, and for all answers that wait for slow
+   * clients.
+   */
+  readonly maxBodiesBytes: number;
+}
+
+/**
+ * The defaults of the limits are 1 MiB for a value, 16 MiB for a body and 256 MiB for all bodies.
+ */
+export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOptions, Partial<HttpLimits> {
+  readonly service: Service;
+  /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
+  readonly storeBegin?: () => number;
+  readonly metrics: Metrics;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
+  readonly random: Pick<Random, 'uint32'>;
+  readonly logger: Logger;
+}
+
+const SCRATCH_BYTES = 64 << 10;
+
+/**
+ * What all requests of one server share. `key`, `headers`, `scanner` and `writer` are scratch
+ * objects that are valid only during the current call stack.
+ */
+export class HttpContext {
+  readonly nodeId: string;
+  readonly partitionCount: number;
+  readonly storeBegin: () => number;
+  readonly admission: Admission;
+  readonly metrics: Metrics;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
+  readonly logger: Logger;
+  readonly mistakes: Mistakes;
+  readonly requestIds: RequestIds;
+  readonly limits: HttpLimits;
+  readonly guard: BrowserGuard;
+  readonly bodies: BodyBudget;
+  readonly key = new KeyDecoder();
+  readonly headers = new RequestHeaders();
+  readonly scanner = new JsonScanner();
+  readonly writer = new ByteWriter(SCRATCH_BYTES, SCRATCH_BYTES);
+  readonly written = new ShortViews(this.writer);
+  readonly revisionHead: RevisionHead;
+  /** Answers that outlive the current call stack borrow their writer here. */
+  readonly writers = new WriterPool();
+  /** True once the node shuts down: each answer then closes its connection. */
+  draining = false;
+  /** The bytes of answers that wait for slow clients. */
+  unreadBytes = 0;
+  #inFlight = 0;
+  #idleCallbacks: (() => void)[] = [];
+  readonly #jsonHeads: string[] = [];
+  readonly #service: Service;
+
+  constructor(options: HttpContextOptions) {
+    this.#service = options.service;
+    this.nodeId = options.service.nodeId;
+    this.partitionCount = options.service.partitionCount;
+    this.storeBegin = options.storeBegin ?? (() => 0);
+    this.admission = new Admission(options);
+    this.metrics = options.metrics;
+    this.clock = options.clock;
+    this.logger = options.logger;
+    this.mistakes = new Mistakes(options.logger);
+    this.requestIds = new RequestIds(options.random);
+    this.revisionHead = new RevisionHead(this);
+    const { maxValueBytes = 1 << 20, maxBodyBytes = 16 << 20, maxBodiesBytes = 256 << 20 } = options;
+    this.limits = { maxValueBytes, maxBodyBytes, maxBodiesBytes };
+    this.bodies = new BodyBudget(maxBodiesBytes);
+    this.guard = new BrowserGuard(options);
+  }
+
+  /** Returns the service with the rights of the user. Handlers get no other one. */
+  serviceFor(identity: Identity | null): Service {
+    return identity === null ? this.#service : identity.over(this.#service);
+  }
+
+  /**
+   * The headers of a JSON answer up to the revision. The caller appends the revision and a double
+   * quote. All are one header value with line breaks: one call of uWebSockets instead of four.
+   * `partition` is -1 without one.
+   */
+  jsonHead(partition: number): string {
+    return (this.#jsonHeads[partition + 1] ??= `application/json${this.dataHeaders(partition)}\r\nETag: "`);
+  }
+
+  /** The headers that name the node and the partition. `partition` -1: no partition. */
+  dataHeaders(partition: number): string {
+    const node = `\r\nX-Cairn-Node: ${this.nodeId}`;
+    return partition === -1 ? node : `${node}\r\nX-Cairn-Partition: ${partition}`;
+  }
+
+  /** Counts a request that is answered later. `end` must follow. */
+  begin(): void {
+    this.#inFlight++;
+  }
+
+  end(): void {
+    if (--this.#inFlight > 0) return;
+    const callbacks = this.#idleCallbacks;
+    this.#idleCallbacks = [];
+    for (const callback of callbacks) callback();
+  }
+
+  /** Resolves when no request waits for its answer. */
+  idle(): Promise<void> {
+    return this.#inFlight === 0 ? Promise.resolve() : new Promise((resolve) => this.#idleCallbacks.push(resolve));
+  }
+}

@@ -1,0 +1,191 @@
+// In uWebSockets.js a request is valid only while its handler runs, and a response must not be
+// touched after its client has gone. An `Exchange` carries a request across that gap: it copies
+// what the answer needs, notices the abort, and counts the request as in flight, so that a graceful
+// shutdown waits for it.
+
+import type { Identity } from '../../../database/access/identity.js';
+import type { Allowance } from '../../../database/access/rate-limits.js';
+import { CairnError } from '../../../base/errors.js';
+import type { Revision } from '../../../base/times.js';
+import type { Command, Done } from '../../../database/commands/command.js';
+import type { RequestSeries } from '../../observability/request-metrics.js';
+import type { HttpResponse } from '../../../ports/http.js';
+import type { Service } from '../../../database/service/service.js';
+import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
+import type { AuditedCall, Right } from '../admission.js';
+import type { HttpContext } from './context.js';
+import type { RequestId } from './request/request-id.js';
+import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
+
+const LARGE_ANSWER_BYTES = 64 << 10;
+
+/**
+ * One request that is answered after its handler has returned. `isOpen` says whether the response
+ * may still be used: after the client has gone, any use of it ends the process.
+ */
+export class Exchange implements AnswerTarget {
+  readonly context: HttpContext;
+  readonly response: HttpResponse;
+  readonly identity: Identity | null;
+  readonly right: Right;
+  readonly isAboutAccess: boolean;
+  readonly service: Service;
+  readonly allowance: Allowance | null;
+  readonly address: string;
+  readonly audited: AuditedCall | null;
+  readonly series: RequestSeries;
+  readonly startedMs: number;
+  readonly id: RequestId;
+  partition: number;
+  readonly headOnly: boolean;
+  readonly cors: string;
+  readonly isLast: boolean;
+  /** It is copied, because the context has another request's headers when the body has come. */
+  readonly idempotencyKey: string;
+  /** The request has `Prefer: return=representation`. */
+  readonly wantsValue: boolean;
+  #isOpen = true;
+  /** The request was counted when its answer began. */
+  #isCounted = false;
+  #onAborted: (() => void) | null = null;
+
+  constructor(target: AnswerTarget) {
+    this.context = target.context;
+    this.response = target.response;
+    this.identity = target.identity;
+    this.right = target.right;
+    this.isAboutAccess = target.isAboutAccess;
+    this.service = target.service;
+    this.allowance = target.allowance;
+    this.address = target.address;
+    this.audited = target.audited;
+    this.series = target.series;
+    this.startedMs = target.startedMs;
+    this.id = target.id;
+    this.partition = target.partition;
+    this.headOnly = target.headOnly;
+    this.cors = target.cors;
+    this.isLast = target.isLast;
+    this.idempotencyKey = target.context.headers.idempotencyKey;
+    this.wantsValue = target.context.headers.wantsValue;
+    this.context.begin();
+    this.response.onAborted(() => this.#abort());
+  }
+
+  get requestId(): string {
+    return this.context.requestIds.textOf(this.id);
+  }
+
+  /** False once the request is answered or the client has gone. Do not use the response then. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** Called when the client goes away before the answer is complete. */
+  set onAborted(callback: () => void) {
+    this.#onAborted = callback;
+  }
+
+  /** Executes a command. With an Idempotency-Key it takes effect once. */
+  write(command: Command, done: Done): void {
+    this.service.write(withRetry(command, this.idempotencyKey, '', this.identity?.user), done);
+  }
+
+  /** Sends the answer unless the client has gone. `body` is read before this returns. */
+  answer(status: number, headers: string, body: string | Uint8Array): void {
+    if (!this.#isOpen) return;
+    this.#send(() => writeAnswer(this, status, headers, body));
+  }
+
+  /** Sends the JSON in the context's writer, as `writeRevisionAnswer` does. */
+  answerRevision(revision: Revision): void {
+    if (!this.#isOpen) return;
+    this.#send(() => writeRevisionAnswer(this, revision));
+  }
+
+  /**
+   * Sends an answer with several values. While too many bytes wait for slow clients, a large one
+   * becomes an error. `code` must not say that a write was refused if it has taken effect.
+   */
+  answerValues(
+    headers: string,
+    body: string | Uint8Array,
+    code: 'overloaded' | 'deadline_exceeded',
+    status = 200,
+  ): void {
+    const { unreadBytes, limits } = this.context;
+    if (body.length > LARGE_ANSWER_BYTES && unreadBytes + body.length > limits.maxBodiesBytes) {
+      this.fail(new CairnError(code, `${unreadBytes} bytes of answers wait for clients that read slowly; retry`));
+    } else this.answer(status, headers, body);
+  }
+
+  /** Sends the answer that `write` writes, unless the client has gone. */
+  answerWith(write: (target: AnswerTarget) => void): void {
+    if (!this.#isOpen) return;
+    this.#send(() => {
+      try {
+        write(this);
+      } catch (error) {
+        writeProblem(this, error);
+      }
+    });
+  }
+
+  fail(error: unknown): void {
+    if (!this.#isOpen) return;
+    this.#send(() => writeProblem(this, error));
+  }
+
+  /** Answers with the error if `work` rejects. */
+  failOn(work: Promise<unknown>): void {
+    work.catch((error: unknown) => this.fail(error));
+  }
+
+  /** An answer has begun that may go on for days. So the request counts as answered now. */
+  streamBegins(status: number): void {
+    this.#isCounted = true;
+    requestEnded(this, status);
+  }
+
+  /** Ends the exchange of a streamed answer. The caller ends the response itself. */
+  streamed(status: number): void {
+    if (!this.#isOpen) return;
+    this.#finish();
+    if (!this.#isCounted) requestEnded(this, status);
+  }
+
+  /**
+   * An answer that can't leave at once counts itself as in flight, so the server is never idle in
+   * between.
+   */
+  #send(write: () => void): void {
+    this.#isOpen = false;
+    try {
+      // The last answer is written later, in a cork of its own.
+      if (this.isLast) write();
+      else this.response.cork(write);
+    } finally {
+      this.#finish();
+    }
+  }
+
+  #finish(): void {
+    this.#isOpen = false;
+    this.#onAborted = null;
+    this.context.end();
+  }
+
+  #abort(): void {
+    if (!this.#isOpen) return;
+    const callback = this.#onAborted;
+    this.#finish();
+    if (!this.#isCounted) requestEnded(this, 'aborted');
+    callback?.();
+  }
+}
+
+/** Runs a handler that answers later. It can read the request only until its first `await`. */
+export function answerLater(target: AnswerTarget, answer: (exchange: Exchange) => Promise<void>): void {
+  const exchange = new Exchange(target);
+  exchange.failOn(answer(exchange));
+}

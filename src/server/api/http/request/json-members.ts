@@ -1,0 +1,159 @@
+import { parseJsonString } from '../../../../base/chosen-names.js';
+import { CairnError } from '../../../../base/errors.js';
+import { jsonProblem, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
+import { wholeNumber } from '../../../../encoding/json/decimal.js';
+import type { ObjectSchema } from '../../operations/openapi-parts.js';
+import { invalidRequest } from '../../problem.js';
+import { clip } from './key.js';
+
+const QUOTE = 0x22;
+const OPEN_BRACE = 0x7b;
+
+interface ReadingRules {
+  /** Errors show no value, because the object may have passwords. */
+  readonly hasSecrets?: boolean;
+  /** A member may come twice, and the last one counts. By default this is refused. */
+  readonly mayRepeat?: boolean;
+}
+
+/** Reads a body that is one object with the members of `schema` and no others. */
+export function readMembers(
+  scanner: JsonScanner,
+  body: Uint8Array,
+  { properties, required }: ObjectSchema,
+  rules?: ReadingRules,
+): JsonMembers {
+  const names = Object.keys(properties);
+  scanner.reset(body, 0, body.length);
+  const members = new JsonMembers(rules).read(scanner, body, new Set(names));
+  scanner.finish();
+  scanner.release();
+  members.check(
+    'an object',
+    required,
+    names.filter((name) => !required.includes(name)),
+  );
+  return members;
+}
+
+/**
+ * Reads the body of a management call. These calls accept what `JSON.parse` accepts: repeated
+ * members, and bytes that are not UTF-8. Errors show nothing of a body but the names of members.
+ */
+export function readManagementMembers(scanner: JsonScanner, bytes: Uint8Array, schema: ObjectSchema): JsonMembers {
+  const body = Buffer.from(
+    Buffer.from(bytes)
+      .toString('utf8')
+      .replace(/^[ \t\r\n]+/, ''),
+  );
+  const expected = `expected an object with ${Object.keys(schema.properties).map(quoted).join(', ')}`;
+  if (jsonProblem(body, 0, body.length) !== null) throw new CairnError('invalid_json', `${expected}, found no JSON`);
+  if (body[0] !== OPEN_BRACE) throw invalidRequest(`${expected}, found another value`);
+  const members = readMembers(scanner, body, schema, { hasSecrets: true, mayRepeat: true });
+  if (members.names.length === 0) throw invalidRequest(`${expected}, found none of them`);
+  return members;
+}
+
+/** The members of a JSON object, as views of its text. */
+export class JsonMembers {
+  readonly #rules: ReadingRules;
+  readonly #values = new Map<string, Uint8Array>();
+  /** The first member that is not known. The others are not kept: a client may send any number. */
+  #unknown: string | null = null;
+
+  constructor(rules: ReadingRules = {}) {
+    this.#rules = rules;
+  }
+
+  /** Reads the object at which the scanner is. */
+  read(scanner: JsonScanner, body: Uint8Array, known: ReadonlySet<string>): this {
+    scanner.enterObject();
+    while (scanner.nextMember()) {
+      const name = scanner.name();
+      scanner.value();
+      if (!known.has(name)) this.#unknown ??= name;
+      else if (this.has(name) && !this.#rules.mayRepeat)
+        throw invalidRequest(`expected "${name}" once, found it twice`);
+      else this.#values.set(name, body.subarray(scanner.valueStart, scanner.valueEnd));
+    }
+    return this;
+  }
+
+  get names(): string[] {
+    return [...this.#values.keys()];
+  }
+
+  has(name: string): boolean {
+    return this.#values.has(name);
+  }
+
+  /** Parses a member. Returns undefined if it is missing. */
+  value(name: string): unknown {
+    return this.has(name) ? JSON.parse(this.source(name)) : undefined;
+  }
+
+  optionalText(name: string): string | undefined {
+    return this.has(name) ? this.text(name) : undefined;
+  }
+
+  /** Refuses an object that lacks a member or has another one. `what` names it. */
+  check(what: string, required: readonly string[], optional: readonly string[] = []): void {
+    const missing = required.find((name) => !this.has(name));
+    const isOther = (name: string): boolean => !required.includes(name) && !optional.includes(name);
+    const other = this.#unknown ?? this.names.find(isOther);
+    if (missing === undefined && other === undefined) return;
+    const found = other === undefined ? `no ${quoted(missing!)}` : quoted(other);
+    const expected = [...required.map(quoted), ...optional.map((name) => `${quoted(name)}?`)].join(', ');
+    throw invalidRequest(`expected ${what} with ${expected}; found ${found}`);
+  }
+
+  /** Returns a view of the member's text. This and the next methods need the member to be there. */
+  json(name: string): Uint8Array {
+    return this.#values.get(name)!;
+  }
+
+  source(name: string): string {
+    const { buffer, byteOffset, length } = this.json(name);
+    return Buffer.from(buffer, byteOffset, length).toString('utf8');
+  }
+
+  text(name: string): string {
+    if (this.json(name)[0] !== QUOTE) throw this.wrong(name, 'a string');
+    return parseJsonString(this.source(name));
+  }
+
+  flag(name: string): boolean {
+    const source = this.source(name);
+    if (source !== 'true' && source !== 'false') throw this.wrong(name, 'true or false');
+    return source === 'true';
+  }
+
+  revision(name: string): number {
+    return this.wholeNumber(name, 0);
+  }
+
+  wholeNumber(name: string, min: number): number {
+    const number = /^[-\d]/.test(this.source(name)) ? wholeNumber(this.source(name)) : null;
+    if (number !== null && number >= min) return number;
+    throw this.wrong(name, `a whole number from ${min} to ${Number.MAX_SAFE_INTEGER}`);
+  }
+
+  /** Also refuses an object without this member. */
+  oneOf<T extends string>(name: string, texts: readonly T[]): T {
+    const list = texts.join(', ');
+    if (!this.has(name)) throw invalidRequest(`expected a member "${name}" with one of ${list}; found none`);
+    const text = this.json(name)[0] === QUOTE ? this.text(name) : null;
+    const found = texts.find((each) => each === text);
+    if (found === undefined) throw this.wrong(name, `one of ${list}`);
+    return found;
+  }
+
+  wrong(name: string, expected: string): CairnError {
+    if (this.#rules.hasSecrets) return invalidRequest(`"${name}": expected ${expected}`);
+    return invalidRequest(`"${name}": expected ${expected}, found ${clip(this.source(name), 40)}`);
+  }
+}
+
+export function quoted(name: string): string {
+  return JSON.stringify(clip(name, 40));
+}

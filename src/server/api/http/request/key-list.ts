@@ -1,0 +1,71 @@
+// What the HTTP calls for many keys share: their bodies list keys, and each key has its own result.
+
+import { nameKey } from '../../../../base/chosen-names.js';
+import type { CairnError } from '../../../../base/errors.js';
+import { MAX_BATCH_KEYS, tooManyKeys } from '../../../../database/commands/write-limits.js';
+import { asCairnError, invalidRequest, problemObject } from '../../problem.js';
+import type { HttpContext } from '../context.js';
+import type { Exchange } from '../exchange.js';
+import { reportUnexpected } from '../response/answer.js';
+import { checkedKeyLength } from './key.js';
+
+/** One key of a batch. A key with an `error` is not sent to the service. */
+export interface RequestedKey {
+  readonly key: string;
+  readonly error: CairnError | null;
+}
+
+/**
+ * Reads the body `{"keys":[...]}`. A key that is listed twice counts once, because the answer
+ * has one member for each key.
+ */
+export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[] {
+  const { scanner } = context;
+  const requested: RequestedKey[] = [];
+  const seen = new Set<string>();
+  let count = 0;
+  let found = false;
+  scanner.reset(body, 0, body.length);
+  scanner.enterObject();
+  while (scanner.nextMember()) {
+    const name = scanner.name();
+    if (found && name === 'keys') {
+      throw invalidRequest('the body: expected "keys" once, found it twice');
+    }
+    if (name !== 'keys') {
+      throw invalidRequest(`the body: expected {"keys": [...]}, found ${JSON.stringify(name)}`);
+    }
+    found = true;
+    scanner.enterArray();
+    while (scanner.nextElement()) {
+      scanner.value();
+      if (body[scanner.valueStart] !== 0x22) {
+        throw invalidRequest(`keys[${count}]: expected a string, found another value`);
+      }
+      if (++count > MAX_BATCH_KEYS) throw tooManyKeys('more');
+      const key = scanner.stringAt(scanner.valueStart, scanner.valueEnd);
+      const id = nameKey(key);
+      if (seen.has(id)) continue;
+      seen.add(id);
+      requested.push({ key, error: failureOf(() => checkedKeyLength(key, 'the key')) });
+    }
+  }
+  scanner.finish();
+  scanner.release();
+  if (!found) throw invalidRequest('the body: expected {"keys": [...]}, found no "keys"');
+  return requested;
+}
+
+export function failureOf(check: () => void): CairnError | null {
+  try {
+    check();
+    return null;
+  } catch (error) {
+    return asCairnError(error);
+  }
+}
+
+export function errorText(exchange: Exchange, error: CairnError): string {
+  reportUnexpected(exchange, error);
+  return `{"error":${JSON.stringify(problemObject(error))}}`;
+}

@@ -1,0 +1,31 @@
+import type { Logger } from '../../../../base/logger.js';
+
+/** The texts have nothing of a request, so the log gets no user data, and no client can fill it. */
+const WARNINGS = {
+  body: 'a request has a body that its call does not take; the body is ignored',
+  query: 'a request has query parameters that its call does not take; they are ignored',
+  emptyHeader: 'a write has an empty If-* header or Idempotency-Key; it runs as without that header',
+  contentTypes: 'a request has several Content-Type headers; the last one counts',
+  contentEncoding: 'a request has a Content-Encoding; its body is taken as it is, and readers do not get that header',
+  revisionZero: 'If-Match: "0" never holds; to write only if there is no such key, send If-None-Match: *',
+} as const;
+
+export type Mistake = keyof typeof WARNINGS;
+
+/**
+ * Requests that a port serves although they are probably wrong. It logs the first one of each kind.
+ */
+export class Mistakes {
+  readonly #logger: Logger;
+  readonly #seen = new Set<Mistake>();
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  warnOnce(mistake: Mistake, requestId: string): void {
+    if (this.#seen.has(mistake)) return;
+    this.#seen.add(mistake);
+    this.#logger.warn({ requestId }, WARNINGS[mistake]);
+  }
+}

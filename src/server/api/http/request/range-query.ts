@@ -1,0 +1,112 @@
+import { compareBytes } from '../../../../base/bytes.js';
+import { successorOfPrefix } from '../../../../base/key-ranges.js';
+import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
+import type { ScanOptions } from '../../../../database/reads/scan.js';
+import { rangeBehind, shortBound } from '../../../../database/reads/user-keys.js';
+import { invalidRequest } from '../../problem.js';
+import { decodeCursor } from './cursor-token.js';
+import { keyBytes } from './key.js';
+import { cursorParameters, limitParameter } from './pages.js';
+import { booleanParameter, consistencyOf, LINEARIZABLE, timestampParameter, type Query } from './query.js';
+
+/** These parameters have no meaning for a count. */
+const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
+const EMPTY = new Uint8Array(0);
+
+export interface RangeRequest {
+  readonly scan: ScanOptions;
+  readonly isStale: boolean;
+  readonly limit: number;
+  /** False when the client gave no `limit`: a stream then has none. */
+  readonly hasLimit: boolean;
+  /** A stream that a browser saves as a file. A link can't ask for one by `Accept`. */
+  readonly isDownload: boolean;
+  /** The parameters that a cursor is bound to. */
+  readonly parameters: string;
+}
+
+/** Reads and checks the parameters of a range. Throws `invalid_request`, `invalid_cursor`. */
+export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
+  const reverse = booleanParameter(query, 'reverse');
+  const countOnly = booleanParameter(query, 'count');
+  if (countOnly) refuseWithCount(query);
+  const keysOnly = countOnly || booleanParameter(query, 'keysOnly');
+  const limit = limitParameter(query);
+  const prefix = boundOf(query, 'prefix');
+  let startKey = boundOf(query, 'startKey');
+  // An empty `endKey` means the same as a missing one: to the end.
+  let endKey = nonEmpty(boundOf(query, 'endKey'));
+  if (prefix.length > 0) {
+    if (compareBytes(startKey, prefix) < 0) startKey = prefix;
+    const prefixEnd = successorOfPrefix(prefix);
+    if (prefixEnd !== null && (endKey === null || compareBytes(prefixEnd, endKey) < 0)) endKey = prefixEnd;
+  }
+  const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
+  const parameters = cursorParameters(query);
+  const consistency = consistencyOf(query);
+  let at = timestampParameter(query, storeBegin);
+  const cursor = query.get('cursor');
+  if (cursor !== undefined) {
+    const position = decodeCursor(cursor, parameters);
+    at = position.revision;
+    ({ startKey, endKey } = rangeBehind(
+      { startKey, endKey, reverse, keysOnly, ...(groups && { groups }) },
+      position.lastKey,
+    ));
+  }
+  if (endKey !== null && compareBytes(startKey, endKey) > 0) endKey = startKey;
+  return {
+    scan: {
+      startKey,
+      endKey,
+      reverse,
+      keysOnly,
+      at,
+      expectedItems: limit,
+      ...consistency,
+      ...(countOnly && { countOnly }),
+      ...(groups && { groups }),
+    },
+    isStale: consistency !== LINEARIZABLE,
+    limit,
+    hasLimit: query.has('limit'),
+    isDownload: booleanParameter(query, 'download'),
+    parameters,
+  };
+}
+
+/** The bound of a range may be longer than a key. */
+function boundOf(query: Query, name: string): Uint8Array {
+  const text = query.get(name);
+  return text === undefined ? EMPTY : shortBound(keyBytes(text));
+}
+
+function delimiterOf(query: Query): Uint8Array {
+  const delimiter = boundary(query, 'delimiter');
+  if (delimiter.length > 0) return delimiter;
+  throw invalidRequest('delimiter: expected at least one character such as "/", found none');
+}
+
+function refuseWithCount(query: Query): void {
+  const found = NOT_WITH_COUNT.find((name) => query.has(name));
+  if (found === undefined) return;
+  throw invalidRequest(`expected no ${NOT_WITH_COUNT.join(', ')} with count=true, found ${found}`);
+}
+
+export function boundary(query: Query, name: string): Uint8Array {
+  const text = query.get(name);
+  return text === undefined ? EMPTY : boundaryBytes(text, name);
+}
+
+/** Encodes a bound or a prefix. `name` is its parameter, for the error. */
+export function boundaryBytes(text: string, name: string): Uint8Array {
+  const bytes = keyBytes(text);
+  if (bytes.length > MAX_USER_KEY_BYTES) {
+    throw invalidRequest(`${name}: expected at most ${MAX_USER_KEY_BYTES} bytes, found ${bytes.length}`);
+  }
+  return bytes;
+}
+
+function nonEmpty(bytes: Uint8Array): Uint8Array | null {
+  return bytes.length === 0 ? null : bytes;
+}

@@ -1,0 +1,219 @@
+import { CairnError } from '../../../../base/errors.js';
+import type { HttpRequest } from '../../../../ports/http.js';
+import { invalidRequest } from '../../problem.js';
+import type { Mistake } from './mistakes.js';
+
+/** uWebSockets looks a name up in 28 ns when it is given as bytes, and in 75 ns as a string. */
+function asBytes(name: string): ArrayBuffer {
+  return new TextEncoder().encode(name).buffer;
+}
+
+const CONTENT_LENGTH = asBytes('content-length');
+const TRANSFER_ENCODING = asBytes('transfer-encoding');
+const IF_NONE_MATCH = asBytes('if-none-match');
+const HOST = asBytes('host');
+const ORIGIN = asBytes('origin');
+const FETCH_SITE = asBytes('sec-fetch-site');
+const REQUEST_ID = asBytes('x-request-id');
+
+/**
+ * HTTP gives these a meaning only on GET and HEAD (RFC 9110 section 13.1), so they are no
+ * conditions of a write.
+ */
+const ONLY_OF_READS: ReadonlySet<string> = new Set(['if-modified-since', 'if-range']);
+
+const RETURN_REPRESENTATION = /(?:^|,)\s*return\s*=\s*"?representation"?\s*(?:[;,]|$)/i;
+
+/**
+ * The request headers that this server acts on. It reads them in one pass, so it also sees repeated
+ * ones. One instance serves one request after the other.
+ */
+export class RequestHeaders {
+  contentType = '';
+  /** '' for none and for `identity`. */
+  contentEncoding = '';
+  /** -1 when there is none. */
+  contentLength = -1;
+  isChunked = false;
+  ifMatch = '';
+  ifNoneMatch = '';
+  idempotencyKey = '';
+  /** `Prefer: return=representation` (RFC 7240): a write answers with the new value. */
+  wantsValue = false;
+  /**
+   * The names of the conditions and of `Idempotency-Key`, in lower case. A write either honours
+   * each of them or refuses the request.
+   */
+  readonly toHonour: string[] = [];
+  /** What is probably wrong if the request is a write. */
+  mistake: Mistake | null = null;
+  /** Of these headers the first one counts. Null: the request has none. */
+  #host: string | null = null;
+  #origin: string | null = null;
+  #fetchSite: string | null = null;
+  #requestId: string | null = null;
+  #isPart = false;
+  #framingProblem = '';
+  #problem: CairnError | null = null;
+
+  /**
+   * Returns an error when two servers could disagree about the end of the request (RFC 9112 section
+   * 6.3) or about its host. The rest of the connection must not be served then.
+   */
+  read(request: HttpRequest): CairnError | null {
+    this.#reset();
+    request.forEach(this.#take);
+    return this.#framingProblem === '' ? null : new CairnError('invalid_request', this.#framingProblem);
+  }
+
+  /**
+   * Does what `read` does, and is faster for a GET or HEAD without a body and a condition: `read`
+   * takes 2 us for all headers of a browser.
+   */
+  readFew(request: HttpRequest): CairnError | null {
+    const mayHaveBody = request.getHeader(CONTENT_LENGTH) !== '' || request.getHeader(TRANSFER_ENCODING) !== '';
+    if (mayHaveBody || request.getHeader(IF_NONE_MATCH) !== '') return this.read(request);
+    this.#reset();
+    this.#host = request.getHeader(HOST);
+    this.#origin = request.getHeader(ORIGIN);
+    this.#fetchSite = request.getHeader(FETCH_SITE);
+    this.#requestId = request.getHeader(REQUEST_ID);
+    return null;
+  }
+
+  get host(): string {
+    return this.#host ?? '';
+  }
+
+  get origin(): string {
+    return this.#origin ?? '';
+  }
+
+  get fetchSite(): string {
+    return this.#fetchSite ?? '';
+  }
+
+  get requestId(): string {
+    return this.#requestId ?? '';
+  }
+
+  get hasBody(): boolean {
+    return this.contentLength > 0 || this.isChunked;
+  }
+
+  #reset(): void {
+    this.contentType = '';
+    this.contentEncoding = '';
+    this.contentLength = -1;
+    this.isChunked = false;
+    this.ifMatch = '';
+    this.ifNoneMatch = '';
+    this.idempotencyKey = '';
+    this.wantsValue = false;
+    if (this.toHonour.length > 0) this.toHonour.length = 0;
+    this.mistake = null;
+    this.#host = null;
+    this.#origin = null;
+    this.#fetchSite = null;
+    this.#requestId = null;
+    this.#isPart = false;
+    this.#framingProblem = '';
+    this.#problem = null;
+  }
+
+  /**
+   * Throws `invalid_request` when a write has several idempotency keys, or its body is a part of a
+   * value.
+   */
+  checkWrite(takesBody: boolean): void {
+    if (this.#isPart && takesBody) throw invalidRequest('Content-Range: expected a whole value, found a part of one');
+    if (this.#problem !== null) throw this.#problem;
+  }
+
+  readonly #take = (name: string, value: string): void => {
+    switch (name) {
+      case 'host':
+        if (this.#host !== null) this.#framingProblem = 'expected one Host, found several';
+        this.#host ??= value;
+        break;
+      case 'content-type':
+        if (this.contentType !== '') this.mistake = 'contentTypes';
+        this.contentType = value;
+        break;
+      case 'content-encoding':
+        if (value === '' || value.toLowerCase() === 'identity') break;
+        this.contentEncoding = value;
+        this.mistake = 'contentEncoding';
+        break;
+      case 'content-range':
+        this.#isPart ||= !isWholeRange(value);
+        break;
+      case 'content-length':
+        if (this.contentLength !== -1) this.#framingProblem = 'expected one Content-Length, found several';
+        this.contentLength = lengthOf(value);
+        if (this.contentLength === -1) this.#framingProblem = `Content-Length: expected a number, found "${value}"`;
+        break;
+      case 'origin':
+        this.#origin ??= value;
+        break;
+      case 'sec-fetch-site':
+        this.#fetchSite ??= value;
+        break;
+      case 'x-request-id':
+        this.#requestId ??= value;
+        break;
+      case 'prefer':
+        if (RETURN_REPRESENTATION.test(value)) this.wantsValue = true;
+        break;
+      case 'transfer-encoding':
+        this.isChunked = true;
+        if (value.toLowerCase() !== 'chunked') {
+          this.#framingProblem = `Transfer-Encoding: expected "chunked", found "${value}"`;
+        }
+        break;
+      default:
+        if (name.startsWith('if-') || name === 'idempotency-key') this.#takeToHonour(name, value);
+    }
+  };
+
+  #takeToHonour(name: string, value: string): void {
+    if (ONLY_OF_READS.has(name)) return;
+    if (value === '') {
+      // It usually comes from an empty variable of a client that wants a condition.
+      this.mistake = 'emptyHeader';
+      return;
+    }
+    this.toHonour.push(name);
+    if (name === 'idempotency-key') {
+      if (this.idempotencyKey !== '') this.#problem = invalidRequest('expected one Idempotency-Key, found several');
+      this.idempotencyKey = value;
+    }
+    if (name === 'if-match') this.ifMatch = this.ifMatch === '' ? value : `${this.ifMatch}, ${value}`;
+    if (name === 'if-none-match') this.ifNoneMatch = this.ifNoneMatch === '' ? value : `${this.ifNoneMatch}, ${value}`;
+  }
+}
+
+/** The number of 1 to 15 digits, or -1. A loop spares each write a regular expression and `Number`. */
+function lengthOf(text: string): number {
+  if (text.length === 0 || text.length > 15) return -1;
+  let length = 0;
+  for (let i = 0; i < text.length; i++) {
+    const digit = text.charCodeAt(i) - 0x30;
+    if (digit < 0 || digit > 9) return -1;
+    length = length * 10 + digit;
+  }
+  return length;
+}
+
+/**
+ * True for `bytes 0-99/100`, which upload libraries send with a file that fits into one request.
+ */
+function isWholeRange(contentRange: string): boolean {
+  const match = /^bytes 0-(\d+)\/(\d+)$/i.exec(contentRange);
+  return match !== null && Number(match[1]) + 1 === Number(match[2]);
+}
+
+/** Turns "if-match" into "If-Match". */
+export function headerName(lowerCaseName: string): string {
+  return lowerCaseName.replace(/(?<![a-z])[a-z]/g, (letter) => letter.toUpperCase());
+}

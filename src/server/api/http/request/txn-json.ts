@@ -1,0 +1,157 @@
+import { CairnError, errorOrThrow } from '../../../../base/errors.js';
+import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
+import { NEVER, type Expiry } from '../../../../database/commands/command.js';
+import type { Compare, CompareOperator } from '../../../../database/commands/compare.js';
+import { inList } from '../../../../database/commands/evaluate-txn.js';
+import { hashKey, type Key } from '../../../../database/commands/key.js';
+import type { TxnOperation } from '../../../../database/commands/txn-operation.js';
+import { lengthProblem, type Txn } from '../../../../database/commands/txn.js';
+import { invalidRequest, prefixed } from '../../problem.js';
+import { JsonMembers, quoted } from './json-members.js';
+import { checkedKeyLength, keyBytes } from './key.js';
+import { parseTtl, secondsOfJson } from './ttl.js';
+
+const EXPECTED = 'expected {"compare": [...], "success": [...], "failure": [...]}';
+const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '<=', '>', '>='];
+const OPEN_BRACKET = 0x5b;
+const OPEN_BRACE = 0x7b;
+const NO_PATCH = Buffer.from('{}');
+
+/**
+ * Reads a transaction as POST /api/v1/kv/txn and `cairn txn` take it. Values are views of `body`,
+ * with the text that came. Throws errors that name the entry, such as `success[2]`.
+ */
+export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount: number): Txn {
+  const compares: Compare[] = [];
+  const success: TxnOperation[] = [];
+  const failure: TxnOperation[] = [];
+  const seen = new Set<string>();
+  scanner.reset(body, 0, body.length);
+  inEnvelope(() => scanner.enterObject());
+  while (scanner.nextMember()) {
+    const name = scanner.name();
+    if (name !== 'compare' && name !== 'success' && name !== 'failure') {
+      throw invalidRequest(`${EXPECTED}, found a member ${quoted(name)}`);
+    }
+    if (seen.has(name)) throw invalidRequest(`expected "${name}" once, found it twice`);
+    seen.add(name);
+    inEnvelope(() => scanner.enterArray());
+    eachElement(scanner, name, () => {
+      const members = new Members(partitionCount).read(scanner, body, NAMES);
+      if (name === 'compare') compares.push(compareOf(members));
+      else (name === 'success' ? success : failure).push(operationOf(members));
+    });
+  }
+  scanner.finish();
+  scanner.release();
+  const problem = lengthProblem(compares.length, success.length, failure.length);
+  if (problem !== null) throw problem;
+  return { kind: 'txn', compares, success, failure };
+}
+
+/** Adds the expected form of the whole to an error. */
+function inEnvelope(enter: () => void): void {
+  try {
+    enter();
+  } catch (error) {
+    throw prefixed(`${EXPECTED}; `, errorOrThrow(error));
+  }
+}
+
+/** Reads a list, and adds the position of an element to its error. */
+function eachElement(scanner: JsonScanner, name: string, read: () => void): void {
+  for (let position = 0; scanner.nextElement(); position++) {
+    const problem = lengthProblem(position + 1);
+    if (problem !== null) throw problem;
+    try {
+      read();
+    } catch (error) {
+      throw error instanceof CairnError ? inList(error, name, position) : error;
+    }
+  }
+}
+
+function compareOf(members: Members): Compare {
+  if (members.has('revision')) {
+    members.check('a compare', ['key', 'revision']);
+    return { target: 'revision', key: members.key(), operator: '=', revision: members.revision('revision') };
+  }
+  if (members.has('exists')) {
+    members.check('a compare', ['key', 'exists']);
+    return { target: 'exists', key: members.key(), exists: members.flag('exists') };
+  }
+  if (!members.has('key')) throw invalidRequest('expected a member "key", found none');
+  const target = members.oneOf('target', ['revision', 'value', 'exists', 'path']);
+  const hasPath = target === 'path';
+  members.check(`a compare of the target ${target}`, ['key', 'target', ...(hasPath ? ['path'] : []), 'op', 'value']);
+  const key = members.key();
+  if (target === 'exists') {
+    const isEqual = members.oneOf('op', ['=', '!=']) === '=';
+    return { target, key, exists: members.flag('value') === isEqual };
+  }
+  const operator = members.oneOf('op', OPERATORS);
+  if (target === 'revision') return { target, key, operator, revision: members.revision('value') };
+  return { target: 'value', key, operator, value: members.json('value'), path: hasPath ? members.text('path') : '' };
+}
+
+function operationOf(members: Members): TxnOperation {
+  const op = members.oneOf('op', ['put', 'delete', 'get', 'patch', 'increment', 'touch']);
+  switch (op) {
+    case 'put': {
+      members.check('a put', ['op', 'key', 'value'], ['ttl']);
+      const expiry = members.has('ttl') ? expiryOf(parseTtl(members.source('ttl'))) : NEVER;
+      return { kind: op, key: members.key(), value: members.json('value'), contentType: '', expiry, condition: null };
+    }
+    case 'delete':
+      members.check('a delete', ['op', 'key']);
+      return { kind: op, key: members.key(), condition: null };
+    case 'get':
+      members.check('a get', ['op', 'key']);
+      return { kind: op, key: members.key() };
+    case 'patch': {
+      members.check('a patch', ['op', 'key', 'patch']);
+      const patch = members.json('patch');
+      const isList = patch[0] === OPEN_BRACKET;
+      if (!isList && patch[0] !== OPEN_BRACE) {
+        throw members.wrong('patch', 'an object (merge patch) or an array (JSON patch)');
+      }
+      const format = isList ? 'json' : 'merge';
+      return { kind: op, key: members.key(), format, patch, expiry: null, condition: null };
+    }
+    case 'increment': {
+      members.check('an increment', ['op', 'key'], ['path', 'by']);
+      const by = members.has('by') ? members.wholeNumber('by', -Number.MAX_SAFE_INTEGER) : 1;
+      return { kind: op, key: members.key(), path: members.has('path') ? members.text('path') : '', by };
+    }
+    case 'touch': {
+      members.check('a touch', ['op', 'key', 'ttl']);
+      const ttl = members.source('ttl');
+      // With a ttl of 0 the key never expires, as with PATCH.
+      const expiry = expiryOf(secondsOfJson(ttl) === 0 ? 0 : parseTtl(ttl));
+      return { kind: 'patch', key: members.key(), format: 'merge', patch: NO_PATCH, expiry, condition: null };
+    }
+  }
+}
+
+function expiryOf(ttlSeconds: number): Expiry {
+  return { ttlSeconds, expiresAtMs: 0 };
+}
+
+/** All names that some entry has. */
+const NAMES: ReadonlySet<string> = new Set('key target path op value revision exists ttl patch by'.split(' '));
+
+/** The members of one entry. */
+class Members extends JsonMembers {
+  readonly #partitionCount: number;
+
+  constructor(partitionCount: number) {
+    super();
+    this.#partitionCount = partitionCount;
+  }
+
+  key(): Key {
+    const text = this.text('key');
+    checkedKeyLength(text, 'the key');
+    return hashKey(keyBytes(text), this.#partitionCount);
+  }
+}

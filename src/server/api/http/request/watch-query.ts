@@ -1,0 +1,70 @@
+import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.js';
+import { keyAfter } from '../../../../database/reads/user-keys.js';
+import type { WatchOptions } from '../../../../database/watch/watches.js';
+import { invalidRequest } from '../../problem.js';
+import { checkedKeyLength, keyBytes } from './key.js';
+import { allValues, booleanParameter, timestampParameter, type Query } from './query.js';
+import { boundary, boundaryBytes } from './range-query.js';
+
+const MAX_PREFIXES = 100;
+
+export interface WatchRequest extends WatchOptions {
+  readonly keysOnly: boolean;
+}
+
+/**
+ * Reads what to watch. `text`: the query as it came. `lastEventId`: what a browser sends when it
+ * reconnects; it counts more than `since` and `initial`, which are still in the address. Throws
+ * `invalid_request`.
+ */
+export function readWatchQuery(
+  query: Query,
+  text: string | undefined,
+  lastEventId: string,
+  storeBegin: number,
+): WatchRequest {
+  const ranges = readRanges(query, allValues(text, 'prefix'));
+  const isResumed = lastEventId !== '';
+  const initial = booleanParameter(query, 'initial');
+  const withPrevious = booleanParameter(query, 'prev');
+  const keysOnly = booleanParameter(query, 'keysOnly');
+  const since = timestampParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
+  if (initial && query.has('since')) throw invalidRequest('expected since or initial, found both');
+  if (withPrevious && keysOnly) throw invalidRequest('expected prev or keysOnly, found both');
+  const filter = query.get('filter');
+  return {
+    ranges,
+    since,
+    ...(/^\d+$/.test(lastEventId) && { resumed: 'by-event-id' }),
+    withState: initial && !isResumed,
+    withPrevious,
+    keysOnly,
+    ...(filter !== undefined && { filter }),
+  };
+}
+
+function readRanges(query: Query, prefixes: readonly string[]): readonly KeyRange[] {
+  const named = [query.has('key'), query.has('prefix'), query.has('startKey') || query.has('endKey')];
+  if (named.filter(Boolean).length !== 1) {
+    const found = named.includes(true) ? 'several' : 'none';
+    throw invalidRequest(
+      `expected one of key, prefix, or startKey and endKey; found ${found} (an empty prefix is everything)`,
+    );
+  }
+  const key = query.get('key');
+  if (key !== undefined) {
+    checkedKeyLength(key, 'key');
+    const startKey = keyBytes(key);
+    return [{ startKey, endKey: keyAfter(startKey) }];
+  }
+  if (prefixes.length > MAX_PREFIXES)
+    throw invalidRequest(`expected at most ${MAX_PREFIXES} prefixes, found ${prefixes.length}`);
+  if (prefixes.length > 0) {
+    return prefixes.map((prefix) => {
+      const startKey = boundaryBytes(prefix, 'prefix');
+      return { startKey, endKey: successorOfPrefix(startKey) };
+    });
+  }
+  const endKey = boundary(query, 'endKey');
+  return [{ startKey: boundary(query, 'startKey'), endKey: endKey.length === 0 ? null : endKey }];
+}

@@ -1,0 +1,219 @@
+import type { Identity } from '../../../../database/access/identity.js';
+import type { Allowance } from '../../../../database/access/rate-limits.js';
+import { AssertionFailure } from '../../../../base/assert.js';
+import { copyBytes } from '../../../../base/bytes.js';
+import type { CairnError } from '../../../../base/errors.js';
+import type { Revision } from '../../../../base/times.js';
+import type { HttpResponse } from '../../../../ports/http.js';
+import type { Service } from '../../../../database/service/service.js';
+import type { AdmittedRequest, Right } from '../../admission.js';
+import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
+import type { HttpContext } from '../context.js';
+import type { RequestId } from '../request/request-id.js';
+import { stalenessHeader } from '../request/query.js';
+import { NOT_STALE } from './revision-head.js';
+
+/**
+ * What it takes to answer one request. A handler that answers at once uses this object; one that
+ * answers later makes an `Exchange` from it.
+ */
+export interface AnswerTarget extends AdmittedRequest {
+  readonly context: HttpContext;
+  readonly response: HttpResponse;
+  /** Who sends the request; null while authentication is off. */
+  readonly identity: Identity | null;
+  /** What the route demands. */
+  readonly right: Right;
+  readonly isAboutAccess: boolean;
+  /** The service with the rights of this client. */
+  readonly service: Service;
+  /** What the client may still send; null: no limit. */
+  readonly allowance: Allowance | null;
+  readonly startedMs: number;
+  /** `requestId` is its text, which is made on demand. */
+  readonly id: RequestId;
+  /** The partition of the key; -1 without a key and until the handler has decoded it. */
+  partition: number;
+  /** True for HEAD: the answer has headers and no body. */
+  readonly headOnly: boolean;
+  /** CORS headers, or ''. */
+  readonly cors: string;
+  /**
+   * True when the end of this request is in doubt, so that nobody can tell where the next one
+   * begins. The answer then closes the connection.
+   */
+  readonly isLast: boolean;
+}
+
+/**
+ * Writes a whole answer. `headers` begins with the value of Content-Type; further headers follow
+ * after line breaks. Must run inside the route handler or a cork.
+ */
+export function writeAnswer(target: AnswerTarget, status: number, headers: string, body: string | Uint8Array): void {
+  const { context, response, isLast } = target;
+  let head = headers + commonHeaders(target);
+  if (isLast) {
+    writeLastAnswer(target, status, 'Content-Type', head, target.headOnly ? '' : body);
+    return;
+  }
+  if (status !== 200) response.writeStatus(statusLine(status));
+  if (target.headOnly || status === 304) {
+    if (status !== 304) head += `\r\nContent-Length: ${Buffer.byteLength(body)}`;
+    if (context.draining) head += '\r\nConnection: close';
+    response.writeHeader('Content-Type', head).endWithoutBody();
+  } else {
+    response.writeHeader('Content-Type', head);
+    if (context.draining) response.end(body, true);
+    else sendBody(context, response, body);
+  }
+  requestEnded(target, status);
+}
+
+/**
+ * Answers 200 with the JSON in the context's writer, and the revision as ETag. Does what
+ * `writeAnswer` does, without making a string.
+ */
+export function writeRevisionAnswer(target: AnswerTarget, revision: Revision, stalenessMs = NOT_STALE): void {
+  const { context, response } = target;
+  const body = context.written.view();
+  if (target.isLast || target.headOnly || context.draining) {
+    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
+    writeAnswer(target, 200, `${context.jsonHead(target.partition)}${revision}"${staleness}`, body);
+    return;
+  }
+  response.writeStatus(context.revisionHead.of(target, revision, stalenessMs));
+  sendBody(context, response, body);
+  requestEnded(target, 200);
+}
+
+export function writeJson(target: AnswerTarget, body: object, status = 200): void {
+  writeAnswer(target, status, 'application/json', JSON.stringify(body));
+}
+
+/**
+ * Writes the answer that closes the connection, at the end of the loop turn. After an immediate
+ * answer uWebSockets would serve the next request of the same input. `name` is that of the first
+ * header.
+ */
+export function writeLastAnswer(
+  target: AnswerTarget,
+  status: number,
+  name: string,
+  headers: string,
+  body: string | Uint8Array,
+): void {
+  const { context, response } = target;
+  const kept = typeof body === 'string' ? body : copyBytes(body);
+  let isAborted = false;
+  response.onAborted(() => (isAborted = true));
+  context.begin();
+  context.clock.defer(() => {
+    context.end();
+    // Also without a body: `endWithoutBody` leaves the connection open.
+    const write = (): void => void response.writeStatus(statusLine(status)).writeHeader(name, headers).end(kept, true);
+    if (!isAborted) response.cork(write);
+    requestEnded(target, isAborted ? 'aborted' : status);
+  });
+}
+
+/** The headers that every answer has. */
+export function commonHeaders({ requestId, cors, allowance }: AnswerTarget): string {
+  return `\r\nX-Request-Id: ${requestId}${cors}${allowance === null ? '' : allowance.headers}`;
+}
+
+/** Counts and times a request, and reports a slow one. Called exactly once for each request. */
+export function requestEnded(target: AnswerTarget, status: number | 'aborted'): void {
+  const { admission, clock } = target.context;
+  admission.ended(target, status, clock.monotonicMs() - target.startedMs);
+}
+
+/**
+ * Sends the body. Keeps one copy of the rest while the client reads slowly.
+ *
+ * `end` would buffer without a limit: uWebSockets parses pipelined requests while their answers
+ * wait, so 126 KB of GETs for a value of 100 KB took 300 MB. With `tryEnd` the response stays open
+ * until it is sent, and uWebSockets closes a connection that sends another request before that.
+ */
+function sendBody(context: HttpContext, response: HttpResponse, body: string | Uint8Array): void {
+  const sizeBytes = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
+  const isWhole = response.tryEnd(body, sizeBytes)[1];
+  if (!isWhole) sendRest(context, response, body, sizeBytes);
+}
+
+/** This is a function of its own, as its closures would make every call of `sendBody` allocate. */
+function sendRest(context: HttpContext, response: HttpResponse, body: string | Uint8Array, sizeBytes: number): void {
+  const sentBytes = response.getWriteOffset();
+  const rest = copyBytes(typeof body === 'string' ? Buffer.from(body) : body, sentBytes);
+  let isOpen = true;
+  const finish = (): void => {
+    if (!isOpen) return;
+    isOpen = false;
+    context.unreadBytes -= rest.length;
+    context.end();
+  };
+  context.begin();
+  context.unreadBytes += rest.length;
+  response.onAborted(finish);
+  response.onWritable((offset) => {
+    const [, isSent] = response.tryEnd(rest.subarray(offset - sentBytes), sizeBytes);
+    if (isSent) finish();
+    return isSent;
+  });
+}
+
+export function writeProblem(target: AnswerTarget, error: unknown): void {
+  reportUnexpected(target, error);
+  const known = asCairnError(error);
+  const repeated = target.series.label === PLUGIN_LABEL ? { error: known.message } : null;
+  writeAnswer(
+    target,
+    statusOf(known.code),
+    `application/problem+json${target.context.dataHeaders(target.partition)}${problemHeaders(known)}`,
+    JSON.stringify({ ...problemObject(known), ...repeated, requestId: target.requestId }),
+  );
+}
+
+/** Logs an error that is answered with 500. A broken invariant also ends the process. */
+export function reportUnexpected({ context, requestId }: AnswerTarget, error: unknown): void {
+  if (error instanceof AssertionFailure) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+  const known = asCairnError(error);
+  if (known !== error || statusOf(known.code) === 500) {
+    context.logger.error({ err: error, requestId }, 'an HTTP request failed');
+  }
+}
+
+function problemHeaders(error: CairnError): string {
+  switch (error.code) {
+    case 'overloaded':
+    case 'key_locked':
+    case 'unavailable':
+    case 'plugin_unavailable':
+    case 'shutting_down':
+    case 'not_leader':
+    case 'not_ready':
+    case 'disk_full':
+      return `\r\nRetry-After: ${RETRY_AFTER_SECONDS}`;
+    case 'rate_limited':
+      return `\r\nRetry-After: ${Number(error.extra?.['retryAfter'])}`;
+    case 'unauthenticated':
+      return '\r\nWWW-Authenticate: Bearer realm="cairn"';
+    case 'method_not_allowed': {
+      const allow = error.extra?.['allow'];
+      return `\r\nAllow: ${typeof allow === 'string' ? allow : ''}`;
+    }
+    case 'key_not_found': {
+      const stalenessMs = error.extra?.['stalenessMs'];
+      return stalenessHeader(typeof stalenessMs === 'number', Number(stalenessMs));
+    }
+    case 'precondition_failed': {
+      const revision = error.extra?.['currentRevision'];
+      return typeof revision === 'number' && revision > 0 ? `\r\nETag: "${revision}"` : '';
+    }
+    default:
+      return '';
+  }
+}

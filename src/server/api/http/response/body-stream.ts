@@ -1,0 +1,136 @@
+/**
+ * Sends a body of unknown length as fast as the client reads. Two properties of uWebSockets.js
+ * shape it:
+ * - If one `cork` writes more than its buffer holds while the socket is full, the rest is lost. So
+ *   each piece has a `cork` of its own, and the first waits until the `cork` around the route's
+ *   handler is over.
+ * - What the socket did not take leaves only with the next write. So `onWritable` always writes:
+ *   one byte at first, as the buffer of the server would grow if the socket took less than each
+ *   write adds.
+ */
+import { MAX_CORKED_BYTES } from '../../../../ports/http.js';
+import type { Exchange } from '../exchange.js';
+
+/**
+ * Leaves room for the size of the chunk, and for the status line and the headers that the server
+ * adds.
+ */
+const PIECE_BYTES = MAX_CORKED_BYTES - 256;
+const NO_BYTES = new Uint8Array(0);
+/** Thousands of idle watches send a mark each second, and need no promise for it. */
+const SENT = Promise.resolve();
+
+export interface BodyStreamOptions {
+  /**
+   * Called before the first bytes are sent. Returns the value of Content-Type, and further header
+   * lines.
+   */
+  readonly begin: () => string;
+  /**
+   * Bytes without a meaning that may stand between two calls of `send`. A stream that pauses needs
+   * them to push its last bytes out.
+   */
+  readonly filler?: Uint8Array;
+  readonly onAborted?: () => void;
+}
+
+export class BodyStream {
+  readonly #exchange: Exchange;
+  readonly #options: BodyStreamOptions;
+  #hasBegun = false;
+  /** The headers wait here for the first write. */
+  #headers = '';
+  #rest: Uint8Array = NO_BYTES;
+  /** The maximum size of the next piece. */
+  #nextBytes = PIECE_BYTES;
+  /** Nothing may be written until `#resume`. */
+  #isBlocked = true;
+  #onSent: (() => void) | null = null;
+
+  constructor(exchange: Exchange, options: BodyStreamOptions) {
+    this.#exchange = exchange;
+    this.#options = options;
+    exchange.onAborted = () => {
+      options.onAborted?.();
+      this.#settle();
+    };
+    exchange.context.clock.defer(() => this.#resume());
+  }
+
+  /** The answer can be an ordinary error until the stream has begun. */
+  get hasBegun(): boolean {
+    return this.#hasBegun;
+  }
+
+  /** The client has not taken all that it was sent. */
+  get isBusy(): boolean {
+    return this.#isBlocked || this.#rest.length > 0;
+  }
+
+  /**
+   * Resolves when the server has taken the bytes, or the client has gone. Until then they must not
+   * change, and nothing else may be sent. While the stream is not busy, a few bytes are taken at
+   * once.
+   */
+  send(bytes: Uint8Array): Promise<void> {
+    if (!this.#exchange.isOpen) return SENT;
+    if (!this.#hasBegun) this.#begin();
+    this.#rest = bytes;
+    this.#writePieces();
+    return this.#rest.length === 0 ? SENT : new Promise((resolve) => (this.#onSent = resolve));
+  }
+
+  /** Sends the last bytes. A stream has at least one byte. */
+  async end(bytes: Uint8Array): Promise<void> {
+    await this.send(bytes);
+    const { isOpen, response } = this.#exchange;
+    if (!isOpen) return;
+    this.#exchange.streamed(200);
+    response.cork(() => response.end());
+  }
+
+  #begin(): void {
+    const { context, response, isLast } = this.#exchange;
+    this.#hasBegun = true;
+    this.#headers = this.#options.begin() + (context.draining || isLast ? '\r\nConnection: close' : '');
+    response.onWritable(() => {
+      if (this.#rest.length > 0) this.#nextBytes = 1;
+      else this.#rest = this.#options.filler ?? NO_BYTES;
+      this.#resume();
+      return !this.#isBlocked;
+    });
+  }
+
+  #resume(): void {
+    this.#isBlocked = false;
+    this.#writePieces();
+    if (this.#rest.length === 0) this.#settle();
+  }
+
+  #writePieces(): void {
+    while (this.#rest.length > 0 && !this.#isBlocked && this.#exchange.isOpen) {
+      this.#exchange.response.cork(this.#writePiece);
+    }
+  }
+
+  readonly #writePiece = (): void => {
+    const { response } = this.#exchange;
+    let maxBytes = this.#nextBytes;
+    this.#nextBytes = PIECE_BYTES;
+    if (this.#headers !== '') {
+      response.writeHeader('Content-Type', this.#headers);
+      maxBytes = Math.max(1, maxBytes - Buffer.byteLength(this.#headers));
+      this.#headers = '';
+    }
+    const rest = this.#rest;
+    const isLast = rest.length <= maxBytes;
+    this.#rest = isLast ? NO_BYTES : rest.subarray(maxBytes);
+    this.#isBlocked = !response.write(isLast ? rest : rest.subarray(0, maxBytes));
+  };
+
+  #settle(): void {
+    const onSent = this.#onSent;
+    this.#onSent = null;
+    onSent?.();
+  }
+}

@@ -1,0 +1,50 @@
+import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
+import { asCairnError, problemObject } from '../../problem.js';
+import type { Exchange } from '../exchange.js';
+import { commonHeaders, reportUnexpected } from './answer.js';
+import { BodyStream } from './body-stream.js';
+
+/** About how much is collected before it is sent. */
+export const CHUNK_BYTES = 128 << 10;
+
+/**
+ * Sends JSON objects, one a line, as fast as the client reads. `write` puts them into the writer
+ * and calls `flush` now and then; when that resolves with false, the client has gone. The last line
+ * has `"done":true`. A stream without it is incomplete. The server closes the connection of a
+ * client that reads nothing for about 10 s, so no client can keep a scan open.
+ */
+export async function streamLines(
+  exchange: Exchange,
+  writer: ByteWriter,
+  moreHeaders: string,
+  write: (flush: () => Promise<boolean>) => Promise<void>,
+): Promise<void> {
+  const stream = new BodyStream(exchange, {
+    begin: () =>
+      `application/x-ndjson${exchange.context.dataHeaders(-1)}${commonHeaders(exchange)}` +
+      `\r\nX-Content-Type-Options: nosniff${moreHeaders}`,
+  });
+  const flush = async (): Promise<boolean> => {
+    if (writer.length >= CHUNK_BYTES / 2) {
+      await stream.send(writer.view());
+      writer.reset();
+    }
+    return exchange.isOpen;
+  };
+
+  try {
+    await write(flush);
+  } catch (error) {
+    // Before the first byte this is an ordinary error answer. After it, the last line is the error.
+    if (!stream.hasBegun) throw error;
+    reportUnexpected(exchange, error);
+    if (!exchange.isOpen) return;
+    const problem = { ...problemObject(asCairnError(error)), requestId: exchange.requestId };
+    writer.utf8(`${JSON.stringify({ done: false, error: problem })}\n`);
+  }
+  await stream.end(writer.view());
+}
+
+export function acceptsNdjson(accept: string): boolean {
+  return accept.split(',').some((type) => type.split(';')[0]!.trim().toLowerCase() === 'application/x-ndjson');
+}

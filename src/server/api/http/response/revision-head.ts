@@ -1,0 +1,64 @@
+import type { Revision } from '../../../../base/times.js';
+import { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
+import type { HttpContext } from '../context.js';
+import type { AnswerTarget } from './answer.js';
+import { ShortViews } from './short-views.js';
+
+const HEAD_BYTES = 1024;
+const BEFORE_ID = '"\r\nX-Request-Id: ';
+const BEFORE_STALENESS = Buffer.from('\r\nX-Cairn-Staleness-Ms: ');
+/** Stands for the staleness of an answer that is not that of a stale read, and so has no such header. */
+export const NOT_STALE = -1;
+
+/**
+ * The status and the headers of the usual answer to a GET or PUT: 200, JSON and an ETag. They are
+ * written as bytes. As a string they cost a tenth of a GET: V8 converts two numbers and joins the
+ * pieces, and uWebSockets.js measures and encodes the result.
+ */
+export class RevisionHead {
+  readonly #context: Pick<HttpContext, 'jsonHead'>;
+  readonly #writer = new ByteWriter(HEAD_BYTES, HEAD_BYTES);
+  readonly #views = new ShortViews(this.#writer);
+  /** By partition, from -1 on: all that stands before the revision. */
+  readonly #beginnings: Uint8Array[] = [];
+  /** All that stands between the revision and the number of a request. */
+  readonly #beforeNumber: Uint8Array;
+
+  constructor(context: Pick<HttpContext, 'jsonHead' | 'requestIds'>) {
+    this.#context = context;
+    this.#beforeNumber = Buffer.from(BEFORE_ID + context.requestIds.prefix);
+  }
+
+  /** The argument of `writeStatus`. It is valid until the next call. */
+  of({ partition, id, cors, allowance }: AnswerTarget, revision: Revision, stalenessMs = NOT_STALE): Uint8Array {
+    const writer = this.#writer;
+    writer.reset();
+    this.#append(this.#beginnings[partition + 1] ?? this.#beginningOf(partition));
+    writer.integer(revision);
+    if (typeof id === 'number') {
+      this.#append(this.#beforeNumber);
+      writer.integer(id);
+    } else {
+      writer.ascii(BEFORE_ID);
+      writer.ascii(id);
+    }
+    if (stalenessMs !== NOT_STALE) {
+      this.#append(BEFORE_STALENESS);
+      writer.integer(stalenessMs);
+    }
+    if (cors !== '') writer.utf8(cors);
+    if (allowance !== null) writer.utf8(allowance.headers);
+    return this.#views.view();
+  }
+
+  #beginningOf(partition: number): Uint8Array {
+    const text = `200 OK\r\nContent-Type: ${this.#context.jsonHead(partition)}`;
+    return (this.#beginnings[partition + 1] = Buffer.from(text));
+  }
+
+  #append(bytes: Uint8Array): void {
+    const writer = this.#writer;
+    writer.room(bytes.length).set(bytes, writer.length);
+    writer.length += bytes.length;
+  }
+}

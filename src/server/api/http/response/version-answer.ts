@@ -1,0 +1,80 @@
+import { isoTime } from '../../../../base/times.js';
+import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
+import type { VersionView } from '../../../../encoding/codec/versions.js';
+import { namesRevision } from '../request/conditions.js';
+import { stalenessHeader } from '../request/query.js';
+import { writeAnswer, writeRevisionAnswer, type AnswerTarget } from './answer.js';
+import { NOT_STALE } from './revision-head.js';
+
+/**
+ * A stored page comes from the address of the node, so BrowserGuard lets it do everything. It may
+ * show what somebody has uploaded. So its scripts and forms must not work.
+ */
+const HARMLESS =
+  "\r\nX-Content-Type-Options: nosniff\r\nContent-Security-Policy: script-src 'none'; form-action 'none'";
+
+/** A key in UTF-8: `bytes[0 .. length)`. */
+export interface KeyBytes {
+  readonly bytes: Uint8Array;
+  readonly length: number;
+}
+
+export function keyTextOf({ bytes, length }: KeyBytes): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString();
+}
+
+/** Begins the body of an answer about a key. Most keys need no escapes, and are copied as bytes. */
+export function beginWithKey(writer: ByteWriter, bytes: Uint8Array, length: number): void {
+  writer.reset();
+  writer.ascii('{"key":"');
+  if (writer.plain(bytes, 0, length)) {
+    writer.ascii('"');
+    return;
+  }
+  writer.reset();
+  writer.utf8(`{"key":${JSON.stringify(keyTextOf({ bytes, length }))}`);
+}
+
+/**
+ * Answers a GET or HEAD with the stored bytes, which are never parsed. `stalenessMs` may be
+ * `NOT_STALE`. `isRaw`: the value alone, also if it is JSON. Must run inside
+ * the route handler or a cork.
+ */
+export function writeVersion(
+  target: AnswerTarget,
+  key: KeyBytes,
+  version: VersionView,
+  ifNoneMatch: string,
+  stalenessMs: number,
+  isRaw = false,
+): void {
+  const { context, partition } = target;
+  const revision = version.revision;
+  if (ifNoneMatch !== '' && namesRevision(ifNoneMatch, revision)) {
+    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
+    writeAnswer(target, 304, `${context.jsonHead(partition)}${revision}"${staleness}`, '');
+    return;
+  }
+  const writer = context.writer;
+  if (version.contentType !== '' || isRaw) {
+    writer.reset();
+    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
+    const expiry = version.expiresAtMs === 0 ? '' : `\r\nX-Cairn-Expires-At: ${isoTime(version.expiresAtMs)}`;
+    writer.bytes(version.bytes, version.start, version.length);
+    writeAnswer(
+      target,
+      200,
+      `${version.contentType || 'application/json'}${context.dataHeaders(partition)}${HARMLESS}${expiry}${staleness}\r\nETag: "${revision}"`,
+      writer.view(),
+    );
+    return;
+  }
+  beginWithKey(writer, key.bytes, key.length);
+  writer.ascii(',"value":');
+  writer.bytes(version.bytes, version.start, version.length);
+  writer.ascii(',"revision":');
+  writer.integer(revision);
+  if (version.expiresAtMs !== 0) writer.ascii(`,"expiresAt":"${isoTime(version.expiresAtMs)}"`);
+  writer.ascii('}');
+  writeRevisionAnswer(target, revision, stalenessMs);
+}

@@ -1,0 +1,67 @@
+import { CairnError } from '../../../../base/errors.js';
+import type { Revision } from '../../../../base/times.js';
+import { writeVersionMembers } from '../../../../encoding/codec/items/list-item.js';
+import { viewOf, type StoredVersion } from '../../../../encoding/codec/versions.js';
+import type { Outcome } from '../../../../database/commands/command.js';
+import type { Key } from '../../../../database/commands/key.js';
+import type { Exchange } from '../exchange.js';
+import { reportUnexpected } from './answer.js';
+import { beginWithKey } from './version-answer.js';
+
+export interface WrittenKey {
+  readonly key: Key;
+  /** Tells the client that the write is probably not what it wanted. */
+  readonly hint?: string;
+}
+
+/** The answer to a PUT or PATCH of one key, with the new value if the client prefers that. */
+export function answerWritten(exchange: Exchange, written: WrittenKey, outcome: Outcome): void {
+  if (outcome instanceof CairnError) exchange.fail(outcome);
+  else if (exchange.wantsValue) void answerValue(exchange, written, outcome.revision);
+  else answerRevision(exchange, written, outcome.revision);
+}
+
+function answerRevision(exchange: Exchange, { key: { bytes }, hint }: WrittenKey, revision: Revision): void {
+  const { writer } = exchange.context;
+  beginWithKey(writer, bytes, bytes.length);
+  writer.ascii(',"revision":');
+  writer.integer(revision);
+  writer.utf8(endOf(hint));
+  exchange.answerRevision(revision);
+}
+
+function endOf(hint: string | undefined): string {
+  return hint === undefined ? '}' : `,"hint":${JSON.stringify(hint)}}`;
+}
+
+/**
+ * The write has taken effect. If its value can't be read, the answer has none, as a preference
+ * allows.
+ */
+async function answerValue(exchange: Exchange, written: WrittenKey, revision: Revision): Promise<void> {
+  const version = await valueAt(exchange, written.key, revision).catch((error: unknown) => {
+    reportUnexpected(exchange, error);
+    return null;
+  });
+  if (version === null) {
+    answerRevision(exchange, written, revision);
+    return;
+  }
+  const { context, partition } = exchange;
+  const { writer } = context;
+  beginWithKey(writer, written.key.bytes, written.key.bytes.length);
+  writer.ascii(',');
+  writeVersionMembers(writer, viewOf(version));
+  writer.utf8(endOf(written.hint));
+  const applied = '\r\nPreference-Applied: return=representation';
+  exchange.answer(200, `${context.jsonHead(partition)}${revision}"${applied}`, writer.view());
+}
+
+/** The value that the write with this revision has stored, also if others have written since. */
+async function valueAt(exchange: Exchange, key: Key, revision: Revision): Promise<StoredVersion | null> {
+  const { service } = exchange;
+  const latest = await service.get(key, { at: 0, caller: exchange });
+  if (latest?.revision === revision) return latest;
+  const version = await service.get(key, { at: revision, caller: exchange });
+  return version?.revision === revision ? version : null;
+}

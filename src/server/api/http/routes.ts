@@ -1,0 +1,220 @@
+// A check that each handler has to remember is forgotten by one of them. So every HTTP request
+// passes `Routes`, which checks its framing, its origin, its token and its rate, and then holds its
+// query and headers to the OpenAPI description of its route. A handler gets only what it describes.
+
+import { CairnError } from '../../../base/errors.js';
+import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';
+import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../../ports/http.js';
+import { FOR_KEYS, type Demand } from '../admission.js';
+import { addressText, networkOf } from '../client-address.js';
+import type { Parameter } from '../operations/openapi-parts.js';
+import type { DataCalls, Route } from '../operations/operation.js';
+import { invalidRequest } from '../problem.js';
+import { auditedCall } from './audited-call.js';
+import { tokenOf } from './authentication.js';
+import type { HttpContext } from './context.js';
+import { HandledRequest } from './handled-request.js';
+import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
+import { headerName } from './request/request-headers.js';
+import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
+
+/** GET and HEAD take a faster path through the headers. HEAD is answered without a body. */
+type Kind = 'get' | 'head' | 'other';
+
+/**
+ * What a route demands of its requests. It is worked out once, so that no request pays for that.
+ */
+interface Checks extends Required<Demand> {
+  readonly series: RequestSeries;
+  /** The path as the audit log names it. */
+  readonly template: string;
+  readonly isUnlimited: boolean;
+  readonly takesBody: boolean;
+  readonly parameters: ReadonlySet<string>;
+  /** The `If-*` headers that a write honours, and `idempotency-key`, in lower case. */
+  readonly honouredHeaders: ReadonlySet<string>;
+}
+
+const NO_ROUTE = { right: 'anybody' } as const;
+
+/** The routes of one port. */
+export class Routes<Calls extends DataCalls> {
+  readonly all: HttpRoute[] = [];
+  readonly #context: HttpContext;
+  readonly #calls: Calls;
+  readonly #known: { readonly method: string; readonly path: RegExp }[] = [];
+
+  constructor(context: HttpContext, calls: Calls) {
+    this.#context = context;
+    this.#calls = calls;
+  }
+
+  add(operation: RequestKind, routes: readonly Route<Calls>[]): void {
+    for (const route of routes) {
+      const pattern = route.path.replace(/\{(?:key|prefix|file|path)\}/, '*').replace(/\{(\w+)\}/g, ':$1');
+      const path = new RegExp(`^${pattern.replace(/:\w+/g, '[^/]+').replace('*', '.*')}$`);
+      for (const method of route.method === 'get' ? (['get', 'head'] as const) : [route.method]) {
+        const kind = method === 'get' || method === 'head' ? method : 'other';
+        this.all.push({ method, pattern, handler: this.#handler(operation, route, route.path, kind) });
+        this.#known.push({ method: method.toUpperCase(), path });
+      }
+    }
+  }
+
+  /**
+   * Answers OPTIONS, and all requests without a route with 405 or 404. Must be called last. `hint`
+   * is the end of the message of a 404.
+   */
+  others(hint: string): void {
+    const checks = this.#checksOf(UNKNOWN_KIND, NO_ROUTE, '');
+    const handler: RouteHandler = (response, request) => {
+      const method = request.getMethod().toUpperCase();
+      const path = request.getUrl();
+      const target = this.#admit(response, request, checks, method === 'HEAD' ? 'head' : 'other');
+      if (target === null) return;
+      const allow = this.#allowed(path);
+      if (method === 'OPTIONS') answerOptions(target, request, allow === '' ? method : allow);
+      else writeProblem(target, allow === '' ? notFound(method, path, hint) : notAllowed(method, path, allow));
+    };
+    this.all.push({ method: 'any', pattern: '/*', handler });
+  }
+
+  #handler(operation: RequestKind, route: Route<Calls>, template: string, kind: Kind): RouteHandler {
+    const checks = this.#checksOf(operation, route, template);
+    const own: RouteHandler = (response, request) => this.#receive(route, checks, response, request, kind);
+    if (route.fallback === undefined) return own;
+    const { operation: other, applies } = route.fallback;
+    const fallback = this.#handler(other, other.routes[0]!, template, kind);
+    return (response, request) => (applies(request.getQuery() ?? '') ? fallback : own)(response, request);
+  }
+
+  #checksOf(operation: RequestKind, route: Demand & Partial<Route<Calls>>, template: string): Checks {
+    const namesIn = (part: Parameter['in']): string[] =>
+      (route.parameters ?? []).filter((each) => each.in === part).map(({ name }) => name);
+    const headers = route.ignoresIdempotencyKey
+      ? ['idempotency-key']
+      : namesIn('header').map((name) => name.toLowerCase());
+    return {
+      series: this.#context.metrics.http.series(operation),
+      template,
+      right: route.right,
+      isAboutAccess: route.isAboutAccess === true,
+      isUnlimited: route.isUnlimited === true,
+      takesBody: route.requestBody !== undefined,
+      parameters: new Set(namesIn('query')),
+      honouredHeaders: new Set(headers.filter((name) => name.startsWith('if-') || name === 'idempotency-key')),
+    };
+  }
+
+  /** The methods that a path has, for the header `Allow`; '' when it has none. */
+  #allowed(path: string): string {
+    const methods = this.#known.filter((route) => route.path.test(path)).map(({ method }) => method);
+    return methods.length === 0 ? '' : [...new Set(methods), 'OPTIONS'].join(', ');
+  }
+
+  /** Checks what must hold for all calls, then runs the handler. */
+  #receive(route: Route<Calls>, checks: Checks, response: HttpResponse, request: HttpRequest, kind: Kind): void {
+    const target = this.#admit(response, request, checks, kind);
+    if (target === null) return;
+    const { headers, mistakes } = this.#context;
+    try {
+      if (kind === 'other' && route.isRead !== true) checkWrite(checks, target);
+      if (!checks.takesBody && headers.hasBody) mistakes.warnOnce('body', target.requestId);
+      route.handle(target, request, queryOf(route, checks, target, request.getQuery()), this.#calls);
+    } catch (error) {
+      writeProblem(target, error);
+    }
+  }
+
+  /**
+   * Gives a request its id and its start time, and checks its length, `Host`, `Origin`, token and
+   * rate. Returns null when it has refused the request. `requestEnded` is the counterpart.
+   */
+  #admit(response: HttpResponse, request: HttpRequest, checks: Checks, kind: Kind): AnswerTarget | null {
+    const context = this.#context;
+    const { headers, admission, guard } = context;
+    const framingProblem = kind === 'other' ? headers.read(request) : headers.readFew(request);
+    const target = new HandledRequest(context, response, checks);
+    target.headOnly = kind === 'head';
+    target.cors = guard.corsHeaders(headers.origin);
+    // uWebSockets hides all headers after one without a name, perhaps also the length.
+    const isUnsized = checks.takesBody && headers.contentLength === -1;
+    target.isLast = framingProblem !== null || headers.isChunked || isUnsized;
+    let refusal: unknown = framingProblem ?? guard.refusal(headers, request, response, admission.needsUser(FOR_KEYS));
+    if (refusal === null && admission.needsUser(checks)) {
+      try {
+        target.identity = admission.identify(tokenOf(request, guard), checks);
+        target.service = context.serviceFor(target.identity);
+      } catch (error) {
+        refusal = error;
+      }
+    }
+    const { identity } = target;
+    if (checks.isAboutAccess || admission.needsAddress(identity))
+      target.address = addressText(response.getRemoteAddress());
+    if (refusal === null && !checks.isUnlimited) {
+      const { address } = target;
+      target.allowance = admission.allowance(identity, identity !== null || address === '' ? '' : networkOf(address));
+      if (target.allowance !== null) refusal = target.allowance.take(target.startedMs);
+    }
+    if (admission.isAudited) target.audited = auditedCall(checks.template, request, identity);
+    if (refusal === null) return target;
+    writeProblem(target, refusal);
+    return null;
+  }
+}
+
+function checkWrite(checks: Checks, target: AnswerTarget): void {
+  const { headers, mistakes } = target.context;
+  headers.checkWrite(checks.takesBody);
+  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, checks.honouredHeaders);
+  if (headers.mistake !== null) mistakes.warnOnce(headers.mistake, target.requestId);
+}
+
+function queryOf(route: Route<never>, { parameters }: Checks, target: AnswerTarget, text = ''): Query {
+  if (route.passesQuery === true) return EMPTY_QUERY;
+  if (route.ignoresQuery !== true) return parseQuery(text, parameters, route.repeatable);
+  if (text !== '') target.context.mistakes.warnOnce('query', target.requestId);
+  return EMPTY_QUERY;
+}
+
+function checkHonoured(found: readonly string[], honoured: ReadonlySet<string>): void {
+  for (const name of found) {
+    if (!honoured.has(name)) {
+      const expected =
+        honoured.size === 0
+          ? 'no If-* header and no Idempotency-Key'
+          : `only ${[...honoured].map(headerName).join(', ')}`;
+      throw invalidRequest(`expected ${expected} on this call, found ${headerName(name)}`);
+    }
+  }
+}
+
+/** OPTIONS, with the answer to a browser's preflight when its origin is allowed. */
+function answerOptions(target: AnswerTarget, request: HttpRequest, allow: string): void {
+  const { context, response, cors } = target;
+  let headers = `${allow}${context.dataHeaders(-1)}${commonHeaders(target)}`;
+  if (cors !== '' && request.getHeader('access-control-request-method') !== '') {
+    headers +=
+      `\r\nAccess-Control-Allow-Methods: ${allow}` +
+      '\r\nAccess-Control-Allow-Headers: Accept, Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, Prefer, X-Request-Id' +
+      '\r\nAccess-Control-Max-Age: 600';
+  }
+  if (target.isLast) {
+    writeLastAnswer(target, 204, 'Allow', headers, '');
+    return;
+  }
+  if (context.draining) headers += '\r\nConnection: close';
+  response.writeStatus('204 No Content').writeHeader('Allow', headers).endWithoutBody();
+  requestEnded(target, 204);
+}
+
+function notAllowed(method: string, path: string, allow: string): CairnError {
+  return new CairnError('method_not_allowed', `${path.slice(0, 100)}: expected one of ${allow}; found ${method}`, {
+    extra: { allow },
+  });
+}
+
+function notFound(method: string, path: string, hint: string): CairnError {
+  return new CairnError('route_not_found', `there is no route ${method} ${path.slice(0, 100)}; ${hint}`);
+}

@@ -1,0 +1,94 @@
+/**
+ * How far the cluster has come with turning encryption on, rotating a key or turning it off, and
+ * what the operator may do next. A key that is deleted too early loses data. So the work counts as
+ * finished only when every node has said so itself.
+ */
+import { keyName, PLAIN } from '../../../base/key-id.js';
+import { FEATURE_VERSIONS } from '../../../base/versions.js';
+import type { EncryptionStatus } from '../../../base/encryption-status.js';
+
+export interface NodeEncryption {
+  readonly id: string;
+  readonly answered: boolean;
+  /** Absent if the node is silent, or runs a release without encryption. */
+  readonly encryption?: EncryptionStatus | undefined;
+}
+
+export interface EncryptionProgress {
+  /**
+   * `unknown`: a node is silent or runs an older release. `rewriting`: a node has files in plain or
+   * under an earlier key. `partial`: some nodes encrypt, and others do not.
+   */
+  readonly state: 'unknown' | 'rewriting' | 'partial' | 'encrypted' | 'plain';
+  readonly isFinished: boolean;
+  readonly message: string;
+}
+
+type KnownNode = EncryptionStatus & { readonly id: string };
+
+const PLAIN_NAME = keyName(PLAIN);
+
+export const WITHOUT_KEYS: EncryptionStatus = { key: PLAIN_NAME, neededKeys: [], bytesLeft: 0 };
+
+/** Whether a node that can run this cluster version has encryption at rest. */
+export function reportsEncryption(highestVersion: number | null | undefined): boolean {
+  return (highestVersion ?? 0) >= FEATURE_VERSIONS['encrypted-backups'];
+}
+
+/** Whether a node that has answered writes with a key, or still needs one. */
+export function usesEncryption(nodes: readonly NodeEncryption[]): boolean {
+  return nodes.some(({ encryption }) => encryption !== undefined && encryption.neededKeys.length > 0);
+}
+
+export function encryptionProgress(nodes: readonly NodeEncryption[]): EncryptionProgress {
+  const known = nodes.flatMap(({ id, encryption }) => (encryption === undefined ? [] : { id, ...encryption }));
+  const silent = nodes.filter(({ answered }) => !answered);
+  const older = nodes.filter(({ answered, encryption }) => answered && encryption === undefined);
+  const rewriting = known.filter(({ bytesLeft }) => bytesLeft > 0);
+  const plain = known.filter(({ key }) => key === PLAIN_NAME);
+  const open = (state: EncryptionProgress['state'], message: string): EncryptionProgress => ({
+    state,
+    isFinished: false,
+    message,
+  });
+  if (silent.length > 0) {
+    return open('unknown', `No answer from ${names(silent)}. Keep all keys: a silent node may need any of them.`);
+  }
+  if (older.length > 0) {
+    const remedy = 'Install the new release there before you give it a key.';
+    return open('unknown', `The release on ${names(older)} has no encryption, so the data there is plain. ${remedy}`);
+  }
+  if (rewriting.length > 0) {
+    return open('rewriting', `Files are being rewritten on ${names(rewriting)}. Keep all keys until that has ended.`);
+  }
+  if (plain.length > 0 && plain.length < known.length) {
+    const remedy = 'Restart the remaining nodes one by one, until all have a key in the first line, or all have plain.';
+    return open('partial', `The cluster is only partly encrypted: the data on ${names(plain)} is plain. ${remedy}`);
+  }
+  if (plain.length > 0) return { state: 'plain', isFinished: true, message: `No node encrypts. ${keysToKeep(known)}` };
+  return { state: 'encrypted', isFinished: true, message: `${keysThatWrite(known)} ${keysToKeep(known)}` };
+}
+
+function keysThatWrite(nodes: readonly KnownNode[]): string {
+  const keys = [...new Set(nodes.map(({ key }) => key))];
+  if (keys.length === 1) return `All nodes are encrypted with key ${keys[0]!}.`;
+  const each = keys.map((key) => `${key} on ${names(nodes.filter((node) => node.key === key))}`);
+  const remedy = 'If you are rotating, restart the remaining nodes with the new key first and their old key below it.';
+  return `All nodes are encrypted, with different keys: ${each.join('; ')}. ${remedy}`;
+}
+
+function keysToKeep(nodes: readonly KnownNode[]): string {
+  const needed = [...new Set(nodes.flatMap(({ neededKeys }) => neededKeys))].toSorted((a, b) => (a < b ? -1 : 1));
+  const backups = 'Keep a copy of a key as long as you keep a backup that was written with it.';
+  if (needed.length === 0) return `The nodes need no key. ${backups}`;
+  const removable = `You may remove every key but ${needed.join(', ')} from the nodes.`;
+  // No node has bytes left, so only the backup can need a key with which none writes.
+  const ofBackup = needed.filter((id) => nodes.every(({ key }) => key !== id));
+  if (ofBackup.length === 0) return `${removable} ${backups}`;
+  const remedy = 'To retire that key, start a backup in a new target with another --key.';
+  return `${removable} Only the running backup needs ${ofBackup.join(', ')}. ${remedy} ${backups}`;
+}
+
+function names(nodes: readonly { readonly id: string }[]): string {
+  return nodes.map(({ id }) => id).join(', ');
+}

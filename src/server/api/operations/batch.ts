@@ -1,0 +1,178 @@
+import { CairnError } from '../../../base/errors.js';
+import type { BatchOperation } from '../../../database/commands/batch.js';
+import type { Command } from '../../../database/commands/command.js';
+import { hashKey } from '../../../database/commands/key.js';
+import { putOf } from '../../../database/commands/put.js';
+import { repeatedKeys } from '../../../database/commands/repeated-keys.js';
+import { tooManyKeys } from '../../../database/commands/write-limits.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
+import type { Exchange } from '../http/exchange.js';
+import { readDeletes, readPuts, type BatchBody } from '../http/request/batch-body.js';
+import { receiveJson } from '../http/request/body.js';
+import { clip } from '../http/request/key.js';
+import { booleanParameter, type Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { writeBatchResults } from '../http/response/batch-results.js';
+import { invalidRequest, prefixed } from '../problem.js';
+import { commandRequest, NO_NAMES, type FieldsOf } from './binary-request.js';
+import { deleteProblem } from './delete.js';
+import {
+  boolean,
+  IDEMPOTENCY_KEY,
+  jsonBody,
+  KEY_REUSED,
+  keyList,
+  LIST_HEADERS,
+  object,
+  ok,
+  parameter,
+  results,
+  revision,
+  WRITE_PROBLEMS,
+} from './openapi-parts.js';
+import type { HttpOperation, Operation } from './operation.js';
+import { putProblem } from './put.js';
+
+const ATOMIC = parameter('atomic', 'all keys in one transaction: one revision, and one wrong key refuses them all', {
+  ...boolean,
+  default: false,
+});
+
+/** Writes many keys, each with an outcome of its own. */
+export const BATCH: Operation<'batch'> = {
+  label: 'batch',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/batch',
+      right: 'keys',
+      operationId: 'batchPut',
+      parameters: [ATOMIC, IDEMPOTENCY_KEY],
+      requestBody: jsonBody({ type: 'object', maxProperties: 10_000 }),
+      responses: {
+        200: ok('all stored', results(object({ revision })), LIST_HEADERS),
+        207: ok(
+          'some keys failed',
+          results(object({ revision, error: { $ref: '#/components/schemas/Problem' } }, [])),
+          LIST_HEADERS,
+        ),
+        422: KEY_REUSED,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handleBatchPut,
+    },
+  ],
+  request: commandRequest({
+    cost: ({ operations }) => Math.max(1, operations?.length ?? 0),
+    audited: NO_NAMES,
+    decode: decodeBatch,
+  }),
+};
+
+/** Only HTTP needs this: a batch of the binary protocol can mix puts and deletes. */
+export const BATCH_DELETE: HttpOperation = {
+  label: 'batch_delete',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/batch/delete',
+      right: 'keys',
+      operationId: 'batchDelete',
+      parameters: [ATOMIC, IDEMPOTENCY_KEY],
+      requestBody: keyList,
+      responses: {
+        200: ok('keys absent', results(object({ deleted: boolean, revision })), LIST_HEADERS),
+        207: ok(
+          'some keys failed',
+          results(object({ deleted: boolean, revision, error: { $ref: '#/components/schemas/Problem' } }, [])),
+          LIST_HEADERS,
+        ),
+        422: KEY_REUSED,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handleBatchDelete,
+    },
+  ],
+};
+
+function handleBatchPut(target: AnswerTarget, _request: HttpRequest, query: Query): void {
+  const isAtomic = booleanParameter(query, 'atomic');
+  receiveJson(target, (exchange, body) => write(exchange, readPuts(exchange.context, body), isAtomic));
+}
+
+function handleBatchDelete(target: AnswerTarget, _request: HttpRequest, query: Query): void {
+  const isAtomic = booleanParameter(query, 'atomic');
+  receiveJson(target, (exchange, body) => write(exchange, readDeletes(exchange.context, body), isAtomic));
+}
+
+/** An atomic batch is a transaction. Throws if it has a key that can't be written. */
+function commandOf({ operations, refused: [first] }: BatchBody, isAtomic: boolean): Command {
+  if (isAtomic && first !== undefined) throw prefixed(`${JSON.stringify(clip(first.key))}: `, first.error);
+  // A transaction has at least one key. Requests of HTTP that are under way together have no order.
+  if (!isAtomic || operations.length === 0) return { kind: 'batch', operations, mayShare: true };
+  return { kind: 'txn', compares: [], success: operations, failure: [] };
+}
+
+/** Writes the keys. Answers 207 when one of them failed, else 200. */
+function write(exchange: Exchange, body: BatchBody, isAtomic: boolean): void {
+  const command = commandOf(body, isAtomic);
+  exchange.allowance?.charge(body.operations.length + body.refused.length);
+  exchange.write(command, (outcome) => {
+    if (outcome instanceof CairnError) {
+      exchange.fail(outcome);
+      return;
+    }
+    const { context } = exchange;
+    const { writer } = context;
+    writer.reset();
+    const hasFailed = writeBatchResults(writer, exchange, body, outcome.results!);
+    const headers =
+      command.kind === 'txn'
+        ? `${context.jsonHead(-1)}${outcome.revision}"`
+        : `application/json${context.dataHeaders(-1)}`;
+    exchange.answer(hasFailed ? 207 : 200, headers, writer.view());
+  });
+}
+
+type OperationFields = NonNullable<FieldsOf<'batch'>['operations']>[number];
+
+function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCommand {
+  const fields = batch.operations ?? [];
+  if (fields.length > checks.limits.maxBatchKeys) throw tooManyKeys(fields.length, checks.limits.maxBatchKeys);
+  const operations: BatchOperation[] = [];
+  const positions: number[] = [];
+  const refused = new Map<number, CairnError>();
+  for (let position = 0; position < fields.length; position++) {
+    const each = fields[position]!;
+    const problem = operationProblem(each, checks) ?? conditionProblem(each);
+    if (problem !== null) {
+      refused.set(position, problem);
+      continue;
+    }
+    const key = hashKey((each.put ?? each.delete)!.key!, checks.partitionCount);
+    operations.push(each.put ? (putOf(key, each.put) as BatchOperation) : { kind: 'delete', key, condition: null });
+    positions.push(position);
+  }
+  const repeated = repeatedKeys(operations);
+  if (repeated.length === 0) return { command: { kind: 'batch', operations }, refused };
+  const twice = invalidRequest('expected this key once, found it twice');
+  for (const i of repeated) refused.set(positions[i]!, twice);
+  return {
+    command: { kind: 'batch', operations: operations.filter((_, i) => !refused.has(positions[i]!)) },
+    refused: new Map([...refused].sort(([a], [b]) => a - b)),
+  };
+}
+
+function operationProblem({ put, delete: deletion }: OperationFields, checks: CommandChecks): CairnError | null {
+  if (put) return putProblem(put, checks);
+  if (deletion) return deleteProblem(deletion);
+  return invalidRequest('expected put or delete in a batch operation, found neither');
+}
+
+function conditionProblem({ put, delete: deletion }: OperationFields): CairnError | null {
+  if (!(put ?? deletion)!.condition) return null;
+  return invalidRequest('expected no condition in a batch, found one: use single requests');
+}

@@ -1,0 +1,109 @@
+// The half of an operation that the binary protocol and forwarding use, with its common forms.
+
+import type { Identity } from '../../../database/access/identity.js';
+import type { CairnError } from '../../../base/errors.js';
+import type { Request } from '../../../encoding/codec/client-protocol.js';
+import type { Command } from '../../../database/commands/command.js';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
+import type { Source } from '../../../streams/mirror/source.js';
+import type { RequestKind } from '../../observability/request-metrics.js';
+import type { Service } from '../../../database/service/service.js';
+import type { Admission, AuditedCall } from '../admission.js';
+import type { ClusterMapFields } from '../binary/cluster-map-answer.js';
+import type { TcpLimits } from '../binary/limits.js';
+import type { PageStream } from '../binary/page-stream.js';
+import type { RangeOwner } from '../binary/range-stream.js';
+import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
+import type { AnswerSink } from '../binary/unary-requests.js';
+import type { WatchOwner } from '../binary/watch-stream.js';
+import type { Operation } from './operation.js';
+
+/** The members of the `oneof` of a Request in proto/client.proto. */
+export type Body = NonNullable<Request['body']>;
+export type FieldsOf<B extends Body> = NonNullable<Request[B]>;
+
+interface Accounting<B extends Body> {
+  /** The name in metrics and logs, if it differs from that of HTTP. */
+  readonly label?: string;
+  /** The keys that a rate limit charges. With 0 the request is never limited. */
+  cost(fields: FieldsOf<B>): number;
+  /** True if no rate limit counts this request after all. It is asked only while there is a limit. */
+  isExempt?(fields: FieldsOf<B>, session: Session): boolean;
+  /** The key or range for the audit log. It never returns values. */
+  audited(fields: FieldsOf<B>): AuditedCall['names'];
+}
+
+interface Handler<B extends Body, Sink, IsForwarded> extends Accounting<B> {
+  /** Whether other nodes may send it. Its handler then gets no connection. */
+  readonly isForwarded: IsForwarded;
+  /** A `CairnError` that it throws becomes the answer. */
+  handle(sink: Sink, request: Request, fields: FieldsOf<B>): void;
+}
+
+export type BinaryRequest<B extends Body> = Handler<B, AnswerSink, true> | Handler<B, Session, false>;
+
+/** The connection of a client, as a handler sees it. */
+export interface Session extends AnswerSink, RangeOwner, WatchOwner {
+  /** Null while authentication is off. */
+  readonly identity: Identity | null;
+  /** The service as this client may use it. */
+  readonly service: Service;
+  readonly limits: TcpLimits;
+  readonly admission: Admission;
+  /** When the last requests arrived, by the monotonic clock. */
+  readonly readMs: number;
+  /** Serves the mirrors of this cluster. */
+  readonly source: Source | null;
+  clusterMap(): ClusterMapFields;
+  /** Adds a range or a watch. Returns false if it has refused it. */
+  addStream(stream: PageStream): boolean;
+  continueStream(id: number, credits: number): void;
+  endStream(id: number): void;
+  /** This request, which waits for its answer, is neither counted, timed nor audited. */
+  leaveUnrecorded(id: number): void;
+  /** The client is a mirror, which may take minutes to read what it is sent. */
+  allowSlowLink(): void;
+  /** Answers with the error, and closes the connection. */
+  fail(id: number, error: CairnError): void;
+}
+
+export const ONE_KEY_REQUEST = {
+  cost: (): number => 1,
+  audited: ({ key }: { readonly key?: Uint8Array | null }): AuditedCall['names'] => ({ key: keyText(key) }),
+};
+
+export const NO_NAMES = (): AuditedCall['names'] => ({});
+
+export function rangeNames({ startKey, endKey }: Pick<FieldsOf<'range'>, 'startKey' | 'endKey'>): AuditedCall['names'] {
+  return { startKey: keyText(startKey), ...(endKey && { endKey: keyText(endKey) }) };
+}
+
+/**
+ * Cuts what is too long for a key: such a request is refused, and its line must not fill the audit
+ * log.
+ */
+export function keyText(key: Uint8Array | null | undefined): string {
+  if (!key) return '';
+  return Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, MAX_USER_KEY_BYTES)).toString('utf8');
+}
+
+/** A write. It is decoded into a command, which goes to the leader of its partition. */
+export function commandRequest<B extends Command['kind']>(
+  spec: Accounting<B> & { decode(fields: FieldsOf<B>, checks: CommandChecks): CheckedCommand },
+): BinaryRequest<B> {
+  return {
+    ...spec,
+    isForwarded: true,
+    handle: (sink, request, fields) => sink.requests.write(sink, request, spec.decode(fields, sink.requests.checks)),
+  };
+}
+
+/**
+ * An operation that belongs to a connection or to one of its streams. It has no route and no cost.
+ */
+export function connectionOperation<B extends Body>(
+  { label, traffic }: RequestKind,
+  handle: Handler<B, Session, false>['handle'],
+): Operation<B> {
+  return { label, traffic, routes: [], request: { cost: () => 0, audited: NO_NAMES, isForwarded: false, handle } };
+}

@@ -1,0 +1,80 @@
+import { CairnError } from '../../../base/errors.js';
+import { conditionOf } from '../../../database/commands/condition.js';
+import { hashKey } from '../../../database/commands/key.js';
+import { keyLengthProblem } from '../../../database/commands/write-limits.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { conditionProblem } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
+import { writeCondition } from '../http/request/conditions.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { throwIf } from '../problem.js';
+import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import {
+  boolean,
+  IDEMPOTENCY_KEY,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  KEY_REUSED,
+  object,
+  ok,
+  revision,
+  string,
+  WRITE_PROBLEMS,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+
+export const DELETE: Operation<'delete'> = {
+  label: 'delete',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'delete',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'delete',
+      parameters: [IF_MATCH, IF_NONE_MATCH, IDEMPOTENCY_KEY],
+      responses: {
+        200: ok('key absent', object({ key: string, deleted: boolean, revision })),
+        422: KEY_REUSED,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handleDelete,
+    },
+  ],
+  request: commandRequest({
+    ...ONE_KEY_REQUEST,
+    decode(fields, checks) {
+      throwIf(deleteProblem(fields));
+      const key = hashKey(fields.key!, checks.partitionCount);
+      return { command: { kind: 'delete', key, condition: conditionOf(fields.condition) } };
+    },
+  }),
+};
+
+function handleDelete(target: AnswerTarget, request: HttpRequest): void {
+  const exchange = new Exchange(target);
+  const { key, partitionCount } = target.context;
+  try {
+    key.decode(request.getUrl(), KEY_OFFSET);
+    const hashed = key.hashed(partitionCount);
+    exchange.partition = hashed.partition;
+    const condition = writeCondition(target);
+    const keyJson = key.jsonText();
+    exchange.write({ kind: 'delete', key: hashed, condition }, (outcome) => {
+      if (outcome instanceof CairnError) {
+        exchange.fail(outcome);
+        return;
+      }
+      const { revision, deleted } = outcome;
+      const head = exchange.context.jsonHead(exchange.partition);
+      exchange.answer(200, `${head}${revision}"`, `{"key":${keyJson},"deleted":${deleted},"revision":${revision}}`);
+    });
+  } catch (error) {
+    exchange.fail(error);
+  }
+}
+
+export function deleteProblem({ key, condition }: FieldsOf<'delete'>): CairnError | null {
+  return keyLengthProblem(key?.length ?? 0) ?? conditionProblem(condition);
+}

@@ -1,0 +1,205 @@
+import { CairnError } from '../../../base/errors.js';
+import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import type { ReadOptions } from '../../../database/reads/scan.js';
+import { NO_BYTES, readOptionsOf } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import {
+  booleanParameter,
+  consistencyOf,
+  LINEARIZABLE,
+  STALE,
+  STALE_QUERY,
+  timestampParameter,
+  type Consistency,
+  type Query,
+} from '../http/request/query.js';
+import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
+import { NOT_STALE } from '../http/response/revision-head.js';
+import { keyTextOf, writeVersion } from '../http/response/version-answer.js';
+import { ONE_KEY_REQUEST } from './binary-request.js';
+import {
+  array,
+  AT,
+  boolean,
+  CONSISTENCY,
+  CURSOR,
+  DATA_HEADERS,
+  IF_NONE_MATCH,
+  inPath,
+  json,
+  LIMIT,
+  MIN_REVISION,
+  object,
+  parameter,
+  READ_PROBLEMS,
+  revision,
+  string,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+import { answerVersions, isVersionsQuery } from './versions.js';
+
+const WITH_VERSIONS = parameter('versions', 'list the versions of the key, newest first, with limit and cursor', {
+  ...boolean,
+  default: false,
+});
+const RAW = parameter('raw', 'the value alone, without key and revision; not with versions', {
+  ...boolean,
+  default: false,
+});
+
+const pastVersion = object(
+  {
+    value: {},
+    valueBase64: string,
+    contentType: string,
+    revision,
+    expiresAt: string,
+    expired: { ...boolean, description: 'the value expired before the next version was written, or has expired' },
+    deleted: { ...boolean, description: 'the key was deleted; there is no value' },
+  },
+  ['revision'],
+);
+const versionsPage = object(
+  {
+    key: string,
+    versions: { ...array(pastVersion), description: 'newest first' },
+    minRevision: { ...revision, description: 'the history begins here: the least revision that "at" takes' },
+    cursor: string,
+  },
+  ['key', 'versions', 'minRevision'],
+);
+
+/** Reads one key. */
+export const GET: Operation<'get'> = {
+  label: 'get',
+  traffic: 'read',
+  routes: [
+    {
+      method: 'get',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'get',
+      parameters: [AT, CONSISTENCY, MIN_REVISION, WITH_VERSIONS, LIMIT, CURSOR, RAW, IF_NONE_MATCH],
+      responses: {
+        200: {
+          description:
+            'the value; a raw value comes back raw with its content type. With versions=true a page of at most 4 MiB with the versions that the history still has',
+          headers: { ...DATA_HEADERS, Link: { schema: string, description: 'with versions: rel="next"' } },
+          content: {
+            ...json({
+              oneOf: [
+                object({ key: string, value: {}, revision, expiresAt: string }, ['key', 'value', 'revision']),
+                versionsPage,
+              ],
+            }),
+            '*/*': {},
+          },
+        },
+        304: { description: 'unchanged', headers: DATA_HEADERS },
+        ...READ_PROBLEMS,
+      },
+      pathParameter: inPath(
+        'key',
+        { ...string, minLength: 1 },
+        '1 to 4,096 bytes of percent-encoded UTF-8; slashes may stand as they are',
+      ),
+      head: {
+        operationId: 'head',
+        responses: {
+          200: { description: 'as GET, without the body', headers: DATA_HEADERS },
+          404: { description: 'absent' },
+        },
+      },
+      handle: handleGet,
+    },
+  ],
+  request: {
+    ...ONE_KEY_REQUEST,
+    isForwarded: true,
+    handle: (sink, { id }, fields) => sink.get(id, fields.key ?? NO_BYTES, readOptionsOf(fields)),
+  },
+};
+
+/**
+ * Answers before it returns when the key is in memory. That path makes no promise and no closure,
+ * and its body is a view of scratch memory.
+ */
+function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): void {
+  try {
+    const { service } = target;
+    const { key, headers } = target.context;
+    const { ifNoneMatch } = headers;
+    key.decode(request.getUrl(), KEY_OFFSET);
+    let consistency = LINEARIZABLE;
+    let isRaw = false;
+    if (query === STALE_QUERY) consistency = STALE;
+    else if (query.size > 0) {
+      if (isVersionsQuery(query)) {
+        answerVersions(target, query);
+        return;
+      }
+      isRaw = booleanParameter(query, 'raw');
+      consistency = consistencyOf(query);
+      const at = timestampParameter(query, target.context.storeBegin());
+      if (at !== 0) {
+        readLater(new Exchange(target), at, ifNoneMatch, consistency, isRaw);
+        return;
+      }
+    }
+    const isStale = consistency !== LINEARIZABLE;
+    const minRevision = isStale ? consistency.minRevision : 0;
+    const outcome = service.tryGet(key.bytes, 0, key.length, isStale, minRevision, target.startedMs);
+    target.partition = service.triedPartition;
+    const stalenessMs = isStale ? (service.stalenessMs ?? 0) : NOT_STALE;
+    switch (outcome) {
+      case 'found':
+        writeVersion(target, key, service.found, ifNoneMatch, stalenessMs, isRaw);
+        return;
+      case 'absent':
+        writeProblem(target, notFound(key.text(), stalenessMs));
+        return;
+      case 'blocked':
+        readLater(new Exchange(target), 0, ifNoneMatch, consistency, isRaw);
+        return;
+    }
+  } catch (error) {
+    writeProblem(target, error);
+  }
+}
+
+/** Reads the key in the context's decoder. The read may wait for the disk or for another node. */
+function readLater(
+  exchange: Exchange,
+  at: number,
+  ifNoneMatch: string,
+  consistency: Consistency,
+  isRaw: boolean,
+): void {
+  const { context, service } = exchange;
+  const key = context.key.hashed(context.partitionCount);
+  const { partition } = key;
+  exchange.partition = partition;
+  const keyBytes = { bytes: key.bytes, length: key.bytes.length };
+  const isStale = consistency !== LINEARIZABLE;
+  let stalenessMs = isStale ? 0 : NOT_STALE;
+  const answer = (version: StoredVersion | null): void => {
+    if (version === null) {
+      exchange.fail(notFound(keyTextOf(keyBytes), stalenessMs));
+      return;
+    }
+    exchange.answerWith((target) => writeVersion(target, keyBytes, viewOf(version), ifNoneMatch, stalenessMs, isRaw));
+  };
+  const options: ReadOptions = isStale
+    ? { at, caller: exchange, onStaleness: (ms) => (stalenessMs = ms), ...consistency }
+    : { at, caller: exchange };
+  service.get(key, options).then(answer, (error: unknown) => exchange.fail(error));
+}
+
+function notFound(key: string, stalenessMs: number): CairnError {
+  const details = stalenessMs === NOT_STALE ? {} : { extra: { stalenessMs } };
+  // The key "range" has the same path as ranges.
+  const hint = key === 'range' ? '; to read a range, add a parameter such as "prefix=" (all keys)' : '';
+  return new CairnError('key_not_found', `there is no key ${JSON.stringify(key)}${hint}`, details);
+}

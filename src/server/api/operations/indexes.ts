@@ -1,0 +1,116 @@
+import type { Identity } from '../../../database/access/identity.js';
+import type { IndexJson } from '../../../base/query-json.js';
+import type { Indexes } from '../../../database/indexes/indexes.js';
+import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
+import { readRequest } from '../../../encoding/json/query/request-object.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { indexNotFound } from '../../../database/schemas/index-definitions.js';
+import { answerLater, type Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { decodePercent } from '../http/request/key.js';
+import { array, boolean, inPath, jsonBody, LIST_HEADERS, object, ok, problem, string } from './openapi-parts.js';
+import type { HttpOperation } from './operation.js';
+import { INDEX, INDEX_DEFINITION } from './query-schemas.js';
+
+export type IndexCalls = Pick<Indexes, 'isAvailable' | 'list' | 'get' | 'create' | 'remove'>;
+
+const PATH = '/api/v1/indexes';
+const UNAVAILABLE = problem('unavailable, overloaded; see Retry-After');
+
+/** Lists, creates and removes secondary indexes. */
+export const INDEXES: HttpOperation = {
+  label: 'indexes',
+  traffic: 'other',
+  routes: [
+    {
+      method: 'get',
+      path: PATH,
+      right: 'user',
+      operationId: 'listIndexes',
+      description: 'The indexes over keys that the user may read. An administrator sees all.',
+      responses: {
+        200: ok(
+          'by name; needsUpgrade while the cluster version allows no indexes',
+          object({ items: array(INDEX), needsUpgrade: boolean }, ['items']),
+          LIST_HEADERS,
+        ),
+        503: UNAVAILABLE,
+      },
+      handle: (target, _request, _query, { indexes }) =>
+        answerLater(target, async (exchange) => {
+          const items = (await indexes.list()).filter((index) => maySee(exchange.identity, index));
+          answerJson(exchange, { items, ...(!indexes.isAvailable && { needsUpgrade: true }) });
+        }),
+    },
+    {
+      method: 'get',
+      path: `${PATH}/{name}`,
+      right: 'user',
+      operationId: 'getIndex',
+      responses: { 200: ok('found', INDEX, LIST_HEADERS), 404: problem('index_not_found'), 503: UNAVAILABLE },
+      pathParameter: inPath('name', { ...string, pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$' }),
+      handle: (target, request, _query, { indexes }) =>
+        answerLater(target, async (exchange) => {
+          const name = nameOf(request);
+          const index = await indexes.get(name);
+          if (!maySee(exchange.identity, index)) throw indexNotFound(name);
+          answerJson(exchange, index);
+        }),
+    },
+    {
+      method: 'put',
+      path: `${PATH}/{name}`,
+      right: 'admin',
+      operationId: 'createIndex',
+      description: 'Answers at once, and builds the index in the background. The same definition may come again.',
+      requestBody: jsonBody(INDEX_DEFINITION),
+      responses: {
+        200: ok('state says whether queries can use it', INDEX, LIST_HEADERS),
+        400: problem('invalid_query, with the path of the mistake in the request; invalid_json'),
+        409: problem('index_refused: the name has another definition; read_only: the cluster is a mirror'),
+        413: problem('too_large: too many indexes'),
+        501: problem('not_implemented: the cluster has an earlier version'),
+        503: UNAVAILABLE,
+      },
+      handle(target, request, _query, { indexes }) {
+        const name = nameOf(request);
+        const create = async (exchange: Exchange, definition: unknown): Promise<void> =>
+          answerJson(exchange, await indexes.create(name, definition));
+        receiveJson(target, (exchange, body) => exchange.failOn(create(exchange, definitionOf(body))), MAX_QUERY_BYTES);
+      },
+    },
+    {
+      method: 'delete',
+      path: `${PATH}/{name}`,
+      right: 'admin',
+      operationId: 'deleteIndex',
+      description: 'Answers at once, and removes the rows in the background.',
+      responses: {
+        200: ok('deleted says whether there was one', object({ name: string, deleted: boolean }), LIST_HEADERS),
+        409: problem('read_only: the cluster is a mirror'),
+        503: UNAVAILABLE,
+      },
+      handle: (target, request, _query, { indexes }) =>
+        answerLater(target, async (exchange) => answerJson(exchange, await indexes.remove(nameOf(request)))),
+    },
+  ],
+};
+
+/** A definition tells of a prefix and of the members of its values, so others must not see it. */
+function maySee(identity: Identity | null, { prefix }: IndexJson): boolean {
+  return identity === null || identity.maySeeIndex(Buffer.from(prefix, 'utf8'));
+}
+
+function nameOf(request: HttpRequest): string {
+  return decodePercent(request.getUrl().slice(PATH.length + 1), 'the name', 'invalid_request');
+}
+
+/** JSON.parse alone would take the last of two members with one name. */
+function definitionOf(body: Uint8Array): unknown {
+  readRequest(body).object(Object.keys(INDEX_DEFINITION.properties));
+  return JSON.parse(Buffer.from(body).toString('utf8'));
+}
+
+function answerJson(exchange: Exchange, answer: object): void {
+  exchange.answer(200, `application/json${exchange.context.dataHeaders(-1)}`, JSON.stringify(answer));
+}

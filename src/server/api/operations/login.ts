@@ -1,0 +1,97 @@
+import { LOGIN_MS } from '../../../database/access/auth-config.js';
+import type { Logins } from '../../../database/access/logins.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { addressText, networkOf } from '../client-address.js';
+import { cookieScope, tokenCookie } from '../http/authentication.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { readMembers, type JsonMembers } from '../http/request/json-members.js';
+import type { Query } from '../http/request/query.js';
+import { writeAnswer, type AnswerTarget } from '../http/response/answer.js';
+import { boolean, described, jsonBody, object, problem, string, time } from './openapi-parts.js';
+import type { DataCalls, HttpOperation } from './operation.js';
+
+export type LoginCalls = Pick<Logins, 'login' | 'knows'>;
+
+const PATH = '/api/v1/auth/login';
+/** Anonymous clients send this body, so it is small. */
+const MAX_BODY_BYTES = 16 << 10;
+
+const credentials = object(
+  {
+    user: string,
+    password: string,
+    cookie: {
+      ...boolean,
+      examples: [true],
+      description: 'for browsers: the token comes as a cookie that scripts do not see',
+    },
+  },
+  ['user', 'password'],
+);
+
+/** Gives a token for a password. `Logins` limits the attempts, so rate limits do not count them. */
+export const LOGIN: HttpOperation = {
+  label: 'login',
+  traffic: 'other',
+  routes: [
+    {
+      method: 'post',
+      path: PATH,
+      right: 'anybody',
+      operationId: 'login',
+      responses: {
+        200: described('the token is valid for 12 hours', object({ token: string, expiresAt: time }, ['expiresAt'])),
+        401: problem('unauthenticated'),
+        409: problem('read_only: an edge has no passwords; log in at its source'),
+        429: problem('rate_limited: too many wrong passwords; see Retry-After'),
+      },
+      requestBody: jsonBody(credentials),
+      isUnlimited: true,
+      handle: handleLogin,
+    },
+    {
+      method: 'delete',
+      path: PATH,
+      right: 'anybody',
+      operationId: 'logout',
+      description: "Removes a browser's cookie. Its token counts until it ends, or until it is revoked.",
+      responses: { 200: described('removed', object({ loggedOut: { const: true } })) },
+      isUnlimited: true,
+      handle(target, request) {
+        const cookie = tokenCookie('', 0, cookieScope(request, target.context.guard));
+        writeAnswer(target, 200, `${headersOf(target)}\r\nSet-Cookie: ${cookie}`, '{"loggedOut":true}');
+      },
+    },
+  ],
+};
+
+function handleLogin(target: AnswerTarget, request: HttpRequest, _query: Query, { logins }: DataCalls): void {
+  const scope = cookieScope(request, target.context.guard);
+  const network = networkOf(addressText(target.response.getRemoteAddress()));
+  const logIn = async (exchange: Exchange, members: JsonMembers): Promise<void> => {
+    const [user, password] = [members.text('user'), members.text('password')];
+    const wantsCookie = members.has('cookie') && members.flag('cookie');
+    const { audited } = exchange;
+    const { token, expiresAtMs } = await logins.login(user, password, network).catch((error: unknown) => {
+      // Only a known name is recorded: some people type their password instead of their name.
+      if (audited !== null && logins.knows(user)) audited.names['triedUser'] = user;
+      throw error;
+    });
+    if (audited !== null) audited.user = user;
+    const expiresAt = new Date(expiresAtMs).toISOString();
+    const cookie = wantsCookie ? `\r\nSet-Cookie: ${tokenCookie(token, LOGIN_MS / 1000, scope)}` : '';
+    exchange.answer(
+      200,
+      headersOf(target) + cookie,
+      JSON.stringify(wantsCookie ? { expiresAt } : { token, expiresAt }),
+    );
+  };
+  const onBody = (exchange: Exchange, body: Uint8Array): void =>
+    exchange.failOn(logIn(exchange, readMembers(target.context.scanner, body, credentials, { hasSecrets: true })));
+  receiveJson(target, onBody, MAX_BODY_BYTES);
+}
+
+function headersOf({ context }: AnswerTarget): string {
+  return `application/json${context.dataHeaders(-1)}\r\nCache-Control: no-store`;
+}

@@ -1,0 +1,124 @@
+// What the calls for users, roles and tokens share (docs/operate/security.md).
+
+import type { Access, Stored } from '../../../../database/access/access.js';
+import { noAdministrator, type AccessChange, type AuthConfig } from '../../../../database/access/auth-config.js';
+import { describedChange, type DescribedChange } from '../../../../database/access/described-change.js';
+import type { Identity } from '../../../../database/access/identity.js';
+import type { Logins } from '../../../../database/access/logins.js';
+import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../database/access/roles.js';
+import type { HttpRequest } from '../../../../ports/http.js';
+import { decodePercent } from '../../http/request/key.js';
+import type { AnswerTarget } from '../../http/response/answer.js';
+import { asCairnError, invalidRequest, statusOf } from '../../problem.js';
+import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
+import { Accepted, type JsonRoute } from './json-route.js';
+
+/** The secret in the data directory of this node. Whoever can read it owns the node. */
+export interface DirectoryToken {
+  /** `first`: for the first administrator. `reset`: an operator wants a new password for one. */
+  kindOf(token: string): 'first' | 'reset' | null;
+  used(): void;
+}
+
+export interface AccessCalls {
+  readonly access: Pick<Access, 'known' | 'change' | 'latest' | 'newKey' | 'randomText' | 'refuseOnMirror'>;
+  readonly logins: Pick<Logins, 'check' | 'hash' | 'hasPassword' | 'knows' | 'login'>;
+  readonly directoryToken: DirectoryToken;
+  /** Keeps a record of each change. */
+  readonly onChanged: (change: RecordedChange) => void;
+}
+
+/** Who has changed what, without secrets. `outcome` 'unknown': it may have been stored. */
+export type RecordedChange = DescribedChange & {
+  readonly user: string | null;
+  readonly address: string;
+  readonly requestId: string;
+  readonly outcome: 'ok' | 'unknown';
+};
+
+export const AUTH_PATH = '/api/v1/auth';
+export const FOR_USERS = { right: 'user', isAboutAccess: true, isPrivate: true } as const;
+export const FOR_ADMINS = { ...FOR_USERS, right: 'admin' } as const;
+
+const pending: Schema = { ...array(string), description: 'with 202: nodes that have not confirmed the change' };
+const rights: Schema = { type: 'array', items: { enum: KEY_RIGHTS }, minItems: 1 };
+export const rule: Schema = {
+  oneOf: [
+    object({ prefix: string, rights }),
+    object({ key: string, rights }),
+    object({ cluster: { type: 'array', items: { enum: CLUSTER_RIGHTS }, minItems: 1 } }),
+  ],
+};
+
+const REFUSED: Schema = {
+  400: problem('invalid_request, invalid_json'),
+  401: problem('unauthenticated'),
+  403: problem('forbidden, with right'),
+  409: problem('access_refused: for example the last administrator can not be removed; read_only: on a mirror'),
+  503: problem('unavailable: the cluster map has no leader'),
+};
+export const NOT_FOUND: Schema = { 404: problem('name_not_found') };
+
+export function answers(schema: Schema): Schema {
+  return { 200: described('done', schema), ...REFUSED };
+}
+
+/** A change is answered with 202 while some nodes don't know it. */
+export function changes(properties: Record<string, Schema>, required: string[] = Object.keys(properties)): Schema {
+  const content = json(object({ ...properties, pending }, required));
+  return {
+    200: { description: 'all nodes know it', content },
+    202: { description: 'stored, but some nodes have not confirmed it', content },
+    ...REFUSED,
+  };
+}
+
+export function accessBody(properties: Record<string, Schema>, required?: string[]): NonNullable<JsonRoute['body']> {
+  return { schema: object(properties, required), maxBytes: 64 << 10 };
+}
+
+/** Stores a change and records who has made it. */
+export async function change(
+  { access, onChanged }: AccessCalls,
+  target: AnswerTarget,
+  wanted: AccessChange,
+  isInit = false,
+): Promise<Stored> {
+  const { identity, address, requestId } = target;
+  access.refuseOnMirror();
+  // An anonymous request was admitted while there were no users. There may be one by now.
+  const user = isInit ? '' : requireUser(identity).principal;
+  const by = { user: identity?.user ?? null, address, requestId };
+  try {
+    const done = await access.change(user, wanted);
+    onChanged({ ...describedChange(wanted), ...by, outcome: 'ok' });
+    return done;
+  } catch (error) {
+    // A refused change has changed nothing.
+    if (statusOf(asCairnError(error).code) >= 500) onChanged({ ...describedChange(wanted), ...by, outcome: 'unknown' });
+    throw error;
+  }
+}
+
+/** The answer to a change: 202 while some nodes do not know it. */
+export function stored({ pending }: Stored, body: object): object {
+  return pending.length === 0 ? body : new Accepted({ ...body, pending });
+}
+
+export async function configOf({ access }: AccessCalls): Promise<Pick<AuthConfig, 'users' | 'roles' | 'tokens'>> {
+  return (await access.latest()) ?? { users: [], roles: [], tokens: [] };
+}
+
+/** Reads the variable of a path, which must fit `pattern`. */
+export function nameOf(pattern: RegExp, what: string): (request: HttpRequest) => string {
+  return (request) => {
+    const name = decodePercent(request.getParameter(0) ?? '', what, 'invalid_request');
+    if (pattern.test(name)) return name;
+    throw invalidRequest(`expected the name of ${what}, found ${JSON.stringify(name.slice(0, 100))}`);
+  };
+}
+
+export function requireUser(identity: Identity | null): Identity {
+  if (identity !== null) return identity;
+  throw noAdministrator();
+}

@@ -1,0 +1,193 @@
+import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../../database/access/roles.js';
+import { CairnError } from '../../../../base/errors.js';
+import { successorOfPrefix } from '../../../../base/key-ranges.js';
+import { tokenOf } from '../../http/authentication.js';
+import { keyBytes } from '../../http/request/key.js';
+import type { AnswerTarget } from '../../http/response/answer.js';
+import { invalidRequest } from '../../problem.js';
+import { array, boolean, integer, object, parameter, string } from '../openapi-parts.js';
+import {
+  accessBody,
+  answers,
+  AUTH_PATH,
+  change,
+  changes,
+  FOR_ADMINS,
+  FOR_USERS,
+  requireUser,
+  rule,
+  stored,
+  type AccessCalls,
+} from './access-changes.js';
+import type { BackupCalls } from './backup.js';
+import type { ManagementCalls } from './calls.js';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { LOCAL_USER_NAME } from './users.js';
+
+/** Turns authentication on and off, and tells a client what it may do. */
+export const AUTH = managementOperation(
+  jsonRoute({
+    ...FOR_USERS,
+    right: 'anybody',
+    method: 'post',
+    path: `${AUTH_PATH}/init`,
+    operationId: 'initAccess',
+    description: 'Makes the first administrator. The token is in the file admin-token of a data directory.',
+    responses: changes({ name: string, warning: string }, ['name']),
+    body: accessBody({ user: string, password: string }),
+    argument(request, { context }, { accessCalls }) {
+      accessCalls.access.refuseOnMirror();
+      const token = tokenOf(request, context.guard);
+      // Anonymous clients must not hold bodies back here: administrators need that memory.
+      kindOf(accessCalls, token);
+      return token;
+    },
+    answer: init,
+  }),
+  jsonRoute({
+    right: 'user',
+    isPrivate: true,
+    method: 'get',
+    path: AUTH_PATH,
+    operationId: 'accessStatus',
+    responses: answers(
+      object(
+        {
+          enabled: { ...boolean, description: 'the cluster wants tokens' },
+          required: { ...boolean, description: 'this node wants tokens' },
+          initialized: { ...boolean, description: 'there is an administrator' },
+          epoch: integer,
+          user: { type: ['string', 'null'] },
+          allow: { ...array(rule), description: 'what the roles of the user allow' },
+        },
+        ['enabled', 'required', 'initialized', 'epoch', 'user'],
+      ),
+    ),
+    async answer({ exchange: { identity } }, { accessCalls }) {
+      const { isEnabled: enabled, isRequired: required, hasUsers: initialized, epoch } = accessCalls.access.known;
+      const allow = identity?.roles.flatMap((role) => role.allow);
+      return { enabled, required, initialized, epoch, user: identity?.user ?? null, allow };
+    },
+  }),
+  jsonRoute({
+    ...FOR_ADMINS,
+    method: 'put',
+    path: AUTH_PATH,
+    operationId: 'enableAccess',
+    responses: changes({ enabled: boolean }),
+    body: accessBody({ enabled: { ...boolean, examples: [true] } }),
+    async answer({ exchange, members }, { accessCalls }) {
+      const isEnabled = members.flag('enabled');
+      return stored(await change(accessCalls, exchange, { what: 'enabled', isEnabled }), { enabled: isEnabled });
+    },
+  }),
+  jsonRoute({
+    ...FOR_ADMINS,
+    method: 'post',
+    path: `${AUTH_PATH}/keys`,
+    operationId: 'replaceKeys',
+    description: 'All tokens end, and new ones are signed with a new key. For a key that was stolen.',
+    responses: changes({ key: string }),
+    async answer({ exchange }, { accessCalls }) {
+      const key = accessCalls.access.newKey();
+      return stored(await change(accessCalls, exchange, { what: 'key', key, isOnly: true }), { key: key.id });
+    },
+  }),
+  jsonRoute({
+    ...FOR_USERS,
+    method: 'get',
+    path: `${AUTH_PATH}/can-i`,
+    operationId: 'canI',
+    parameters: [
+      parameter('user', 'without it: who asks', string),
+      parameter('right', 'read or write, with key or prefix; admin, backup, feeds, metrics, mirror or standby', string),
+      parameter('key', 'one key', string),
+      parameter('prefix', 'all keys that begin with this', string),
+    ],
+    responses: answers(object({ user: string, allowed: boolean, reason: string }, ['user', 'allowed'])),
+    answer: canI,
+  }),
+);
+
+/** Makes the first administrator, or gives one a new password. */
+async function init(
+  { exchange, argument: token, members }: JsonCall,
+  { accessCalls, backups }: ManagementCalls,
+): Promise<object> {
+  const { access, logins, directoryToken } = accessCalls;
+  // Another request may have used the token while the body came.
+  const kind = kindOf(accessCalls, token);
+  const name = members.text('user');
+  if (!LOCAL_USER_NAME.test(name)) throw members.wrong('user', 'letters, digits and ._@-');
+  const password = await logins.hash(members.text('password'));
+  const isReset = kind === 'reset';
+  const key = access.newKey();
+  const done = await change(accessCalls, exchange, { what: 'administrator', name, password, isReset, key }, true);
+  directoryToken.used();
+  // Where requests need a token anyway, they should on all nodes.
+  const warnings = [access.known.isForced ? await enable(accessCalls, exchange) : null, await backupWarning(backups)];
+  const warning = warnings.filter((text) => text !== null).join('\n');
+  return stored(done, { name, ...(warning !== '' && { warning }) });
+}
+
+/** Without users anybody could start a backup. It goes on, with all keys and password hashes. */
+async function backupWarning(backups: BackupCalls | null): Promise<string | null> {
+  try {
+    const address = (await backups?.status())?.address;
+    return address === undefined
+      ? null
+      : `a backup goes to ${address}; if you did not start it, run \`cairn backup stop\``;
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    return `a backup may be running: ${error.message}; look with \`cairn backup status\``;
+  }
+}
+
+/** Turns authentication on behind `init`. Returns why that was not possible, or null. */
+async function enable(calls: AccessCalls, target: AnswerTarget): Promise<string | null> {
+  try {
+    await change(calls, target, { what: 'enabled', isEnabled: true }, true);
+    return null;
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    return `authentication is not on in the whole cluster yet: ${error.message}; then run \`cairn auth enable\``;
+  }
+}
+
+/** Throws `unauthenticated`. */
+function kindOf({ directoryToken }: AccessCalls, token: string): 'first' | 'reset' {
+  const kind = directoryToken.kindOf(token);
+  if (kind !== null) return kind;
+  const text = 'expected the token in the file admin-token of the data directory, found another one or none';
+  throw new CairnError('unauthenticated', text);
+}
+
+/** `GET /auth/can-i?user=ann&right=write&key=orders/7`. */
+async function canI({ exchange, query }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
+  const name = query.get('user');
+  const self = exchange.identity;
+  // Others' rights are for administrators.
+  if (name !== undefined && name !== self?.user) {
+    const refusal = self?.clusterRefusal('admin') ?? null;
+    if (refusal !== null) throw refusal;
+  }
+  const identity =
+    name === undefined || name === self?.user ? requireUser(self) : accessCalls.access.known.ofUser(name);
+  const right = query.get('right') ?? '';
+  const [key, prefix] = [query.get('key'), query.get('prefix')];
+  let refusal: CairnError | null;
+  if (CLUSTER_RIGHTS.includes(right as ClusterRight) && key === undefined && prefix === undefined) {
+    refusal = identity.clusterRefusal(right as ClusterRight);
+  } else if (KEY_RIGHTS.includes(right as KeyRight) && (key === undefined) !== (prefix === undefined)) {
+    const start = keyBytes(key ?? prefix!);
+    refusal =
+      key === undefined
+        ? identity.rangeRefusal(right as KeyRight, { start, end: successorOfPrefix(start) })
+        : identity.keyRefusal(right as KeyRight, start);
+  } else {
+    const expected = `right=${KEY_RIGHTS.join('|')} with key= or prefix=, or right=${CLUSTER_RIGHTS.join('|')}`;
+    throw invalidRequest(`expected ${expected}`);
+  }
+  const reason = refusal === null ? {} : { reason: refusal.message };
+  return { user: identity.user, allowed: refusal === null, ...reason };
+}

@@ -1,0 +1,184 @@
+import type { Backups } from '../../../../streams/backup/backups.js';
+import type { BackupOptions } from '../../../../streams/backup/plan.js';
+import { parseKeep } from '../../../../streams/backup/write/retention.js';
+import { CairnError } from '../../../../base/errors.js';
+import { parseKeyName } from '../../../../base/key-id.js';
+import { SSE_ALGORITHMS, sseProblem } from '../../../../base/s3-encryption.js';
+import { secondsOrDurationToMs } from '../../../../base/times.js';
+import type { Exchange } from '../../http/exchange.js';
+import type { JsonMembers } from '../../http/request/json-members.js';
+import { described, duration, integer, object, problem, string, type Schema } from '../openapi-parts.js';
+import type { ManagementCalls } from './calls.js';
+import { jsonRoute, managementOperation } from './json-route.js';
+
+export type BackupCalls = Pick<Backups, 'set' | 'status'>;
+
+const DEFAULT_KEEP = '7d,4w,12m';
+const DEFAULT_FULL_EVERY = '1d';
+const MIN_FULL_EVERY_MS = 60_000;
+
+export const SSE_MEMBERS: Readonly<Record<string, Schema>> = {
+  sse: {
+    enum: SSE_ALGORITHMS,
+    examples: ['aws:kms'],
+    description: 'for S3: the server-side encryption of new objects',
+  },
+  sseKmsKeyId: { ...string, description: 'for aws:kms: the id, alias or ARN of the key' },
+};
+
+const statusSchema: Schema = object(
+  {
+    address: { type: ['string', 'null'], description: 'null: there is no backup' },
+    endpoint: { ...string, description: 'for S3: the store that the node writes to' },
+    ...SSE_MEMBERS,
+    keep: string,
+    baseEverySeconds: integer,
+    key: { ...string, description: 'the id of the key that encrypts the files, or plain; absent: plain by default' },
+    node: { type: ['string', 'null'], description: 'the node that keeps the backup now' },
+    state: { enum: ['starting', 'copying', 'following', 'trouble'] },
+    restorableUntil: { type: ['string', 'null'], format: 'date-time' },
+    copiedKeys: { ...integer, description: 'of the base that is being copied' },
+    trouble: { type: ['string', 'null'] },
+    warning: { ...string, description: 'nodes lack the key, or the backup is plain although this node is encrypted' },
+  },
+  ['address'],
+);
+const responses: Schema = {
+  200: described('the backup now', statusSchema),
+  400: problem('invalid_request, invalid_json'),
+  409: problem(
+    'backup_refused: the place can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key. read_only: the cluster is a mirror',
+  ),
+  501: problem('not_implemented: the cluster version is too low for a key, an addressing style or sse'),
+  503: problem('unavailable: the cluster map has no leader'),
+};
+
+const plan = object(
+  {
+    address: {
+      ...string,
+      description: 's3://bucket/prefix, or a folder that all nodes mount',
+      examples: ['/mnt/backup'],
+    },
+    keep: {
+      ...string,
+      description: 'every second of 7 days, then a state a week and a month',
+      examples: [DEFAULT_KEEP],
+    },
+    baseEvery: { ...duration, description: 'time between two whole copies', examples: [DEFAULT_FULL_EVERY] },
+    key: {
+      ...string,
+      description: 'the id of a key that all nodes have, or plain; required on an encrypted node',
+      examples: ['plain'],
+    },
+    endpoint: {
+      ...string,
+      description: 'this and the next: for S3; without them the environment of the nodes counts',
+    },
+    region: string,
+    addressing: { enum: ['path', 'virtual'], description: 'whether path or host name has the bucket' },
+    ...SSE_MEMBERS,
+    accessKeyId: string,
+    secretAccessKey: string,
+    sessionToken: string,
+  },
+  ['address'],
+);
+
+const COMMON = { path: '/api/v1/backup', right: 'backup', responses } as const;
+/** A backup has all keys and password hashes, so a change needs a user as soon as there is one. */
+const CHANGE = { ...COMMON, isAboutAccess: true } as const;
+
+/** Starts and stops the continuous backup, and tells how far it is. */
+export const BACKUP = managementOperation(
+  jsonRoute({
+    ...COMMON,
+    method: 'get',
+    operationId: 'backup',
+    answer: async (_, calls) => statusOf(backupsOf(calls)),
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'put',
+    operationId: 'startBackup',
+    description: 'From now on the cluster copies all that is written to this place.',
+    body: { schema: plan, maxBytes: 16 << 10 },
+    answer: async ({ exchange, members }, calls) => set(backupsOf(calls), exchange, optionsOf(members)),
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'delete',
+    operationId: 'stopBackup',
+    description: 'The files stay.',
+    answer: async ({ exchange }, calls) =>
+      set(backupsOf(calls), exchange, {
+        address: '',
+        settings: {},
+        keep: DEFAULT_KEEP,
+        baseEveryMs: MIN_FULL_EVERY_MS,
+      }),
+  }),
+);
+
+function backupsOf({ backups }: ManagementCalls): BackupCalls {
+  if (backups === null) throw new CairnError('route_not_found', 'this node was opened without backups');
+  return backups;
+}
+
+function optionsOf(members: JsonMembers): BackupOptions {
+  const texts = members.names.map((name): [string, string] => {
+    const value = members.value(name);
+    return [name, name === 'baseEvery' && typeof value === 'number' ? String(value) : members.text(name)];
+  });
+  const {
+    address = '',
+    keep = DEFAULT_KEEP,
+    baseEvery = DEFAULT_FULL_EVERY,
+    key,
+    ...settings
+  } = Object.fromEntries(texts);
+  // Each node would resolve a relative path in its own way.
+  if (!/^(?:\/|s3:\/\/|file:\/\/\/)/.test(address)) throw members.wrong('address', 's3://bucket/prefix or /folder');
+  if (parseKeep(keep) === null) throw members.wrong('keep', `for example ${DEFAULT_KEEP}`);
+  const baseEveryMs = secondsOrDurationToMs(baseEvery);
+  if (!(baseEveryMs >= MIN_FULL_EVERY_MS))
+    throw members.wrong('baseEvery', 'a duration of at least 1m, for example 1d');
+  if (key !== undefined && parseKeyName(key) === null) {
+    // It is not quoted, as it may be the key itself.
+    throw new CairnError('invalid_request', 'key: expected the id of a key (8 hex digits) or plain, found other text');
+  }
+  const wrongSse = sseProblem(settings);
+  if (wrongSse !== null) throw new CairnError('invalid_request', wrongSse);
+  return { address, settings, keep, baseEveryMs, ...(key !== undefined && { key }) };
+}
+
+async function set(backups: BackupCalls, exchange: Exchange, options: BackupOptions): Promise<object> {
+  await backups.set(options);
+  const { context, identity, address, requestId } = exchange;
+  const by = { user: identity?.user ?? null, address, requestId };
+  const { endpoint } = options.settings;
+  context.logger.info(
+    { backup: options.address || null, endpoint, keyId: options.key, ...by },
+    'the backup was changed',
+  );
+  return statusOf(backups);
+}
+
+async function statusOf(backups: BackupCalls): Promise<object> {
+  const status = await backups.status();
+  if (status === null) return { address: null };
+  const { restorableUntilMs = null, ...progress } = status.progress ?? {};
+  return {
+    address: status.address,
+    endpoint: status.endpoint ?? undefined,
+    sse: status.sse,
+    sseKmsKeyId: status.sseKmsKeyId,
+    keep: status.keep,
+    baseEverySeconds: status.baseEveryMs / 1000,
+    key: status.key,
+    node: status.node,
+    ...progress,
+    warning: status.warning ?? undefined,
+    restorableUntil: restorableUntilMs === null ? null : new Date(restorableUntilMs).toISOString(),
+  };
+}

@@ -1,0 +1,107 @@
+// The JSON schemas of the calls for feeds in /openapi.json. base/feed-json.ts has the same as types.
+
+import { FEED_STATES } from '../../../../base/feed-json.js';
+import { DEFAULT_BATCH_BYTES, FEED_NAME, MAX_BATCH_BYTES } from '../../../../streams/feeds/definition.js';
+import { array, boolean, inPath, integer, object, revision, string, type Schema } from '../openapi-parts.js';
+import { SSE_MEMBERS } from './backup.js';
+
+export const FEED_NAME_PARAMETER = inPath('name', { ...string, pattern: FEED_NAME.source });
+
+const secret: Schema = { type: ['string', 'null'], writeOnly: true };
+const headers: Schema = { type: ['object', 'null'], additionalProperties: string, description: 'answers hide values' };
+
+const SINK: Schema = {
+  description: 'answers have no secret, and neither the credentials nor the query of a URL',
+  examples: [{ type: 'webhook', url: 'https://hooks.example/cairn' }],
+  oneOf: [
+    object({ type: { const: 'webhook' }, url: string, secret: { ...string, writeOnly: true }, headers }, [
+      'type',
+      'url',
+    ]),
+    object({ type: { const: 'nats' }, url: string, subject: string, token: secret }, ['type', 'url', 'subject']),
+    object(
+      {
+        type: { const: 'files' },
+        address: { ...string, description: 's3://bucket/prefix, or a folder that all nodes mount' },
+        endpoint: string,
+        region: string,
+        addressing: { enum: ['path', 'virtual'] },
+        ...SSE_MEMBERS,
+        accessKeyId: secret,
+        secretAccessKey: secret,
+        sessionToken: secret,
+      },
+      ['type', 'address'],
+    ),
+  ],
+};
+
+const START = {
+  since: {
+    type: ['integer', 'string'],
+    description: 'begin after this revision or RFC 3339 time',
+    examples: ['2026-12-26T04:00:00Z'],
+  },
+  initial: { ...boolean, description: 'begin with the state of the keys', examples: [false] },
+};
+
+const DEFINITION = {
+  prefix: { ...string, description: 'empty for all keys' },
+  filter: { type: 'object', description: 'as in a query', examples: [{ status: 'paid' }] },
+  sink: SINK,
+  prev: { ...boolean, description: 'with what each key had before', examples: [false] },
+  keysOnly: { ...boolean, description: 'without values', examples: [false] },
+  maxBytes: {
+    ...integer,
+    minimum: 1,
+    maximum: MAX_BATCH_BYTES,
+    description: `a batch ends at this size, but splits no transaction; ${DEFAULT_BATCH_BYTES} by default, and the most for files`,
+  },
+};
+
+const STATUS = {
+  name: string,
+  state: { enum: FEED_STATES },
+  revision: {
+    ...revision,
+    description: 'the checkpoint: the sink has confirmed all changes up to it; 0 in the first state',
+  },
+  lagSeconds: { type: 'number', minimum: 0, description: 'no change that the sink lacks is older' },
+  error: { ...string, description: 'why the feed does not deliver, unless a user has paused it' },
+  failedBatch: {
+    ...object({
+      id: string,
+      firstRevision: revision,
+      lastRevision: revision,
+      changes: integer,
+      bytes: integer,
+      keys: array(string),
+    }),
+    description: 'the batch that the feed retries, with its first 10 keys if the caller may read the prefix',
+  },
+  run: { ...integer, description: '1 at first; each replay raises it' },
+  ...DEFINITION,
+  user: { type: ['string', 'null'], description: 'the feed reads with the rights of this user' },
+  node: { type: ['string', 'null'], description: 'the node that delivers' },
+};
+const ALWAYS = Object.keys(STATUS).filter((name) => !['error', 'failedBatch', 'filter'].includes(name));
+
+export const FEED_START = object(START, []);
+export const FEED_SKIP = object({ batch: { ...string, description: 'the id of failedBatch' } });
+export const FEED_DEFINITION = {
+  ...object({ ...DEFINITION, ...START }, []),
+  description: 'a new feed needs prefix and sink; later, a missing member stays as it is',
+};
+export const FEED = object(STATUS, ALWAYS);
+export const STORED_FEED = object(
+  { ...STATUS, secret: { ...string, description: 'the webhook secret that this call has made; it is shown once' } },
+  ALWAYS,
+);
+export const FEED_LIST = object(
+  {
+    items: array(FEED),
+    allowed: { ...array(string), description: 'the --feed-allow of this node' },
+    needsUpgrade: { ...boolean, description: 'the cluster version allows no feeds yet' },
+  },
+  ['items', 'allowed'],
+);

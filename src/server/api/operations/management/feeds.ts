@@ -1,0 +1,225 @@
+// The calls for feeds. This file checks the types of a request, and `Feeds` checks its values and
+// whether this user may change the feed. Answers and logs are made of a `FeedStatus` only, which
+// has no secret.
+
+import { CairnError } from '../../../../base/errors.js';
+import { instantOfTime, timeToMs, type Revision } from '../../../../base/times.js';
+import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
+import type { Feeds } from '../../../../streams/feeds/feeds.js';
+import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
+import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.js';
+import type { HttpRequest } from '../../../../ports/http.js';
+import type { JsonMembers } from '../../http/request/json-members.js';
+import { decodePercent } from '../../http/request/key.js';
+import { described, object, problem, string, type Schema } from '../openapi-parts.js';
+import type { ManagementCalls } from './calls.js';
+import {
+  FEED,
+  FEED_DEFINITION,
+  FEED_LIST,
+  FEED_NAME_PARAMETER,
+  FEED_SKIP,
+  FEED_START,
+  STORED_FEED,
+} from './feed-schemas.js';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+
+export type FeedCalls = Pick<
+  Feeds,
+  'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'pauseOfDeletedUser' | 'resume' | 'skip' | 'delete'
+>;
+
+const PATH = '/api/v1/feeds';
+/** The largest filter, and room for the prefix and the sink. */
+const MAX_DEFINITION_BYTES = MAX_QUERY_BYTES + (32 << 10);
+const MAX_START_BYTES = 1 << 10;
+
+const UNAVAILABLE: Schema = { 503: problem('unavailable: the cluster map has no leader') };
+const PROBLEMS: Schema = { 501: problem('not_implemented: the cluster has an earlier version'), ...UNAVAILABLE };
+const NOT_FOUND: Schema = { 404: problem('name_not_found') };
+const GONE: Schema = { 410: problem('history_gone, with minRevision') };
+
+const ONE = {
+  path: `${PATH}/{name}`,
+  right: 'feeds',
+  parameters: [FEED_NAME_PARAMETER],
+  argument: (request: HttpRequest) => decodePercent(request.getParameter(0) ?? '', 'the name', 'invalid_request'),
+} as const;
+/** A feed goes on reading when authentication is turned on, so it needs a user as soon as there is one. */
+const CHANGE = { ...ONE, isAboutAccess: true } as const;
+
+/** Creates, shows, pauses, replays and deletes feeds. */
+export const FEEDS = managementOperation(
+  jsonRoute({
+    method: 'get',
+    path: PATH,
+    right: 'feeds',
+    operationId: 'listFeeds',
+    responses: { 200: described('all feeds, by name', FEED_LIST), ...UNAVAILABLE },
+    answer: (call, calls) => listText(call, feedsOf(calls)),
+  }),
+  jsonRoute({
+    ...ONE,
+    method: 'get',
+    operationId: 'getFeed',
+    responses: { 200: described('the feed', FEED), ...NOT_FOUND, ...PROBLEMS },
+    answer: async (call, calls) => feedText(call, await feedsOf(calls).get(call.argument)),
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'put',
+    operationId: 'putFeed',
+    description: 'Creates a feed. A later PUT may change only sink and maxBytes, and keeps the checkpoint.',
+    body: { schema: FEED_DEFINITION, maxBytes: MAX_DEFINITION_BYTES },
+    isPrivate: true,
+    responses: {
+      200: described('the feed is stored', STORED_FEED),
+      400: problem('invalid_request, invalid_json; invalid_query, with the path of the mistake in the filter'),
+      409: problem(
+        'feed_refused: --feed-allow lacks the sink, another member differs, or there are too many feeds; read_only',
+      ),
+      ...GONE,
+      ...PROBLEMS,
+    },
+    answer: (call, calls) => put(call, feedsOf(calls)),
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'delete',
+    operationId: 'deleteFeed',
+    description: 'What the sink has stays there.',
+    responses: { 200: described('the feed is deleted', object({ name: string })), ...NOT_FOUND, ...PROBLEMS },
+    async answer(call, calls) {
+      await feedsOf(calls).delete(call.exchange.identity, call.argument);
+      record(call, 'deleted');
+      return { name: call.argument };
+    },
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'post',
+    path: `${ONE.path}/pause`,
+    operationId: 'pauseFeed',
+    description: 'The nodes keep the history from its checkpoint on, for at most 24 hours.',
+    responses: { 200: described('the feed', FEED), ...NOT_FOUND, ...PROBLEMS },
+    async answer(call, calls) {
+      const status = await feedsOf(calls).pause(call.exchange.identity, call.argument);
+      record(call, 'paused');
+      return feedText(call, status);
+    },
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'post',
+    path: `${ONE.path}/resume`,
+    operationId: 'resumeFeed',
+    description: 'Goes on at the checkpoint. With since or initial it replays or skips, and raises run by one.',
+    body: { schema: FEED_START, maxBytes: MAX_START_BYTES, isOptional: true },
+    responses: {
+      200: described('the feed', FEED),
+      400: problem('invalid_request, invalid_json'),
+      ...NOT_FOUND,
+      409: problem('feed_refused: its user may not read its keys; read_only: the cluster is a mirror'),
+      ...GONE,
+      ...PROBLEMS,
+    },
+    async answer(call, calls) {
+      const start = startOf(call);
+      const status = await feedsOf(calls).resume(call.exchange.identity, call.argument, start);
+      record(call, 'resumed', startNames(start));
+      return feedText(call, status);
+    },
+  }),
+  jsonRoute({
+    ...CHANGE,
+    method: 'post',
+    path: `${ONE.path}/skip`,
+    operationId: 'skipFeedBatch',
+    description: 'Gives up the batch that the feed retries. The run goes on with the next change.',
+    body: { schema: FEED_SKIP, maxBytes: MAX_START_BYTES },
+    responses: {
+      200: described('the feed', FEED),
+      400: problem('invalid_request, invalid_json'),
+      ...NOT_FOUND,
+      409: problem('feed_refused: the feed is not retrying this batch; read_only: the cluster is a mirror'),
+      ...PROBLEMS,
+    },
+    async answer(call, calls) {
+      const batch = call.members.text('batch');
+      const status = await feedsOf(calls).skip(call.exchange.identity, call.argument, batch);
+      record(call, 'skipped', { batch });
+      return feedText(call, status);
+    },
+  }),
+);
+
+function feedsOf({ feeds }: ManagementCalls): FeedCalls {
+  if (feeds === null) throw new CairnError('route_not_found', 'this node was opened without feeds');
+  return feeds;
+}
+
+async function put(call: JsonCall, feeds: FeedCalls): Promise<string> {
+  const request = requestOf(call);
+  const { isNew, secret, status } = await feeds.put(call.exchange.identity, call.argument, request);
+  const { prefix, sink } = status;
+  const names = { prefix, sink: sink.type === 'files' ? sink.address : sink.url, ...(isNew && startNames(request)) };
+  record(call, isNew ? 'created' : 'updated', names);
+  return feedText(call, { ...status, ...(secret !== null && { secret }) });
+}
+
+function requestOf(call: JsonCall): FeedRequest {
+  const { members } = call;
+  return {
+    ...startOf(call),
+    prefix: members.optionalText('prefix'),
+    filter: members.has('filter') ? members.source('filter') : undefined,
+    sink: members.value('sink'),
+    prev: optionalFlag(members, 'prev'),
+    keysOnly: optionalFlag(members, 'keysOnly'),
+    maxBytes: members.has('maxBytes') ? members.wholeNumber('maxBytes', 1) : undefined,
+  };
+}
+
+function startOf({ members, exchange }: JsonCall): FeedStart {
+  const since = members.has('since') ? sinceOf(members, exchange.context.storeBegin()) : undefined;
+  return { since, initial: optionalFlag(members, 'initial') };
+}
+
+/** As the `since` of a watch: a time before the store began is its begin, and 0 is not "now". */
+function sinceOf(members: JsonMembers, storeBegin: Revision): Revision {
+  if (!members.source('since').startsWith('"')) return Math.max(1, members.revision('since'));
+  const text = members.text('since');
+  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Math.max(1, Number(text));
+  const timeMs = timeToMs(text);
+  if (Number.isNaN(timeMs)) throw members.wrong('since', 'a revision, or a time such as 2026-12-26T04:00:00Z');
+  return Math.max(1, storeBegin, instantOfTime(timeMs));
+}
+
+function optionalFlag(members: JsonMembers, name: string): boolean | undefined {
+  return members.has(name) ? members.flag(name) : undefined;
+}
+
+async function listText(call: JsonCall, feeds: FeedCalls): Promise<string> {
+  const items = (await feeds.list()).map((feed) => feedText(call, feed));
+  const upgrade = feeds.isAvailable ? '' : ',"needsUpgrade":true';
+  return `{"items":[${items.join(',')}],"allowed":${JSON.stringify(feeds.allowed)}${upgrade}}`;
+}
+
+/** The filter stays the text that it is, which keeps every digit. Its line breaks are only space. */
+function feedText({ exchange }: JsonCall, feed: FeedStatus & { readonly secret?: string }): string {
+  const { filter, ...status } = shownTo(exchange.identity, feed);
+  const text = JSON.stringify(status);
+  return filter === undefined ? text : `${text.slice(0, -1)},"filter":${filter.replaceAll(/[\r\n]/g, ' ')}}`;
+}
+
+function startNames({ since, initial }: FeedStart): Record<string, string> {
+  return initial ? { begin: 'initial' } : since === undefined ? {} : { begin: String(since) };
+}
+
+/** A feed sends data out of the cluster, so each change is in the node's log, also without an audit log. */
+function record({ exchange, argument }: JsonCall, change: string, names: Record<string, string> = {}): void {
+  const { context, identity, address, requestId, audited } = exchange;
+  if (audited !== null) Object.assign(audited.names, names);
+  const by = { user: identity?.user ?? null, address, requestId };
+  context.logger.info({ feed: argument, change, ...names, ...by }, 'a feed was changed');
+}

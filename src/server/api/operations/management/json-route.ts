@@ -1,0 +1,78 @@
+// Most management calls take a small JSON object, do something that takes a while, and answer with
+// JSON. `jsonRoute` does the HTTP for them, and reads the body by the schema that describes it.
+
+import type { HttpRequest } from '../../../../ports/http.js';
+import { Exchange } from '../../http/exchange.js';
+import { readBody } from '../../http/request/body.js';
+import { JsonMembers, readManagementMembers } from '../../http/request/json-members.js';
+import type { Query } from '../../http/request/query.js';
+import type { AnswerTarget } from '../../http/response/answer.js';
+import { jsonBody, type ObjectSchema } from '../openapi-parts.js';
+import type { HttpOperation, Route } from '../operation.js';
+import type { ManagementCalls } from './calls.js';
+
+export type ManagementRoute = Route<ManagementCalls>;
+
+export interface JsonCall {
+  readonly exchange: Exchange;
+  readonly query: Query;
+  /** What `JsonRoute.argument` has returned. */
+  readonly argument: string;
+  /** The members of the body. A route without a body has none. */
+  readonly members: JsonMembers;
+}
+
+export interface JsonRoute extends Omit<ManagementRoute, 'handle' | 'requestBody'> {
+  /** With `isOptional`, no body and `{}` are both a body without members. */
+  readonly body?: { readonly schema: ObjectSchema; readonly maxBytes: number; readonly isOptional?: true };
+  /** Caches must not keep the answer. */
+  readonly isPrivate?: true;
+  /** Reads and checks the request before its body is taken. The default is the path's variable. */
+  readonly argument?: (request: HttpRequest, target: AnswerTarget, calls: ManagementCalls) => string;
+  /** A string is JSON text already. */
+  readonly answer: (call: JsonCall, calls: ManagementCalls) => Promise<object | string>;
+}
+
+/** An answer with the status 202: the change is stored, and is not in force everywhere yet. */
+export class Accepted {
+  readonly body: object;
+
+  constructor(body: object) {
+    this.body = body;
+  }
+}
+
+/**
+ * These calls lead to the same state when they are repeated, so they need no idempotency record.
+ */
+export const IDEMPOTENT = { right: 'admin', ignoresQuery: true, ignoresIdempotencyKey: true } as const;
+
+const NO_MEMBERS = /^\s*(?:\{\s*\}\s*)?$/;
+
+export function managementOperation(...managementRoutes: ManagementRoute[]): HttpOperation {
+  return { label: 'management', traffic: 'management', routes: [], managementRoutes };
+}
+
+export function jsonRoute({ body, isPrivate, argument: argumentOf, answer, ...route }: JsonRoute): ManagementRoute {
+  const headers = isPrivate ? 'application/json\r\nCache-Control: no-store' : 'application/json';
+  return {
+    ...route,
+    ...(body && { requestBody: { ...jsonBody(body.schema), required: body.isOptional !== true } }),
+    handle(target, request, query, calls) {
+      const argument = argumentOf?.(request, target, calls) ?? request.getParameter(0) ?? '';
+      const exchange = new Exchange(target);
+      const run = async (members: JsonMembers): Promise<void> => {
+        const result = await answer({ exchange, query, argument, members }, calls);
+        const isAccepted = result instanceof Accepted;
+        const text = typeof result === 'string' ? result : JSON.stringify(isAccepted ? result.body : result);
+        exchange.answer(isAccepted ? 202 : 200, headers, text);
+      };
+      if (body === undefined) return exchange.failOn(run(new JsonMembers()));
+      readBody(exchange, body.maxBytes, (bytes) => {
+        const isEmpty = body.isOptional === true && NO_MEMBERS.test(Buffer.from(bytes).toString());
+        const { scanner } = target.context;
+        exchange.failOn(run(isEmpty ? new JsonMembers() : readManagementMembers(scanner, bytes, body.schema)));
+      });
+    },
+  };
+}

@@ -1,0 +1,115 @@
+import { LISTED, LOGGED_IN, LOGIN_MS, MAX_TOKEN_MS } from '../../../../database/access/auth-config.js';
+import { secondsOfJson } from '../../http/request/ttl.js';
+import { array, duration, inPath, object, string, time, type Schema } from '../openapi-parts.js';
+import {
+  accessBody,
+  answers,
+  AUTH_PATH,
+  change,
+  changes,
+  configOf,
+  FOR_USERS,
+  nameOf,
+  NOT_FOUND,
+  requireUser,
+  stored,
+} from './access-changes.js';
+import type { ManagementCalls } from './calls.js';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+
+const PATH = `${AUTH_PATH}/tokens`;
+/**
+ * A revoked token is remembered this much longer than it is valid, because other clocks may be
+ * behind.
+ */
+const CLOCKS_MS = 3_600_000;
+const DEFAULT_TOKEN_SECONDS = 90 * 24 * 3600;
+
+const tokenSchema: Schema = object({ id: string, user: string, note: string, createdAt: time, expiresAt: time });
+
+/** Lists, makes and revokes the tokens of programs. */
+export const TOKENS = managementOperation(
+  jsonRoute({
+    ...FOR_USERS,
+    method: 'get',
+    path: PATH,
+    operationId: 'listTokens',
+    description: 'Those for programs; logins are not listed. Who is no administrator sees the own ones.',
+    responses: answers(object({ items: array(tokenSchema) })),
+    answer: listTokens,
+  }),
+  jsonRoute({
+    ...FOR_USERS,
+    method: 'post',
+    path: PATH,
+    operationId: 'makeToken',
+    description: 'A token for a program. It is shown only once.',
+    responses: { ...changes({ id: string, user: string, token: string, expiresAt: time }), ...NOT_FOUND },
+    body: accessBody(
+      {
+        user: { ...string, description: 'without it: who asks' },
+        note: { ...string, description: 'what it is for' },
+        ttl: {
+          ...duration,
+          minimum: 1,
+          description: 'seconds, or a duration such as "30d", at most a year; without it: 90 days',
+          examples: [3600],
+        },
+      },
+      [],
+    ),
+    answer: makeToken,
+  }),
+  jsonRoute({
+    ...FOR_USERS,
+    method: 'delete',
+    path: `${PATH}/{id}`,
+    operationId: 'revokeToken',
+    description: 'Also ends a login, by the id in its token.',
+    responses: changes({ id: string }),
+    pathParameter: inPath('id'),
+    argument: nameOf(/^[\x21-\x7e]{1,200}$/, 'the id of a token'),
+    answer: revokeToken,
+  }),
+);
+
+async function listTokens({ exchange }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
+  const isAdmin = exchange.identity?.clusterRefusal('admin') === null;
+  const tokens = (await configOf(accessCalls)).tokens.filter(({ user }) => isAdmin || user === exchange.identity?.user);
+  const items = tokens.map(({ createdAtMs, expiresAtMs, ...token }) => ({
+    ...token,
+    createdAt: new Date(createdAtMs).toISOString(),
+    expiresAt: new Date(expiresAtMs).toISOString(),
+  }));
+  return { items };
+}
+
+async function makeToken({ exchange, members }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
+  const { access } = accessCalls;
+  access.refuseOnMirror();
+  const user = members.optionalText('user') ?? requireUser(exchange.identity).user;
+  const ttl = members.has('ttl') ? secondsOfJson(JSON.stringify(members.value('ttl'))) : DEFAULT_TOKEN_SECONDS;
+  if (!(ttl >= 1 && ttl * 1000 <= MAX_TOKEN_MS)) {
+    throw members.wrong('ttl', `seconds from 1 to ${MAX_TOKEN_MS / 1000}, or a duration such as "30d"`);
+  }
+  const note = (members.optionalText('note') ?? '').slice(0, 200);
+  const createdAtMs = access.known.nowMs;
+  const token = { id: LISTED + access.randomText(12), user, note, createdAtMs, expiresAtMs: createdAtMs + ttl * 1000 };
+  const done = await change(accessCalls, exchange, { what: 'token', token });
+  const text = access.known.tokenFor(user, token.id, token.expiresAtMs);
+  return stored(done, { id: token.id, user, token: text, expiresAt: new Date(token.expiresAtMs).toISOString() });
+}
+
+async function revokeToken({ exchange, argument: id }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
+  accessCalls.access.refuseOnMirror();
+  const identity = requireUser(exchange.identity);
+  const isOwn = id === identity.proof.tokenId;
+  const notOwn = id.startsWith(LISTED) || isOwn ? null : identity.clusterRefusal('admin');
+  if (notOwn !== null) throw notOwn;
+  const { nowMs } = accessCalls.access.known;
+  // A token of another issuer may live longer than a login.
+  const longestMs = nowMs + (id.startsWith(LOGGED_IN) ? LOGIN_MS : MAX_TOKEN_MS);
+  const expiresAtMs = isOwn ? Math.min(longestMs, identity.proof.expiresAtMs + CLOCKS_MS) : longestMs;
+  const revoked = { id, expiresAtMs, ...(isOwn && { user: identity.user }) };
+  return stored(await change(accessCalls, exchange, { what: 'no-token', nowMs, ...revoked }), { id });
+}

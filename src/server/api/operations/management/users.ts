@@ -1,0 +1,148 @@
+import { FOREIGN_USER_NAME, mustHave, type AuthConfig } from '../../../../database/access/auth-config.js';
+import type { Identity } from '../../../../database/access/identity.js';
+import { CairnError } from '../../../../base/errors.js';
+import { networkOf } from '../../client-address.js';
+import type { JsonMembers } from '../../http/request/json-members.js';
+import { array, boolean, inPath, object, string, type Schema } from '../openapi-parts.js';
+import {
+  accessBody,
+  answers,
+  AUTH_PATH,
+  change,
+  changes,
+  configOf,
+  FOR_ADMINS,
+  FOR_USERS,
+  nameOf,
+  NOT_FOUND,
+  requireUser,
+  stored,
+} from './access-changes.js';
+import type { ManagementCalls } from './calls.js';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+
+export const LOCAL_USER_NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;
+const USER_NAME = new RegExp(`${LOCAL_USER_NAME.source}|${FOREIGN_USER_NAME.source}`);
+const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
+const MAX_HASH_KIB = 64 << 10;
+const MAX_HASH_PASSES = 4;
+const WRONG_CURRENT_PASSWORD = 'currentPassword: expected the password that counts until now, found another one';
+
+const ONE_USER = { path: `${AUTH_PATH}/users/{name}`, argument: nameOf(USER_NAME, 'a user') };
+const user: Schema = object({ name: string, roles: array(string), hasPassword: boolean });
+
+/** Lists, makes, changes and removes users. */
+export const USERS = managementOperation(
+  jsonRoute({
+    ...FOR_ADMINS,
+    method: 'get',
+    path: `${AUTH_PATH}/users`,
+    operationId: 'listUsers',
+    responses: answers(object({ items: array(user) })),
+    answer: async (_, { accessCalls }) => ({ items: (await configOf(accessCalls)).users.map(entryOf) }),
+  }),
+  jsonRoute({
+    ...FOR_ADMINS,
+    ...ONE_USER,
+    method: 'get',
+    operationId: 'getUser',
+    responses: { ...answers(user), ...NOT_FOUND },
+    pathParameter: inPath('name'),
+    answer: async ({ argument }, { accessCalls }) =>
+      entryOf(mustHave('user', (await configOf(accessCalls)).users, argument)),
+  }),
+  jsonRoute({
+    ...FOR_USERS,
+    ...ONE_USER,
+    method: 'put',
+    operationId: 'setUser',
+    description: 'Makes a user, or changes it. What is missing stays as it is. Users may change their own password.',
+    responses: { ...changes({ name: string }), ...NOT_FOUND },
+    body: accessBody(
+      {
+        password: {
+          type: ['string', 'object'],
+          description: 'at least 8 characters; or {"hash"} with the hash of argon2id that a backup has',
+          examples: ['correct horse'],
+        },
+        roles: array(string),
+        currentPassword: { ...string, description: 'needed to change the own password' },
+      },
+      [],
+    ),
+    answer: setUser,
+  }),
+  jsonRoute({
+    ...FOR_ADMINS,
+    ...ONE_USER,
+    method: 'delete',
+    operationId: 'deleteUser',
+    responses: changes({ name: string }),
+    async answer({ exchange, argument: name }, { accessCalls, feeds }) {
+      const deleted = await change(accessCalls, exchange, { what: 'no-user', name });
+      await feeds?.pauseOfDeletedUser(name);
+      return stored(deleted, { name });
+    },
+  }),
+);
+
+function entryOf({ name, password, roles }: AuthConfig['users'][number]): object {
+  return { name, roles, hasPassword: password !== '' };
+}
+
+async function setUser(
+  { exchange, argument: name, members }: JsonCall,
+  { accessCalls }: ManagementCalls,
+): Promise<object> {
+  const { access, logins } = accessCalls;
+  access.refuseOnMirror();
+  const identity = requireUser(exchange.identity);
+  const storedHash = hashOf(members, identity);
+  const password = storedHash === null ? members.optionalText('password') : undefined;
+  const current = members.optionalText('currentPassword');
+  const roles = members.value('roles');
+  if (roles !== undefined && !isList(roles)) throw members.wrong('roles', 'a list of names');
+  if (members.has('password') && name.includes('#'))
+    throw members.wrong('password', 'none for a user of another issuer');
+  // Whoever finds an open session must not take the user over.
+  let known = {};
+  const isAdmin = identity.clusterRefusal('admin') === null;
+  const isOwn = name === identity.user && logins.hasPassword(name);
+  if (members.has('password') && (isOwn || !isAdmin)) {
+    if (current === undefined) throw members.wrong('currentPassword', 'the password that counts until now');
+    const { since } = await logins
+      .check(identity.user, current, networkOf(exchange.address))
+      .catch((error: unknown) => {
+        // 401 would tell the client that its token is not valid.
+        const isWrong = error instanceof CairnError && error.code === 'unauthenticated';
+        throw isWrong ? new CairnError('forbidden', WRONG_CURRENT_PASSWORD) : error;
+      });
+    known = { knownSince: since };
+  }
+  const hash = storedHash ?? (password === undefined ? undefined : await logins.hash(password));
+  const secret = hash === undefined ? {} : { password: hash };
+  const wanted = { what: 'user', name, ...secret, ...known, ...(roles !== undefined && { roles }) } as const;
+  return stored(await change(accessCalls, exchange, wanted), { name });
+}
+
+/**
+ * The hash in `{"hash": "$argon2id..."}`, as a backup has it; null for another password. Only an
+ * administrator may set one, as nobody has proved to know the password.
+ */
+function hashOf(members: JsonMembers, identity: Identity): string | null {
+  const password = members.value('password');
+  if (typeof password !== 'object' || password === null) return null;
+  const { hash } = password as { readonly hash?: unknown };
+  const [, memory, passes] = (typeof hash === 'string' && PASSWORD_HASH.exec(hash)) || [];
+  // A costly one would keep the logins of others waiting.
+  const isCheap = Number(memory) <= MAX_HASH_KIB && Number(passes) <= MAX_HASH_PASSES;
+  if (!isCheap || Object.keys(password).length > 1)
+    throw members.wrong('password', 'text, or {"hash": a hash of argon2id}');
+  const refusal = identity.clusterRefusal('admin');
+  if (refusal !== null) throw refusal;
+  return hash as string;
+}
+
+function isList(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every((each) => typeof each === 'string');
+}

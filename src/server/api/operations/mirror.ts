@@ -1,0 +1,177 @@
+// The door of a source for its mirrors: the request `Mirror` of the binary protocol.
+
+import { Allowance, RateLimit } from '../../../database/access/rate-limits.js';
+import { CairnError } from '../../../base/errors.js';
+import { maxMirrorPageFrameBytes, writeMirrorPageFrame } from '../../../encoding/codec/client-hot-codec.js';
+import type { MirrorAnswer, MirrorFields } from '../../../streams/mirror/link.js';
+import { PAGE_KINDS } from '../../../streams/mirror/page-queue.js';
+import type { PageSource } from '../../../streams/mirror/page-source.js';
+import type { MirrorCaller, Source } from '../../../streams/mirror/source.js';
+import { MAX_AUDITED_ID_LENGTH, type AuditedCall } from '../admission.js';
+import { PageStream } from '../binary/page-stream.js';
+import { checkBounds } from '../binary/requests.js';
+import { MirrorWrite } from '../forwarded/mirror-writes.js';
+import type { Session } from './binary-request.js';
+import type { Operation } from './operation.js';
+
+/** The stream of each connection, so that a beat can ask it for progress. */
+const streams = new WeakMap<Session, MirrorStream>();
+/** What each connection may still send outside the rate limits. Only a user with that right is served as a standby. */
+const exemptions = { edge: new WeakMap<Session, Allowance>(), standby: new WeakMap<Session, Allowance>() };
+/** A mirror beats once a second, and a standby 20 times while it is promoted. */
+const EXEMPT_CALLS = { edge: new RateLimit(2, 1), standby: new RateLimit(40, 1) };
+
+export const MIRROR: Operation<'mirror'> = {
+  label: 'mirror',
+  traffic: 'other',
+  routes: [],
+  request: {
+    cost: ({ write }) => (write ? (validWrite(write)?.cost ?? 1) : 1),
+    isExempt,
+    audited: auditedNames,
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const { source } = session;
+      if (source === null) throw new CairnError('not_implemented', 'this node serves no mirrors');
+      const caller = source.admit(session.identity, fields);
+      if (fields.write) return forward(source, session, id, caller, MirrorWrite.of(fields.write));
+      if (fields.follow) {
+        checkBounds(fields.follow.copyFrom);
+        const stream = new MirrorStream(id, fields.follow.credits ?? 0, session);
+        if (!session.addStream(stream)) return;
+        streams.set(session, stream);
+        session.allowSlowLink();
+        return stream.start(source.follow(caller, fields.follow));
+      }
+      session.began('write', -1);
+      void answerOf(source, session, caller, fields)
+        .then(
+          (mirror) => {
+            // Each mirror beats once a second. Only a beat that hands out the users is worth a line.
+            if (mirror.pulse && !mirror.pulse.settings) session.leaveUnrecorded(id);
+            session.answer({ id, mirror });
+          },
+          (error: unknown) => answerFailure(session, id, error),
+        )
+        .finally(() => session.ended('write'));
+    },
+  },
+};
+
+/**
+ * Hundreds of edges may share one user or address, and their clients may use up its rate limit. So the
+ * calls with which a mirror follows have an allowance for each connection. Writes, and the beats that
+ * linearizable reads cause, are the work of clients and do not touch it.
+ */
+function isExempt({ write, beat, standby }: MirrorFields, session: Session): boolean {
+  if (write || (beat?.isFresh === true && beat.withSettings !== true)) return false;
+  const kind = standby ? 'standby' : 'edge';
+  let allowance = exemptions[kind].get(session);
+  if (allowance === undefined) {
+    allowance = new Allowance(EXEMPT_CALLS[kind]);
+    exemptions[kind].set(session, allowance);
+  }
+  return allowance.take(session.readMs) === null;
+}
+
+function auditedNames({ write, follow, beat, fence, standby }: MirrorFields): AuditedCall['names'] {
+  if (write) return validWrite(write)?.audited ?? {};
+  const name = standby ? { standby: standby.slice(0, MAX_AUDITED_ID_LENGTH) } : {};
+  if (follow) return { call: follow.isCopy === true ? 'copy' : 'follow', ...name };
+  if (beat) return { call: 'beat', ...name };
+  if (!fence) return { call: 'probe', ...name };
+  return { call: fence.isCheck === true ? 'check' : 'fence', ...name, force: String(fence.isForced === true) };
+}
+
+function answerFailure(session: Session, id: number, error: unknown): void {
+  session.answerError(id, error instanceof CairnError ? error : session.unexpected(error, id));
+}
+
+function validWrite(bytes: Uint8Array): MirrorWrite | null {
+  const write = MirrorWrite.of(bytes);
+  return write instanceof CairnError ? null : write;
+}
+
+/** A mirror of another history would compare revisions that mean something else here. */
+function forward(
+  source: Source,
+  session: Session,
+  id: number,
+  caller: MirrorCaller,
+  write: MirrorWrite | CairnError,
+): void {
+  if (write instanceof CairnError) throw write;
+  session.began('write', -1);
+  void source
+    .mustHaveHistory(caller)
+    .then(
+      () => write.run(session, id, caller.identity),
+      (error: unknown) => answerFailure(session, id, error),
+    )
+    .finally(() => session.ended('write'));
+}
+
+async function answerOf(
+  source: Source,
+  session: Session,
+  caller: MirrorCaller,
+  fields: MirrorFields,
+): Promise<MirrorAnswer> {
+  if (fields.beat) {
+    const answer = await source.beat(caller, fields.beat);
+    // The first user may have been made meanwhile, and the settings then have its hash.
+    if (answer.pulse!.settings) source.admit(session.identity, fields);
+    const pages = streams.get(session)?.pages;
+    pages?.hurry(answer.pulse!.instant!);
+    if (pages?.withheldTimeline === answer.pulse!.timeline) answer.pulse!.timeline = '';
+    return answer;
+  }
+  if (fields.fence) return source.fence(caller, fields.fence);
+  // A request without a call asks whether this cluster is a source.
+  await source.probe(caller);
+  return {};
+}
+
+class MirrorStream extends PageStream {
+  readonly #session: Session;
+  #pages: PageSource | null = null;
+
+  constructor(id: number, credits: number, session: Session) {
+    super(id, credits, session);
+    this.#session = session;
+  }
+
+  start(opening: Promise<PageSource>): void {
+    this.begin(async () => {
+      this.#pages = await opening;
+      this.#session.watchBegan(this.id);
+    });
+  }
+
+  get pages(): PageSource | null {
+    return this.#pages;
+  }
+
+  /** The stream waits for its next page most of the time. This ends the wait. */
+  override stop(): void {
+    super.stop();
+    this.close();
+  }
+
+  protected override async sendPage(): Promise<boolean> {
+    const page = await this.#pages!.next();
+    if (page === null || this.isStopped) return page === null;
+    if (this.#session.isDraining)
+      throw new CairnError('shutting_down', 'the node is shutting down; follow another one');
+    const { kind, rows, revision } = page;
+    this.#session.sendPage(this.id, {
+      maxBytes: maxMirrorPageFrameBytes(rows.length),
+      write: (target, offset) => writeMirrorPageFrame(target, offset, this.id, PAGE_KINDS[kind], rows, revision),
+    });
+    return false;
+  }
+
+  protected override close(): void {
+    this.#pages?.close();
+  }
+}

@@ -1,0 +1,171 @@
+import { CairnError } from '../../../base/errors.js';
+import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
+import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
+import { keyLengthProblem, tooManyKeys } from '../../../database/commands/write-limits.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import type { MultiGetResult, ReadOptions } from '../../../database/reads/scan.js';
+import type { Service } from '../../../database/service/service.js';
+import { readOptionsOf, stalenessField, versionFields } from '../binary/requests.js';
+import { answerRead, answerTooLarge } from '../binary/unary-requests.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { errorText, readKeys, type RequestedKey } from '../http/request/key-list.js';
+import { keyBytes } from '../http/request/key.js';
+import {
+  consistencyOf,
+  LINEARIZABLE,
+  stalenessHeader,
+  timestampParameter,
+  type Consistency,
+  type Query,
+} from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { throwIf } from '../problem.js';
+import { NO_NAMES, type Session } from './binary-request.js';
+import {
+  AT,
+  CONSISTENCY,
+  item,
+  keyList,
+  LIST_HEADERS,
+  MIN_REVISION,
+  ok,
+  READ_PROBLEMS,
+  results,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+
+/** Keys that are read at once. This bounds the memory for a batch of large values. */
+const READ_CHUNK_KEYS = 64;
+
+/** Reads many keys at one read timestamp. */
+export const MULTI_GET: Operation<'multiGet'> = {
+  label: 'batch_get',
+  traffic: 'read',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/batch/get',
+      right: 'keys',
+      operationId: 'batchGet',
+      parameters: [AT, CONSISTENCY, MIN_REVISION],
+      requestBody: keyList,
+      responses: {
+        200: ok('all read at one instant', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
+        ...READ_PROBLEMS,
+      },
+      isRead: true,
+      handle: handleBatchGet,
+    },
+  ],
+  request: {
+    label: 'multi_get',
+    cost: ({ keys }) => Math.max(1, keys?.length ?? 0),
+    audited: NO_NAMES,
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const keys = fields.keys ?? [];
+      const options = readOptionsOf(fields);
+      for (const key of keys) throwIf(keyLengthProblem(key.length));
+      if (keys.length > session.limits.maxBatchKeys) throw tooManyKeys(keys.length, session.limits.maxBatchKeys);
+      answerRead(session, id, -1, readMany(session, keys, options), (multiGet) => ({ id, multiGet }));
+    },
+  },
+};
+
+function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Query): void {
+  const at = timestampParameter(query, target.context.storeBegin());
+  const consistency = consistencyOf(query);
+  receiveJson(target, (exchange, body) => {
+    exchange.failOn(read(exchange, readKeys(exchange.context, body), at, consistency));
+  });
+}
+
+/** Answers an HTTP request. */
+async function read(
+  exchange: Exchange,
+  requested: readonly RequestedKey[],
+  at: number,
+  consistency: Consistency,
+): Promise<void> {
+  const { context } = exchange;
+  exchange.allowance?.charge(requested.length);
+  const keys = requested.filter(({ error }) => error === null).map(({ key }) => keyBytes(key));
+  const writer = new ByteWriter(4096);
+  writer.ascii('{"results":{');
+  let stalenessMs: number | undefined;
+  let timestamp = at;
+  let versions: readonly (StoredVersion | null)[] = [];
+  let start = 0;
+  let next = 0;
+  let failed = false;
+  for (const [index, { key, error }] of requested.entries()) {
+    if (index > 0) writer.ascii(',');
+    writer.utf8(JSON.stringify(key));
+    writer.ascii(':');
+    if (error !== null) {
+      failed = true;
+      writer.utf8(errorText(exchange, error));
+      continue;
+    }
+    if (next === versions.length) {
+      const result = await readChunk(exchange.service, keys, start, { ...consistency, at: timestamp });
+      if (!exchange.isOpen) return;
+      if (start === 0) stalenessMs = result.stalenessMs;
+      start += READ_CHUNK_KEYS;
+      next = 0;
+      versions = result.versions;
+      timestamp = result.revision;
+    }
+    const version = versions[next++]!;
+    if (version === null) {
+      writer.ascii('null');
+    } else {
+      writer.ascii('{');
+      writeVersionMembers(writer, viewOf(version));
+      writer.ascii('}');
+    }
+    if (writer.length > context.limits.maxBodyBytes) {
+      throw new CairnError('too_large', `the answer exceeds ${context.limits.maxBodyBytes} bytes; ask for fewer keys`, {
+        extra: { limitBytes: context.limits.maxBodyBytes },
+      });
+    }
+  }
+  writer.ascii('}}');
+  const staleness = stalenessHeader(consistency !== LINEARIZABLE, stalenessMs);
+  const headers = `application/json${context.dataHeaders(-1)}${staleness}`;
+  exchange.answerValues(headers, writer.view(), 'overloaded', failed ? 207 : 200);
+}
+
+async function readMany(
+  { service, limits }: Session,
+  keys: readonly Uint8Array[],
+  options: ReadOptions,
+): Promise<NonNullable<ResponseFields['multiGet']>> {
+  let revision = options.at;
+  let stalenessMs = 0;
+  let valueBytes = 0;
+  const versions: (StoredVersion | null)[] = [];
+  do {
+    const result = await readChunk(service, keys, versions.length, { ...options, at: revision });
+    if (versions.length === 0) stalenessMs = stalenessField(result.stalenessMs);
+    revision = result.revision;
+    for (const version of result.versions) valueBytes += version?.value.length ?? 0;
+    if (valueBytes > limits.maxFrameBytes) throw answerTooLarge(limits.maxFrameBytes);
+    versions.push(...result.versions);
+  } while (versions.length < keys.length);
+  return { revision, versions: versions.map(versionFields), stalenessMs };
+}
+
+/** The first chunk chooses the read timestamp, also for the partitions of the other chunks. */
+function readChunk(
+  service: Service,
+  keys: readonly Uint8Array[],
+  start: number,
+  options: ReadOptions,
+): Promise<MultiGetResult> {
+  const everywhere = options.everywhere === true || keys.length > READ_CHUNK_KEYS;
+  return service.multiGet(keys.slice(start, start + READ_CHUNK_KEYS), { ...options, everywhere });
+}

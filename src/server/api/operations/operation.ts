@@ -1,0 +1,85 @@
+// The shape of an operation. `table.ts` lists all of them.
+
+import type { RequestKind } from '../../observability/request-metrics.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import type { Demand } from '../admission.js';
+import type { Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import type { BinaryRequest, Body } from './binary-request.js';
+import type { IndexCalls } from './indexes.js';
+import type { LoginCalls } from './login.js';
+import type { ManagementCalls } from './management/calls.js';
+import type { Parameter, Schema } from './openapi-parts.js';
+import type { PluginCalls } from './plugins.js';
+import type { HttpPortName, OpenPorts } from './ports.js';
+import type { SchemaCalls } from './schemas.js';
+
+/** An operation that has a message in proto/client.proto. */
+export interface Operation<B extends Body> extends HttpOperation {
+  readonly request: BinaryRequest<B>;
+}
+
+export interface HttpOperation extends RequestKind {
+  /** The routes that both HTTP ports have. */
+  readonly routes: readonly Route<DataCalls>[];
+  readonly managementRoutes?: readonly Route<ManagementCalls>[];
+}
+
+/** The parts of a node that the data routes use, beside the service of their request. */
+export interface DataCalls {
+  readonly schemas: SchemaCalls;
+  readonly indexes: IndexCalls;
+  readonly logins: LoginCalls;
+  /** Absent or null on a node without plugins. */
+  readonly plugins?: PluginCalls | null;
+  /** The port that has received the request. */
+  readonly portName: HttpPortName;
+  /** By default the node reports no ports. */
+  readonly openPorts?: OpenPorts;
+}
+
+/**
+ * One HTTP call. The members from `operationId` to `responses` are its Operation Object of OpenAPI,
+ * and they are enforced: `Routes` refuses other query parameters, and other conditions of a write,
+ * because ignoring them would change what the client asked for. A read ignores conditions that it
+ * does not know, because caches and SDKs add them.
+ */
+export interface Route<Calls> extends Demand {
+  /** A GET route answers HEAD too. */
+  readonly method: 'get' | 'put' | 'post' | 'patch' | 'delete';
+  /** `{key}`, `{prefix}`, `{file}` and `{path}` take the rest of a path, other variables one segment. */
+  readonly path: string;
+
+  readonly operationId: string;
+  readonly summary?: string;
+  readonly description?: string;
+  readonly parameters?: readonly Parameter[];
+  /** A route without it ignores a body. */
+  readonly requestBody?: Schema;
+  readonly responses: Schema;
+  /** Describes the variable of the path for all its methods. */
+  readonly pathParameter?: Parameter;
+  /** Describes HEAD apart from GET. */
+  readonly head?: { readonly operationId: string; readonly responses: Schema };
+
+  /** Rate limits do not count it: the node must answer it also to a client that sends too much. */
+  readonly isUnlimited?: true;
+  /** It changes nothing, although its method is not GET. */
+  readonly isRead?: true;
+  /** It accepts any query, which has no effect. */
+  readonly ignoresQuery?: true;
+  /** It accepts any query, and its handler passes the text on. */
+  readonly passesQuery?: true;
+  /** It accepts an `Idempotency-Key`, which has no effect. */
+  readonly ignoresIdempotencyKey?: true;
+  /** The query parameter that may come several times. */
+  readonly repeatable?: string;
+  /** The first route of another operation takes the requests whose query `applies`. */
+  readonly fallback?: { readonly operation: HttpOperation; readonly applies: (query: string) => boolean };
+  /**
+   * Runs after the checks, while the context has the headers of the request. An error that it
+   * throws becomes the answer, but a handler that has made an `Exchange` must answer errors through
+   * that.
+   */
+  readonly handle: (target: AnswerTarget, request: HttpRequest, query: Query, calls: Calls) => void;
+}

@@ -1,0 +1,142 @@
+import { CairnError } from '../../../base/errors.js';
+import { parseDuration } from '../../../base/times.js';
+import { wire } from '../../../encoding/codec/client-protocol.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry } from '../../../database/commands/command.js';
+import { hashKey } from '../../../database/commands/key.js';
+import { patchOf, type Patch } from '../../../database/commands/patch.js';
+import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { conditionProblem, ttlProblem, type CommandChecks } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
+import { readBody } from '../http/request/body.js';
+import { writeCondition } from '../http/request/conditions.js';
+import { mediaTypeOf } from '../http/request/content-type.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import type { Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { answerWritten } from '../http/response/written-answer.js';
+import { invalidRequest, throwIf } from '../problem.js';
+import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import {
+  duration,
+  IDEMPOTENCY_KEY,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  ok,
+  parameter,
+  PREFER,
+  problem,
+  REUSED,
+  WRITE_PROBLEMS,
+  written,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+
+const MERGE_PATCH = 'application/merge-patch+json';
+const JSON_PATCH = 'application/json-patch+json';
+
+/** Changes a JSON value by a merge patch (RFC 7396) or a JSON patch (RFC 6902). */
+export const PATCH: Operation<'patch'> = {
+  label: 'patch',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'patch',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'patch',
+      parameters: [
+        parameter(
+          'ttl',
+          'seconds until the key expires, or a duration such as 10m; 0: never; missing: its expiry stays',
+          {
+            ...duration,
+            minimum: 0,
+            maximum: 1e9,
+          },
+        ),
+        IF_MATCH,
+        IF_NONE_MATCH,
+        IDEMPOTENCY_KEY,
+        PREFER,
+      ],
+      requestBody: {
+        required: true,
+        content: {
+          'application/merge-patch+json': {
+            schema: { description: 'RFC 7396, at most 10,000 members; creates the key when it is absent' },
+          },
+          'application/json-patch+json': { schema: { type: 'array', description: 'RFC 6902', maxItems: 1000 } },
+        },
+      },
+      responses: {
+        200: ok('changed', written),
+        404: problem('key_not_found: a JSON patch needs a value, as does an empty patch with a ttl'),
+        415: problem('unsupported_media_type'),
+        422: problem(`patch_failed, with the path; schema_violation; ${REUSED}`),
+        ...WRITE_PROBLEMS,
+      },
+      handle: handlePatch,
+    },
+  ],
+  request: commandRequest({
+    ...ONE_KEY_REQUEST,
+    decode(fields, checks) {
+      throwIf(patchProblem(fields, checks));
+      return { command: patchOf(hashKey(fields.key!, checks.partitionCount), fields) };
+    },
+  }),
+};
+
+function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
+  const exchange = new Exchange(target);
+  const { headers, key, limits, partitionCount } = target.context;
+  try {
+    key.decode(request.getUrl(), KEY_OFFSET);
+    const hashed = key.hashed(partitionCount);
+    exchange.partition = hashed.partition;
+    const format = formatOf(headers.contentType);
+    const condition = writeCondition(target);
+    const expiry = expiryParameter(query);
+    readBody(exchange, limits.maxValueBytes, (patch) => {
+      exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
+        answerWritten(exchange, { key: hashed }, outcome),
+      );
+    });
+  } catch (error) {
+    exchange.fail(error);
+  }
+}
+
+function formatOf(contentType: string): Patch['format'] {
+  const type = mediaTypeOf(contentType);
+  if (type === MERGE_PATCH) return 'merge';
+  if (type === JSON_PATCH) return 'json';
+  const expected = `expected ${MERGE_PATCH} or ${JSON_PATCH}`;
+  throw new CairnError('unsupported_media_type', `Content-Type: ${expected}, found ${JSON.stringify(contentType)}`);
+}
+
+/** `?ttl=`. Null when it is missing: the key keeps its expiry. 0: the key never expires. */
+function expiryParameter(query: Query): Expiry | null {
+  const text = query.get('ttl');
+  if (text === undefined) return null;
+  const ttlSeconds = parseDuration(text, 's');
+  if (ttlSeconds === 0 || (ttlSeconds >= MIN_TTL_SECONDS && ttlSeconds <= MAX_TTL_SECONDS)) {
+    return { ttlSeconds, expiresAtMs: 0 };
+  }
+  const expected = `0 for never, or seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, or a duration such as 10m`;
+  throw invalidRequest(`ttl: expected ${expected}, found "${text.slice(0, 40)}"`);
+}
+
+export function patchProblem(fields: FieldsOf<'patch'>, { limits }: CommandChecks): CairnError | null {
+  const { key, patch, format, condition, ttlSeconds } = fields;
+  if ((format ?? 0) > wire.PatchFormat.JSON) {
+    return invalidRequest(`expected a patch of the format 0 or 1, found ${format}`);
+  }
+  return (
+    keyLengthProblem(key?.length ?? 0) ??
+    ttlProblem(ttlSeconds ?? 0, 'ttl_seconds') ??
+    conditionProblem(condition) ??
+    valueProblem(patch?.length ?? 0, limits.maxValueBytes)
+  );
+}

@@ -1,0 +1,209 @@
+import { errorOrThrow, type CairnError } from '../../../base/errors.js';
+import type { JsonScanner } from '../../../encoding/codec/json-scan.js';
+import { NEVER } from '../../../database/commands/command.js';
+import type { Condition } from '../../../database/commands/condition.js';
+import { hashKey } from '../../../database/commands/key.js';
+import { putOf, storedType, type Put } from '../../../database/commands/put.js';
+import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
+import { MAX_CONTENT_TYPE_BYTES } from '../../../storage/lsm/record.js';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks } from '../binary/requests.js';
+import { Exchange } from '../http/exchange.js';
+import { readBody } from '../http/request/body.js';
+import { writeCondition } from '../http/request/conditions.js';
+import { checkRawContentType, isJsonContentType } from '../http/request/content-type.js';
+import { envelopeHint } from '../http/request/envelope-hint.js';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import { parseTtl } from '../http/request/ttl.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { answerWritten, type WrittenKey } from '../http/response/written-answer.js';
+import { invalidRequest, prefixed, throwIf } from '../problem.js';
+import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import {
+  IDEMPOTENCY_KEY,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  json,
+  object,
+  ok,
+  PREFER,
+  problem,
+  REUSED,
+  ttl,
+  WRITE_PROBLEMS,
+  written,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+
+/** What a body may have beyond its value: names, braces, the ttl and white space. */
+const ENVELOPE_BYTES = MAX_USER_KEY_BYTES + 1024;
+
+const VIOLATION = problem(
+  `schema_violation: violations lists where the value does not fit the schema of its prefix; ${REUSED}`,
+);
+
+/** Stores the value of one key. */
+export const PUT: Operation<'put'> = {
+  label: 'put',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'put',
+      path: KEY_PATH,
+      right: 'keys',
+      operationId: 'put',
+      parameters: [IF_MATCH, IF_NONE_MATCH, IDEMPOTENCY_KEY, PREFER],
+      requestBody: {
+        required: true,
+        content: {
+          ...json(object({ value: {}, ttl }, ['value'])),
+          '*/*': { schema: { description: 'any other content type: raw bytes' } },
+        },
+      },
+      responses: {
+        200: ok('stored', written),
+        415: problem('unsupported_media_type'),
+        422: VIOLATION,
+        ...WRITE_PROBLEMS,
+      },
+      handle: handlePut,
+    },
+  ],
+  request: commandRequest({
+    ...ONE_KEY_REQUEST,
+    decode(fields, checks) {
+      throwIf(putProblem(fields, checks));
+      return { command: putOf(hashKey(fields.key!, checks.partitionCount), fields) };
+    },
+  }),
+};
+
+function handlePut(target: AnswerTarget, request: HttpRequest): void {
+  const exchange = new Exchange(target);
+  const { headers, key, limits, partitionCount } = target.context;
+  try {
+    // Copies the key: other requests may use the decoder before the body is complete.
+    key.decode(request.getUrl(), KEY_OFFSET);
+    const put: WrittenKey = { key: key.hashed(partitionCount) };
+    exchange.partition = put.key.partition;
+    const { contentType } = headers;
+    const isJson = isJsonContentType(contentType);
+    if (!isJson) checkRawContentType(contentType);
+    const condition = writeCondition(target);
+    const { maxValueBytes } = limits;
+    readBody(
+      exchange,
+      isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,
+      (body) => {
+        if (isJson) putJson(exchange, put, body, condition);
+        else putRaw(exchange, put, { value: body, contentType, expiry: NEVER, condition });
+      },
+      !isJson,
+    );
+  } catch (error) {
+    // This answers before the body is complete. uWebSockets drops the rest of it.
+    exchange.fail(error);
+  }
+}
+
+function putRaw(exchange: Exchange, put: WrittenKey, raw: Omit<Put, 'kind' | 'key'>): void {
+  const hint = envelopeHint(raw.contentType, raw.value);
+  write(exchange, hint === null ? put : { ...put, hint }, raw);
+}
+
+function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, condition: Condition | null): void {
+  const { scanner, limits } = exchange.context;
+  scanner.reset(body, 0, body.length);
+  let valueStart = -1;
+  let valueEnd = 0;
+  let ttlSeconds = 0;
+  try {
+    scanner.enterObject();
+  } catch (error) {
+    // The usual mistake is to send the value alone.
+    throw prefixed(`${EXPECTED}; `, errorOrThrow(error));
+  }
+  while (scanner.nextMember()) {
+    switch (envelopeMember(scanner, body)) {
+      case 'value':
+        if (valueStart !== -1) throw repeated('value');
+        scanner.value();
+        valueStart = scanner.valueStart;
+        valueEnd = scanner.valueEnd;
+        break;
+      case 'ttl':
+        if (ttlSeconds !== 0) throw repeated('ttl');
+        scanner.value();
+        ttlSeconds = parseTtl(scanner.valueText());
+        break;
+    }
+  }
+  scanner.finish();
+  scanner.release();
+  if (valueStart === -1) {
+    throw invalidRequest(`${EXPECTED}, found no "value"`);
+  }
+  throwIf(valueProblem(valueEnd - valueStart, limits.maxValueBytes));
+  const expiry = ttlSeconds === 0 ? NEVER : { ttlSeconds, expiresAtMs: 0 };
+  write(exchange, put, { value: body.subarray(valueStart, valueEnd), contentType: '', expiry, condition });
+}
+
+/** Names each member, as a spread would take 0.4 us. */
+function write(
+  exchange: Exchange,
+  written: WrittenKey,
+  { value, contentType, expiry, condition }: Omit<Put, 'kind' | 'key'>,
+): void {
+  const { key } = written;
+  exchange.write({ kind: 'put', key, value, contentType, expiry, condition }, (outcome) =>
+    answerWritten(exchange, written, outcome),
+  );
+}
+
+const EXPECTED = 'the body: expected {"value": ..., "ttl"?: seconds}';
+
+const VALUE = Buffer.from('value');
+const TTL = Buffer.from('ttl');
+
+function envelopeMember(scanner: JsonScanner, body: Uint8Array): 'value' | 'ttl' {
+  if (nameIs(scanner, body, VALUE)) return 'value';
+  if (nameIs(scanner, body, TTL)) return 'ttl';
+  const name = scanner.name();
+  // The body may write the same names with escapes.
+  if (name === 'value' || name === 'ttl') return name;
+  throw invalidRequest(`${EXPECTED}, found a member ${JSON.stringify(name)}`);
+}
+
+function nameIs(scanner: JsonScanner, body: Uint8Array, name: Uint8Array): boolean {
+  const start = scanner.nameStart;
+  if (scanner.nameEnd - start !== name.length) return false;
+  for (let i = 0; i < name.length; i++) if (body[start + i] !== name[i]) return false;
+  return true;
+}
+
+function repeated(name: string): CairnError {
+  return invalidRequest(`the body: expected "${name}" once, found it twice`);
+}
+
+const PRINTABLE_ASCII = /^[\x20-\x7e]*$/;
+
+export function putProblem(
+  put: FieldsOf<'put'>,
+  { limits: { maxValueBytes }, checkJson }: CommandChecks,
+): CairnError | null {
+  const value = put.value ?? NO_BYTES;
+  const contentType = storedType(put.contentType);
+  if (contentType !== '' && (contentType.length > MAX_CONTENT_TYPE_BYTES || !PRINTABLE_ASCII.test(contentType))) {
+    return invalidRequest(
+      `expected a content type of at most ${MAX_CONTENT_TYPE_BYTES} printable ASCII characters, found ${contentType.length}`,
+    );
+  }
+  return (
+    keyLengthProblem(put.key?.length ?? 0) ??
+    ttlProblem(put.fractionalTtlSeconds ?? 0, 'fractional_ttl_seconds') ??
+    conditionProblem(put.condition) ??
+    valueProblem(value.length, maxValueBytes) ??
+    (contentType === '' ? checkJson(value, 0, value.length) : null)
+  );
+}

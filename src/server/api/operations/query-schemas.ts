@@ -1,0 +1,108 @@
+// The JSON schemas of queries, aggregates and indexes in /openapi.json.
+
+import {
+  DEFAULT_LIMIT,
+  DEFAULT_TIMEOUT_SECONDS,
+  MAX_COMPUTED,
+  MAX_GROUP_PATHS,
+  MAX_LIMIT,
+  MAX_SORT_PATHS,
+  MAX_TIMEOUT_SECONDS,
+} from '../../../encoding/json/query/request.js';
+import { array, boolean, integer, item, object, revision, string, type Schema } from './openapi-parts.js';
+
+const path: Schema = { ...string, description: 'names with dots between them, or a JSON pointer' };
+const prefix: Schema = { ...string, description: 'the keys that begin with this; "" for all' };
+
+const SELECTION = {
+  prefix,
+  filter: {
+    type: 'object',
+    description:
+      'conditions by path, as in MongoDB: $eq $ne $gt $gte $lt $lte $in $nin $all $size $exists $regex $not $elemMatch $and $or',
+    examples: [{ status: 'open', total: { $gt: 100 } }],
+  },
+  at: revision,
+  index: {
+    type: ['string', 'boolean'],
+    description: 'a name demands that index, true any index, and false a scan',
+    examples: [false],
+  },
+  explain: { ...boolean, description: 'answers with the plan, and runs nothing', examples: [false] },
+  timeout: {
+    type: 'number',
+    description: 'seconds',
+    exclusiveMinimum: 0,
+    maximum: MAX_TIMEOUT_SECONDS,
+    default: DEFAULT_TIMEOUT_SECONDS,
+  },
+} satisfies Record<string, Schema>;
+
+export const QUERY_BODY = object(
+  {
+    ...SELECTION,
+    sort: { ...array(path), maxItems: MAX_SORT_PATHS, description: 'a leading - means descending' },
+    limit: { type: 'integer', minimum: 1, maximum: MAX_LIMIT, default: DEFAULT_LIMIT },
+    keysOnly: { ...boolean, examples: [false] },
+    cursor: { type: ['string', 'null'], description: 'of the page before', examples: [null] },
+  },
+  ['prefix'],
+);
+
+const groupBy = object({ path, chars: { ...integer, minimum: 1 }, step: { type: 'number', exclusiveMinimum: 0 } }, [
+  'path',
+]);
+const figures = [
+  ...['$sum', '$avg', '$min', '$max'].map((name) => object({ [name]: path })),
+  object({ $quantile: path, q: { type: 'number', minimum: 0, maximum: 1 } }),
+];
+
+export const AGGREGATE_BODY = object(
+  {
+    ...SELECTION,
+    groupBy: { ...array({ oneOf: [path, groupBy] }), maxItems: MAX_GROUP_PATHS },
+    compute: {
+      type: 'object',
+      additionalProperties: { oneOf: figures },
+      maxProperties: MAX_COMPUTED,
+      examples: [{ revenue: { $sum: 'total' } }],
+    },
+  },
+  ['prefix'],
+);
+
+export const INDEX_DEFINITION = object({
+  prefix,
+  fields: { ...array(path), minItems: 1, maxItems: 4, description: 'one of them may end in []' },
+});
+
+export const INDEX = object({
+  name: string,
+  ...(INDEX_DEFINITION.properties as Record<string, Schema>),
+  state: { enum: ['building', 'ready'] },
+  readyPartitions: integer,
+  partitions: integer,
+});
+
+const plan = object(
+  { index: { type: ['string', 'null'], description: 'null: a scan' }, sortsInMemory: boolean, examined: integer },
+  ['index'],
+);
+
+export const EXPLANATION: Schema = {
+  ...object({ plan, rejected: array(object({ index: string, reason: string })), suggestedIndex: INDEX_DEFINITION }, [
+    'plan',
+    'rejected',
+  ]),
+  description: 'with explain',
+};
+
+export const QUERY_PAGE = object({ items: array(item), revision, cursor: string, plan }, ['items', 'revision', 'plan']);
+
+const group = object({
+  by: array({ type: ['null', 'boolean', 'number', 'string'] }),
+  count: integer,
+  values: { type: 'object', additionalProperties: { type: ['number', 'string', 'null'] } },
+});
+
+export const GROUPS = object({ groups: array(group), revision, plan });

@@ -1,0 +1,131 @@
+import { CairnError } from '../../../base/errors.js';
+import { wire } from '../../../encoding/codec/client-protocol.js';
+import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
+import { parseAggregate, parseQuery } from '../../../encoding/json/query/parse-request.js';
+import type { AnyRequest } from '../../../encoding/json/query/request.js';
+import type { AuditedCall } from '../admission.js';
+import { QueryStream } from '../binary/query-stream.js';
+import { readOptionsOf } from '../binary/requests.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.js';
+import { keyText, type FieldsOf } from './binary-request.js';
+import {
+  CONSISTENCY,
+  jsonBody,
+  LIST_HEADERS,
+  MIN_REVISION,
+  NOT_MIRRORED,
+  ok,
+  problem,
+  type Schema,
+} from './openapi-parts.js';
+import type { DataCalls, HttpOperation, Operation, Route } from './operation.js';
+import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './query-schemas.js';
+
+type Parse = (body: Uint8Array) => AnyRequest;
+
+const PARSERS: Readonly<Record<number, Parse>> = {
+  [wire.QueryKind.FIND]: parseQuery,
+  [wire.QueryKind.AGGREGATE]: parseAggregate,
+};
+
+const PROBLEMS: Schema = {
+  400: problem('invalid_query, with the path of the mistake in the request; invalid_json, invalid_cursor'),
+  404: problem('index_not_found'),
+  409: problem('index_refused: the demanded index is not ready or does not fit'),
+  410: problem('history_gone, with minRevision'),
+  413: problem('too_large'),
+  421: NOT_MIRRORED,
+  422: problem('query_too_slow, with suggestedIndex if one would help'),
+  501: problem('not_implemented: the cluster has an earlier version'),
+  503: problem('overloaded, unavailable; see Retry-After'),
+};
+
+/** Finds JSON values by a filter. Its message of the binary protocol carries aggregates too. */
+export const QUERY: Operation<'query'> = {
+  label: 'query',
+  traffic: 'read',
+  routes: [
+    {
+      ...readRoute(parseQuery),
+      path: '/api/v1/query',
+      operationId: 'query',
+      description: 'The JSON values under a prefix that match a filter. All pages show one instant.',
+      requestBody: jsonBody(QUERY_BODY),
+      responses: {
+        200: ok('a page of at most 4 MiB', { oneOf: [QUERY_PAGE, EXPLANATION] }, LIST_HEADERS),
+        ...PROBLEMS,
+      },
+    },
+  ],
+  request: {
+    cost: () => 1,
+    audited: auditedPrefix,
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const stream = new QueryStream(id, parseMessage(fields), readOptionsOf(fields), session);
+      if (session.addStream(stream)) stream.start();
+    },
+  },
+};
+
+/** Counts, sums and groups the JSON values that match a filter. */
+export const AGGREGATE: HttpOperation = {
+  label: 'aggregate',
+  traffic: 'read',
+  routes: [
+    {
+      ...readRoute(parseAggregate),
+      path: '/api/v1/aggregate',
+      operationId: 'aggregate',
+      description: 'Counts, sums and groups the JSON values under a prefix that match a filter, at one instant.',
+      requestBody: jsonBody(AGGREGATE_BODY),
+      responses: { 200: ok('in the order of by', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...PROBLEMS },
+    },
+  ],
+};
+
+function readRoute(parse: Parse): Pick<Route<DataCalls>, 'method' | 'right' | 'isRead' | 'parameters' | 'handle'> {
+  return {
+    method: 'post',
+    right: 'keys',
+    isRead: true,
+    parameters: [CONSISTENCY, MIN_REVISION],
+    handle(target, _request, query) {
+      const consistency = consistencyOf(query);
+      receiveJson(
+        target,
+        (exchange, body) => exchange.failOn(answer(exchange, parse(body), consistency)),
+        MAX_QUERY_BYTES,
+      );
+    },
+  };
+}
+
+async function answer(exchange: Exchange, request: AnyRequest, consistency: Consistency): Promise<void> {
+  if (exchange.audited !== null) exchange.audited.names['prefix'] = request.prefix;
+  let stalenessMs = 0;
+  const onStaleness = (ms: number): number => (stalenessMs = ms);
+  const json = await exchange.service.query(request, { caller: exchange, onStaleness, ...consistency });
+  const staleness = stalenessHeader(consistency !== LINEARIZABLE, stalenessMs);
+  exchange.answerValues(`application/json${exchange.context.dataHeaders(-1)}${staleness}`, json, 'overloaded');
+}
+
+function parseMessage({ kind, json }: FieldsOf<'query'>): AnyRequest {
+  const parse = PARSERS[kind ?? wire.QueryKind.FIND];
+  if (parse !== undefined) return parse(json ?? new Uint8Array(0));
+  throw new CairnError('not_implemented', `expected a kind of query that this version knows, found ${kind}`);
+}
+
+/** The audit log gets no filter, as its operands are values. */
+function auditedPrefix({ json }: FieldsOf<'query'>): AuditedCall['names'] {
+  if (!json || json.length > MAX_QUERY_BYTES) return {};
+  try {
+    const { prefix } = JSON.parse(Buffer.from(json).toString('utf8')) as { readonly prefix?: unknown };
+    return typeof prefix === 'string' ? { prefix: keyText(Buffer.from(prefix, 'utf8')) } : {};
+  } catch {
+    // The handler refuses such a request, and says why.
+    return {};
+  }
+}

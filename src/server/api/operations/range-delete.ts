@@ -1,0 +1,162 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { ALL_KEYS, keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
+import { pageProblem, type DeleteUnchanged } from '../../../database/commands/delete-unchanged.js';
+import { hashKey } from '../../../database/commands/key.js';
+import { keyAfter } from '../../../database/reads/user-keys.js';
+import { deleteStep, type RangeDeletion } from '../../../database/service/range-deletion.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
+import { readMembers, type JsonMembers } from '../http/request/json-members.js';
+import { boundaryBytes } from '../http/request/range-query.js';
+import { invalidRequest, throwIf } from '../problem.js';
+import { commandRequest, rangeNames } from './binary-request.js';
+import {
+  boolean,
+  integer,
+  jsonBody,
+  LIST_HEADERS,
+  object,
+  ok,
+  problem,
+  revision,
+  string,
+  type ObjectSchema,
+} from './openapi-parts.js';
+import type { HttpOperation, Operation } from './operation.js';
+
+const RANGE_MEMBERS = ['prefix', 'startKey', 'endKey'];
+
+const rangeDeletion: ObjectSchema = {
+  ...object(
+    {
+      prefix: { ...string, description: 'or startKey and endKey; "" for all keys' },
+      startKey: string,
+      endKey: { ...string, description: 'first key after the range; "" for the end' },
+      revision: { ...revision, description: 'delete what has not changed since; without it: now' },
+      dryRun: { ...boolean, description: 'only count', default: false },
+      cursor: { ...string, description: 'of the answer before; the other members must be the same' },
+    },
+    [],
+  ),
+  examples: [{ prefix: 'tmp:', dryRun: true }],
+};
+const rangeDeleted = object(
+  {
+    deleted: { ...integer, description: 'keys that this call has deleted' },
+    revision: { ...revision, description: 'keys that have changed since are still there' },
+    cursor: string,
+  },
+  ['deleted', 'revision'],
+);
+
+interface DeletionRequest {
+  readonly deletion: RangeDeletion;
+  /** The members that a cursor is bound to. */
+  readonly parameters: string;
+}
+
+/**
+ * Deletes a range in steps. It takes no Idempotency-Key: `revision` makes a step safe to repeat.
+ */
+export const RANGE_DELETE: HttpOperation = {
+  label: 'range_delete',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/range/delete',
+      right: 'keys',
+      operationId: 'rangeDelete',
+      description:
+        'Deletes the keys with a prefix, or in [startKey, endKey), that have not changed since an instant. At most some 10,000 in a call: go on with the cursor.',
+      requestBody: jsonBody(rangeDeletion),
+      responses: {
+        200: ok('deleted; with a cursor there are more', rangeDeleted, LIST_HEADERS),
+        400: problem('invalid_request, invalid_json, invalid_cursor'),
+        503: problem('overloaded, unavailable, shutting_down; see Retry-After'),
+        504: problem('deadline_exceeded: some keys may be deleted'),
+        507: problem('disk_full'),
+      },
+      handle: (target) =>
+        receiveJson(target, (exchange, body) => {
+          const members = readMembers(exchange.context.scanner, body, rangeDeletion);
+          exchange.failOn(run(exchange, parseDeletion(members)));
+        }),
+    },
+  ],
+};
+
+/** Clients of the binary protocol read the pages of a range themselves, and send this for each. */
+export const DELETE_UNCHANGED: Operation<'deleteUnchanged'> = {
+  label: 'delete_unchanged',
+  traffic: 'write',
+  routes: [],
+  request: commandRequest({
+    cost: ({ keys }) => Math.max(1, keys?.length ?? 0),
+    audited: ({ keys }) => (keys?.length ? rangeNames({ startKey: keys[0]!, endKey: keyBehind(keys.at(-1)!) }) : {}),
+    decode({ keys, upTo }, { partitionCount, limits }) {
+      const hashed = (keys ?? []).map((key) => hashKey(key, partitionCount));
+      const command: DeleteUnchanged = { kind: 'deleteUnchanged', keys: hashed, upTo: upTo ?? 0 };
+      throwIf(pageProblem(command, limits.maxBatchKeys));
+      return { command };
+    },
+  }),
+};
+
+async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest): Promise<void> {
+  const { context, service, identity } = exchange;
+  // The range is in the body, which the audit log does not read.
+  if (exchange.audited !== null) {
+    Object.assign(exchange.audited.names, rangeNames(deletion), deletion.isDry ? { dryRun: 'true' } : {});
+  }
+  const writable = identity?.writable ?? [ALL_KEYS];
+  const { deleted, upTo, lastKey } = await deleteStep(service, context.clock, deletion, writable, exchange);
+  const cursor = lastKey === null ? '' : `,"cursor":"${encodeCursor({ revision: upTo, lastKey }, parameters)}"`;
+  const headers = `application/json${context.dataHeaders(-1)}`;
+  exchange.answer(200, headers, `{"deleted":${deleted},"revision":${upTo}${cursor}}`);
+}
+
+function parseDeletion(members: JsonMembers): DeletionRequest {
+  const [startKey, endKey] = boundsOf(members);
+  const revision = members.has('revision') ? members.wholeNumber('revision', 1) : 0;
+  const isDry = members.has('dryRun') && members.flag('dryRun');
+  const given = RANGE_MEMBERS.map((name) => (members.has(name) ? members.source(name) : null));
+  const parameters = JSON.stringify([...given, revision]);
+  if (!members.has('cursor')) return { deletion: { startKey, endKey, upTo: revision, isDry }, parameters };
+  const position = decodeCursor(members.text('cursor'), parameters);
+  return {
+    deletion: { startKey: keyAfter(position.lastKey), endKey, upTo: position.revision, isDry },
+    parameters,
+  };
+}
+
+/**
+ * A member that was forgotten must not delete more. So each bound has to be there, even an empty
+ * one.
+ */
+function boundsOf(members: JsonMembers): [Uint8Array, Uint8Array | null] {
+  const [hasPrefix, hasStart, hasEnd] = RANGE_MEMBERS.map((name) => members.has(name));
+  if (hasPrefix ? hasStart || hasEnd : !hasStart || !hasEnd) {
+    const found = RANGE_MEMBERS.filter((name) => members.has(name));
+    throw invalidRequest(
+      'expected "prefix" ("" for all keys), or "startKey" and "endKey" ("" for the end); ' +
+        `found ${found.length === 0 ? 'none of them' : found.join(' and ')}`,
+    );
+  }
+  if (hasPrefix) {
+    const prefix = boundOf(members, 'prefix');
+    return [prefix, successorOfPrefix(prefix)];
+  }
+  const [startKey, endKey] = [boundOf(members, 'startKey'), boundOf(members, 'endKey')];
+  if (endKey.length === 0) return [startKey, null];
+  if (compareBytes(startKey, endKey) > 0) throw members.wrong('endKey', 'a key behind "startKey"');
+  return [startKey, endKey];
+}
+
+function boundOf(members: JsonMembers, name: string): Uint8Array {
+  const text = members.text(name);
+  // UTF-8 would have another character instead, and other keys might begin with that.
+  if (!text.isWellFormed()) throw members.wrong(name, 'Unicode text');
+  return boundaryBytes(text, name);
+}

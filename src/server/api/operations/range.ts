@@ -1,0 +1,180 @@
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import { countItems } from '../../../database/reads/scan-items.js';
+import type { Scan } from '../../../database/reads/scan.js';
+import { RangeStream } from '../binary/range-stream.js';
+import { answerLater, type Exchange } from '../http/exchange.js';
+import { encodeCursor } from '../http/request/cursor-token.js';
+import { nextPageHeader } from '../http/request/pages.js';
+import { stalenessHeader, type Query } from '../http/request/query.js';
+import { readRangeQuery, type RangeRequest } from '../http/request/range-query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { acceptsNdjson } from '../http/response/line-stream.js';
+import { streamRange } from '../http/response/range-lines.js';
+import { RangePage } from '../http/response/range-page.js';
+import { connectionOperation, rangeNames } from './binary-request.js';
+import { GET } from './get.js';
+import {
+  array,
+  AT,
+  boolean,
+  CONSISTENCY,
+  CURSOR,
+  integer,
+  item,
+  json,
+  LIMIT,
+  LIST_HEADERS,
+  MIN_REVISION,
+  NOT_MIRRORED,
+  object,
+  parameter,
+  problem,
+  revision,
+  string,
+  type Schema,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+
+const RANGE_PATH = '/api/v1/kv/range';
+
+const groupPrefixes: Schema = {
+  ...array({ oneOf: [string, object({ prefixBase64: string })] }),
+  description: 'with delimiter: what the keys of each group begin with; an object if it is not UTF-8',
+};
+
+/** Reads keys in order at one read timestamp: as pages, as a stream, or as a count. */
+export const RANGE: Operation<'range'> = {
+  label: 'range',
+  traffic: 'read',
+  routes: [
+    {
+      method: 'get',
+      path: RANGE_PATH,
+      right: 'keys',
+      operationId: 'range',
+      description:
+        '[startKey, endKey) in byte order at one instant. Without a parameter, or with "at", "consistency" and "minRevision" alone, this is the key "range".',
+      parameters: [
+        parameter('startKey', 'first key', string),
+        parameter('endKey', 'first key after the range', string),
+        parameter('prefix', 'only keys that begin with this', string),
+        LIMIT,
+        CURSOR,
+        parameter('reverse', 'from the last key to the first', boolean),
+        parameter('keysOnly', 'without values', boolean),
+        AT,
+        CONSISTENCY,
+        MIN_REVISION,
+        parameter('download', 'as Accept: application/x-ndjson, and a browser saves it as a file', boolean),
+        parameter('count', 'only count the keys; not with limit, cursor, reverse, keysOnly, delimiter and download', {
+          ...boolean,
+          default: false,
+        }),
+        parameter('delimiter', 'list keys that are the same up to the first delimiter behind the prefix as one', {
+          ...string,
+          minLength: 1,
+        }),
+      ],
+      responses: {
+        200: {
+          description:
+            'a page of at most 4 MiB; with Accept: application/x-ndjson a stream of all items, the last line {"done":true,"count","revision"}',
+          headers: { ...LIST_HEADERS, Link: { schema: string, description: 'rel="next"' } },
+          content: {
+            ...json({
+              oneOf: [
+                object({ items: array(item), prefixes: groupPrefixes, revision, cursor: string }, [
+                  'items',
+                  'revision',
+                ]),
+                { ...object({ count: integer, revision }), description: 'with count=true' },
+              ],
+            }),
+            'application/x-ndjson': {},
+          },
+        },
+        400: problem('invalid_request, invalid_cursor'),
+        410: problem('history_gone, with minRevision'),
+        421: NOT_MIRRORED,
+      },
+      fallback: { operation: GET, applies: readsKey },
+      handle: handleRange,
+    },
+  ],
+
+  request: {
+    cost: () => 1,
+    audited: rangeNames,
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const stream = new RangeStream(id, fields, session, session.limits);
+      if (session.addStream(stream)) stream.start(session.service, fields);
+    },
+  },
+};
+
+/** Gives a range or a watch credits for more pages. */
+export const RANGE_MORE = connectionOperation<'rangeMore'>(RANGE, (session, _, { rangeId, credits }) =>
+  session.continueStream(rangeId ?? 0, credits ?? 0),
+);
+
+export const RANGE_STOP = connectionOperation<'rangeStop'>(RANGE, (session, _, { rangeId }) =>
+  session.endStream(rangeId ?? 0),
+);
+
+function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): void {
+  const range = readRangeQuery(query, target.context.storeBegin());
+  const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
+  const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
+  const isLines = answer === streamRange && !range.hasLimit;
+  answerLater(target, async (exchange) => {
+    const scan = await exchange.service.openScan(isLines ? { ...range.scan, lines: true } : range.scan);
+    try {
+      if (exchange.isOpen) await exchange.context.writers.use((writer) => answer(exchange, range, scan, writer));
+    } finally {
+      scan.close();
+    }
+  });
+}
+
+/**
+ * The key "range" has the same path as ranges. The query reads that key if it has `versions`, or
+ * only parameters that a read of one key has too.
+ */
+function readsKey(queryText: string): boolean {
+  const parts = queryText.split('&');
+  if (parts.some((part) => /^versions(?:=|$)/.test(part))) return true;
+  return parts.every((part) => part === '' || /^(?:at|consistency|minRevision|raw)(?:=|$)/.test(part));
+}
+
+async function answerPage(exchange: Exchange, range: RangeRequest, scan: Scan, writer: ByteWriter): Promise<void> {
+  const page = new RangePage(range, writer);
+  while (!scan.done && page.itemsLeft > 0 && page.bytesLeft > 0) {
+    await scan.read(page.itemsLeft, page.bytesLeft, page.take);
+    if (!exchange.isOpen) return;
+  }
+  page.end();
+  writer.ascii(',"revision":');
+  writer.integer(scan.revision);
+  let headers = `application/json${exchange.context.dataHeaders(-1)}`;
+  headers += stalenessHeader(range.isStale, scan.stalenessMs);
+  if (page.count > 0 && (page.isCut || !scan.done)) {
+    const position = { revision: scan.revision, lastKey: page.lastKey.bytes };
+    const cursor = encodeCursor(position, range.parameters);
+    writer.ascii(`,"cursor":"${cursor}"`);
+    headers += nextPageHeader(RANGE_PATH, range.parameters, cursor);
+  }
+  writer.ascii('}');
+  exchange.answer(200, headers, writer.view());
+}
+
+async function answerCount(exchange: Exchange, range: RangeRequest, scan: Scan): Promise<void> {
+  let keys = 0;
+  while (!scan.done) {
+    for (const { count = 1 } of await countItems(scan)) keys += count;
+    if (!exchange.isOpen) return;
+  }
+  const headers = `application/json${exchange.context.dataHeaders(-1)}${stalenessHeader(range.isStale, scan.stalenessMs)}`;
+  exchange.answer(200, headers, `{"count":${keys},"revision":${scan.revision}}`);
+}

@@ -1,0 +1,287 @@
+import { CairnError } from '../../../base/errors.js';
+import { successorOfPrefix } from '../../../base/key-ranges.js';
+import { JsonText } from '../../../encoding/json/json-text.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import {
+  MAX_PREFIX_BYTES,
+  SCHEMA_MODES,
+  type PrefixSchema,
+  type SchemaMode,
+} from '../../../database/schemas/schema-set.js';
+import type { Schemas } from '../../../database/schemas/schemas.js';
+import type { Misfit } from '../../../database/schemas/trial.js';
+import { answerLater, Exchange } from '../http/exchange.js';
+import { readBody } from '../http/request/body.js';
+import { mediaTypeOf, requireJson } from '../http/request/content-type.js';
+import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.js';
+import { booleanParameter, type Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
+import { invalidRequest } from '../problem.js';
+import {
+  array,
+  inPath,
+  json,
+  LIST_HEADERS,
+  object,
+  ok,
+  parameter,
+  problem,
+  revision,
+  string,
+} from './openapi-parts.js';
+import type { DataCalls, HttpOperation } from './operation.js';
+
+export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
+
+const PATH = '/api/v1/schemas';
+/** A schema has at most 64 KiB, and there may be white space around it. */
+const MAX_BODY_BYTES = 1 << 20;
+/** An answer that is no stream names only the first keys. */
+const MAX_LISTED = 100;
+
+const violation = object({ path: string, message: string });
+const prefixSchema = object({ prefix: string, version: revision, mode: string, schema: {} });
+const schemaChange = object(
+  {
+    prefix: string,
+    version: revision,
+    mode: string,
+    deleted: { type: 'boolean' },
+    revision,
+    unchecked: array(string),
+    pending: array({ type: 'integer' }),
+  },
+  ['prefix'],
+);
+const dryRun = object({
+  items: array(
+    object({ key: string, keyBase64: string, revision, violations: array(violation) }, ['revision', 'violations']),
+  ),
+  checked: { type: 'integer' },
+  count: { type: 'integer' },
+  revision,
+});
+
+/** Lists, sets and removes the JSON Schemas that the values under a prefix must fit. */
+export const SCHEMAS: HttpOperation = {
+  label: 'schemas',
+  traffic: 'other',
+  routes: [
+    {
+      method: 'get',
+      path: PATH,
+      right: 'user',
+      operationId: 'listSchemas',
+      description: 'The schemas of all prefixes under which the caller may read or write a key. An admin gets all.',
+      responses: { 200: ok('by prefix', object({ items: array(prefixSchema) }), LIST_HEADERS) },
+      handle: (target, _request, _query, { schemas }) =>
+        answerLater(target, async (exchange) => {
+          const items = (await visibleSchemas(exchange, schemas)).map(schemaText);
+          answerJson(exchange, 200, `{"items":[${items.join()}]}`);
+        }),
+    },
+    {
+      method: 'get',
+      path: `${PATH}/{prefix}`,
+      right: 'user',
+      operationId: 'getSchema',
+      responses: { 200: ok('found', prefixSchema, LIST_HEADERS), 404: problem('key_not_found') },
+      pathParameter: inPath(
+        'prefix',
+        { ...string, minLength: 1 },
+        'the schema counts for all keys that begin with this and with no longer prefix that has one',
+      ),
+      handle: (target, request, _query, { schemas }) =>
+        answerLater(target, async (exchange) => {
+          const prefix = prefixOf(request);
+          const found = (await visibleSchemas(exchange, schemas))
+            .filter((each) => prefix.startsWith(each.prefix))
+            .at(-1);
+          if (found?.prefix !== prefix) throw noSchema(prefix, found);
+          answerJson(exchange, 200, schemaText(found));
+        }),
+    },
+    {
+      method: 'put',
+      path: `${PATH}/{prefix}`,
+      right: 'admin',
+      operationId: 'setSchema',
+      description: 'Answers when all partitions check their writes with it.',
+      parameters: [
+        parameter('mode', 'enforce refuses values that do not fit, warn only counts them', {
+          enum: ['enforce', 'warn'],
+          default: 'enforce',
+        }),
+        parameter('dryRun', 'changes nothing, and lists the stored values that do not fit', { type: 'boolean' }),
+      ],
+      requestBody: {
+        required: true,
+        content: json({ type: ['object', 'boolean'], description: 'JSON Schema 2020-12' }),
+      },
+      responses: {
+        200: ok('in force; or the result of the dry run', { anyOf: [schemaChange, dryRun] }, LIST_HEADERS),
+        202: ok('stored, and some partitions do not answer: pending lists them', schemaChange, LIST_HEADERS),
+        400: problem('invalid_schema, with violations; invalid_request, invalid_json'),
+        409: problem('read_only: the cluster is a mirror'),
+        413: problem('too_large'),
+        503: problem('unavailable, overloaded; see Retry-After'),
+      },
+      handle: handlePut,
+    },
+    {
+      method: 'delete',
+      path: `${PATH}/{prefix}`,
+      right: 'admin',
+      operationId: 'deleteSchema',
+      responses: {
+        200: ok('deleted says whether there was one', schemaChange, LIST_HEADERS),
+        202: ok('deleted, and some partitions do not answer', schemaChange, LIST_HEADERS),
+        409: problem('read_only: the cluster is a mirror'),
+        503: problem('unavailable, overloaded; see Retry-After'),
+      },
+      handle: (target, request, _query, { schemas }) =>
+        answerLater(target, async (exchange) => {
+          const prefix = prefixOf(request);
+          const change = await schemas.remove(prefix);
+          answerChange(exchange, { prefix, deleted: change.removed, version: change.version }, change);
+        }),
+    },
+  ],
+};
+
+/** A schema reveals a prefix and the members of its values, so it is absent for users without a right there. */
+async function visibleSchemas({ identity }: Exchange, schemas: SchemaCalls): Promise<PrefixSchema[]> {
+  const all = await schemas.list();
+  // A token that has ended meanwhile must get its error, and not an empty list.
+  const refusal = identity?.refusal() ?? null;
+  if (refusal !== null) throw refusal;
+  return all.filter(({ prefix }) => identity === null || identity.maySeeSchema(keyBytes(prefix)));
+}
+
+function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, { schemas }: DataCalls): void {
+  const prefix = prefixOf(request);
+  const mode = modeOf(query);
+  const isDry = booleanParameter(query, 'dryRun');
+  const isStream = acceptsNdjson(request.getHeader('accept'));
+  const { headers, scanner } = target.context;
+  if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
+  const exchange = new Exchange(target);
+  readBody(exchange, MAX_BODY_BYTES, (body) => {
+    scanner.reset(body, 0, body.length);
+    scanner.value();
+    const [start, end] = [scanner.valueStart, scanner.valueEnd];
+    scanner.finish();
+    scanner.release();
+    refuseWrapped(body.subarray(start, end));
+    const wanted = { prefix, mode, schema: Buffer.from(body.subarray(start, end)).toString('utf8') };
+    exchange.failOn(isDry ? tryOut(exchange, schemas, wanted, isStream) : set(exchange, schemas, wanted));
+  });
+}
+
+/** Values are written as {"value": ...}, and a schema in there would check nothing. */
+function refuseWrapped(schema: Uint8Array): void {
+  const text = new JsonText(schema);
+  const isWrapped = text.isObject(0) && text.children(0).length === 1 && text.string(1) === 'value';
+  if (isWrapped) throw new CairnError('invalid_schema', 'expected a JSON Schema, found one within {"value": ...}');
+}
+
+async function set(exchange: Exchange, schemas: SchemaCalls, wanted: Omit<PrefixSchema, 'version'>): Promise<void> {
+  const change = await schemas.set(wanted);
+  const { prefix, mode } = wanted;
+  const { version, unchecked } = change;
+  answerChange(exchange, { prefix, version, mode, ...(unchecked.length === 0 ? {} : { unchecked }) }, change);
+}
+
+/** 202 while some partitions don't know the change. */
+function answerChange(
+  exchange: Exchange,
+  fields: object,
+  { revision, pending }: { readonly revision: number; readonly pending: readonly number[] },
+): void {
+  if (pending.length === 0) answerJson(exchange, 200, JSON.stringify({ ...fields, revision }));
+  else answerJson(exchange, 202, JSON.stringify({ ...fields, pending }));
+}
+
+/** Counts the stored values that do not fit, and names their keys. Changes nothing. */
+async function tryOut(
+  exchange: Exchange,
+  schemas: SchemaCalls,
+  wanted: Omit<PrefixSchema, 'version'>,
+  isStream: boolean,
+): Promise<void> {
+  const { service } = exchange;
+  const { writers } = exchange.context;
+  const trial = await schemas.trial(wanted);
+  const startKey = keyBytes(wanted.prefix);
+  const scan = await service.openScan({
+    startKey,
+    endKey: successorOfPrefix(startKey),
+    reverse: false,
+    keysOnly: false,
+    at: 0,
+  });
+  let count = 0;
+  const unchecked = trial.unchecked.length === 0 ? '' : `,"unchecked":${JSON.stringify(trial.unchecked)}`;
+  const summary = (): string => `"checked":${trial.checked},"count":${count},"revision":${scan.revision}${unchecked}}`;
+  try {
+    if (isStream) {
+      await writers.use((writer) =>
+        streamLines(exchange, writer, '', async (flush) => {
+          while (!scan.done) {
+            const found = await trial.next(scan);
+            count += found.length;
+            for (const misfit of found) writer.utf8(`${misfitText(misfit)}\n`);
+            if (!(await flush())) return;
+          }
+          writer.utf8(`{"done":true,${summary()}\n`);
+        }),
+      );
+      return;
+    }
+    const items: string[] = [];
+    while (!scan.done && exchange.isOpen) {
+      const found = await trial.next(scan);
+      count += found.length;
+      items.push(...found.slice(0, MAX_LISTED - items.length).map(misfitText));
+    }
+    answerJson(exchange, 200, `{"items":[${items.join()}],${summary()}`);
+  } finally {
+    scan.close();
+  }
+}
+
+function misfitText({ key, revision, violations }: Misfit): string {
+  const text = Buffer.from(key).toString('utf8');
+  // A key that is not UTF-8 is given in base64, as in a range.
+  const name = Buffer.from(text).equals(key) ? { key: text } : { keyBase64: Buffer.from(key).toString('base64') };
+  return JSON.stringify({ ...name, revision, violations });
+}
+
+/** `above` is the schema of a shorter prefix, which applies instead. */
+function noSchema(prefix: string, above: PrefixSchema | undefined): CairnError {
+  const hint = above === undefined ? '' : `; that of ${JSON.stringify(above.prefix)} counts`;
+  return new CairnError('key_not_found', `there is no schema for ${JSON.stringify(prefix)}${hint}`);
+}
+
+function schemaText({ prefix, version, mode, schema }: PrefixSchema): string {
+  return `{"prefix":${JSON.stringify(prefix)},"version":${version},"mode":"${mode}","schema":${schema}}`;
+}
+
+function answerJson(exchange: Exchange, status: number, body: string): void {
+  exchange.answer(status, `application/json${exchange.context.dataHeaders(-1)}`, body);
+}
+
+function prefixOf(request: HttpRequest): string {
+  const prefix = decodePercent(request.getUrl().slice(PATH.length + 1), 'the prefix', 'invalid_key');
+  const length = prefix === '' ? 0 : checkedKeyLength(prefix, 'the prefix');
+  if (length > 0 && length <= MAX_PREFIX_BYTES) return prefix;
+  throw new CairnError('invalid_key', `the prefix: expected 1 to ${MAX_PREFIX_BYTES} bytes, found ${length}`);
+}
+
+function modeOf(query: Query): SchemaMode {
+  const text = query.get('mode') ?? 'enforce';
+  const mode = SCHEMA_MODES.find((each) => each === text);
+  if (mode !== undefined) return mode;
+  throw invalidRequest(`mode: expected ${SCHEMA_MODES.join(' or ')}, found "${text}"`);
+}

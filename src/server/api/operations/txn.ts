@@ -1,0 +1,198 @@
+import { CairnError } from '../../../base/errors.js';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
+import { viewOf } from '../../../encoding/codec/versions.js';
+import type { Answer, Outcome } from '../../../database/commands/command.js';
+import { inList } from '../../../database/commands/evaluate-txn.js';
+import { txnOf } from '../../../database/commands/txn-codec.js';
+import { isGet, keysOf, lengthProblem, type Txn } from '../../../database/commands/txn.js';
+import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { parseTxn } from '../http/request/txn-json.js';
+import { throwIf } from '../problem.js';
+import { commandRequest, NO_NAMES, type FieldsOf } from './binary-request.js';
+import {
+  array,
+  boolean,
+  IDEMPOTENCY_KEY,
+  integer,
+  jsonBody,
+  object,
+  ok,
+  problem,
+  REUSED,
+  revision,
+  string,
+  ttl,
+  WRITE_PROBLEMS,
+  type Schema,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+import { patchProblem } from './patch.js';
+import { putProblem } from './put.js';
+
+const operator: Schema = { enum: ['=', '!=', '<', '<=', '>', '>='] };
+/** One kind of operation in a transaction. */
+const txnOperation = (op: string, members: Record<string, Schema> = {}, optional: string[] = []): Schema => {
+  const properties = { op: { const: op }, key: string, ...members };
+  return object(
+    properties,
+    Object.keys(properties).filter((name) => !optional.includes(name)),
+  );
+};
+const txnOperations: Schema = {
+  type: 'array',
+  maxItems: 1000,
+  items: {
+    oneOf: [
+      txnOperation('put', { value: {}, ttl }, ['ttl']),
+      txnOperation('delete'),
+      txnOperation('get'),
+      txnOperation('patch', { patch: { description: 'an object is a merge patch, an array a JSON patch' } }),
+      txnOperation('increment', { path: string, by: { type: 'integer', default: 1 } }, ['path', 'by']),
+      txnOperation('touch', {
+        ttl: { ...ttl, minimum: 0, description: 'seconds, or a duration such as "10m"; 0: never expires' },
+      }),
+    ],
+  },
+};
+const txnCompares: Schema = {
+  type: 'array',
+  maxItems: 1000,
+  items: {
+    oneOf: [
+      object({ key: string, revision: { ...integer, description: '0: there is no such key' } }),
+      object({ key: string, exists: boolean }),
+      object(
+        {
+          key: string,
+          target: { enum: ['revision', 'value', 'exists', 'path'] },
+          path: { ...string, description: 'with the target path: a JSON pointer' },
+          op: operator,
+          value: {},
+        },
+        ['key', 'target', 'op', 'value'],
+      ),
+    ],
+  },
+};
+const txnBody: Schema = {
+  ...object({ compare: txnCompares, success: txnOperations, failure: txnOperations }, []),
+  examples: [
+    {
+      compare: [{ key: 'a', exists: false }],
+      success: [{ op: 'put', key: 'a', value: 1 }],
+      failure: [{ op: 'get', key: 'a' }],
+    },
+  ],
+};
+const txnResult = object({ revision, deleted: boolean, value: {}, valueBase64: string, contentType: string }, [
+  'revision',
+]);
+
+/** A transaction: compare-and-swap over any number of keys and partitions. */
+export const TXN: Operation<'txn'> = {
+  label: 'txn',
+  traffic: 'write',
+  routes: [
+    {
+      method: 'post',
+      path: '/api/v1/kv/txn',
+      right: 'keys',
+      operationId: 'txn',
+      description:
+        'Compares keys, then carries out "success" if all comparisons hold, else "failure". All changes have one revision and take effect together, or none does.',
+      parameters: [IDEMPOTENCY_KEY],
+      requestBody: jsonBody(txnBody),
+      responses: {
+        200: ok(
+          'one of the lists was carried out; results has one member for each of its operations',
+          object({ succeeded: boolean, revision, results: array({ oneOf: [txnResult, { type: 'null' }] }) }),
+        ),
+        404: problem('key_not_found: a JSON patch or a touch of an absent key'),
+        422: problem(
+          `patch_failed, with the path; also for an increment of what is no whole number; schema_violation; ${REUSED}`,
+        ),
+        ...WRITE_PROBLEMS,
+      },
+      handle: (target) =>
+        receiveJson(target, (exchange, body) => {
+          const { scanner, partitionCount } = exchange.context;
+          const txn = parseTxn(scanner, body, partitionCount);
+          exchange.partition = onlyPartitionOf(txn);
+          exchange.allowance?.charge(keysOf(txn).length);
+          exchange.write(txn, (outcome) => answer(exchange, outcome));
+        }),
+    },
+  ],
+  request: commandRequest({
+    cost: ({ compare, success, failure }) =>
+      Math.max(1, (compare?.length ?? 0) + (success?.length ?? 0) + (failure?.length ?? 0)),
+    audited: NO_NAMES,
+    decode: decodeTxn,
+  }),
+};
+
+/** The partition that has all keys, or -1. */
+function onlyPartitionOf(txn: Txn): number {
+  const [first = -1, ...others] = new Set(keysOf(txn).map(({ partition }) => partition));
+  return others.length === 0 ? first : -1;
+}
+
+function answer(exchange: Exchange, outcome: Outcome): void {
+  if (outcome instanceof CairnError) {
+    exchange.fail(outcome);
+    return;
+  }
+  const { revision, succeeded, results } = outcome;
+  const { context, partition } = exchange;
+  const { writer } = context;
+  writer.reset();
+  writer.ascii(`{"succeeded":${succeeded},"revision":${revision},"results":[`);
+  for (const [i, result] of results!.entries()) {
+    if (i > 0) writer.ascii(',');
+    // Only a batch has errors among its results.
+    writeResult(writer, result as Answer);
+  }
+  writer.ascii(']}');
+  exchange.answerValues(`${context.jsonHead(partition)}${revision}"`, writer.view(), 'deadline_exceeded');
+}
+
+function writeResult(writer: ByteWriter, { revision, deleted, found }: Answer): void {
+  if (found === null) {
+    writer.ascii('null');
+  } else if (found !== undefined) {
+    writer.ascii('{');
+    writeVersionMembers(writer, viewOf(found));
+    writer.ascii('}');
+  } else {
+    writer.ascii(`{${deleted === undefined ? '' : `"deleted":${deleted},`}"revision":${revision}}`);
+  }
+}
+
+function decodeTxn(fields: FieldsOf<'txn'>, checks: CommandChecks): CheckedCommand {
+  const [compare, success, failure] = [fields.compare ?? [], fields.success ?? [], fields.failure ?? []];
+  throwIf(lengthProblem(compare.length, success.length, failure.length));
+  const command = txnOf(fields, checks.partitionCount);
+  for (let i = 0; i < compare.length; i++) {
+    const { value } = compare[i]!;
+    const problem = value ? checks.checkJson(value, 0, value.length) : null;
+    if (problem !== null) throw inList(problem, 'compare', i);
+  }
+  checkOperations('success', success, checks);
+  checkOperations('failure', failure, checks);
+  return { command, returnsValues: command.success.some(isGet) || command.failure.some(isGet) };
+}
+
+function checkOperations(
+  list: string,
+  operations: NonNullable<FieldsOf<'txn'>['success']>,
+  checks: CommandChecks,
+): void {
+  for (let i = 0; i < operations.length; i++) {
+    const { put, patch } = operations[i]!;
+    const problem = put ? putProblem(put, checks) : patch ? patchProblem(patch, checks) : null;
+    if (problem !== null) throw inList(problem, list, i);
+  }
+}

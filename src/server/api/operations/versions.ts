@@ -1,0 +1,143 @@
+import { compareBytes, copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { writePastVersion } from '../../../encoding/codec/items/list-item.js';
+import { hashKey, type Key } from '../../../database/commands/key.js';
+import { keyLengthProblem } from '../../../database/commands/write-limits.js';
+import type { VersionsPage } from '../../../database/reads/scan.js';
+import { answerRead } from '../binary/unary-requests.js';
+import { answerLater, type Exchange } from '../http/exchange.js';
+import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
+import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
+import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.js';
+import type { AnswerTarget } from '../http/response/answer.js';
+import { invalidRequest, throwIf } from '../problem.js';
+import { ONE_KEY_REQUEST } from './binary-request.js';
+import type { Operation } from './operation.js';
+
+/** Lists the versions of a key. Over HTTP, the route of GET calls `answerVersions`. */
+export const VERSIONS: Operation<'versions'> = {
+  label: 'versions',
+  traffic: 'read',
+  routes: [],
+  request: {
+    ...ONE_KEY_REQUEST,
+    isForwarded: true,
+    handle(sink, { id }, { key: given, before, limit }) {
+      const { service } = sink.requests;
+      throwIf(keyLengthProblem(given?.length ?? 0));
+      const key = hashKey(copyBytes(given!), service.partitionCount);
+      const read = service.versions(key, { before: before ?? 0, limit: limit ?? 0, caller: sink });
+      answerRead(sink, id, key.partition, read, ({ versions, ...page }) => ({
+        id,
+        versions: { versions: [...versions], ...page },
+      }));
+    },
+  },
+};
+
+/** `GET /kv/{key}?versions=true`, checked. */
+interface VersionsRequest {
+  readonly key: Key;
+  /** The key as JSON text. */
+  readonly keyJson: string;
+  readonly path: string;
+  readonly limit: number;
+  /** Only versions below this revision are listed; 0 lists all. */
+  readonly before: number;
+  /** The parameters that a cursor is bound to. */
+  readonly parameters: string;
+}
+
+/** Throws `invalid_request` for parameters that need `versions=true`. */
+export function isVersionsQuery(query: Query): boolean {
+  if (booleanParameter(query, 'versions')) return true;
+  const extra = ['limit', 'cursor'].find((name) => query.has(name));
+  if (extra === undefined) return false;
+  throw invalidRequest(`${extra}: expected versions=true with it, found none`);
+}
+
+/** Lists the versions of the key in the context's decoder. */
+export function answerVersions(target: AnswerTarget, query: Query): void {
+  const { metrics, writers } = target.context;
+  answerLater({ ...target, requestId: target.requestId, series: metrics.http.series(VERSIONS) }, async (exchange) => {
+    const request = readVersionsQuery(exchange, query);
+    exchange.partition = request.key.partition;
+    await writers.use((writer) => answerPage(exchange, request, writer));
+  });
+}
+
+function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest {
+  if (query.has('at')) {
+    throw invalidRequest('expected at or versions, found both; each version has its revision');
+  }
+  if (booleanParameter(query, 'raw')) {
+    throw invalidRequest('expected raw or versions, found both');
+  }
+  if (consistencyOf(query) !== LINEARIZABLE) {
+    throw invalidRequest('consistency: expected linearizable with versions, found "stale"');
+  }
+  const key = context.key.hashed(context.partitionCount);
+  const parameters = cursorParameters(query);
+  const cursor = query.get('cursor');
+  const position = cursor === undefined ? null : decodeCursor(cursor, parameters);
+  if (position !== null && compareBytes(position.lastKey, key.bytes) !== 0) {
+    throw new CairnError('invalid_cursor', 'cursor: expected one of this key, found one of another');
+  }
+  return {
+    key,
+    keyJson: context.key.jsonText(),
+    path: `/api/v1/kv/${encodeURIComponent(context.key.text())}`,
+    limit: limitParameter(query),
+    before: position?.revision ?? 0,
+    parameters,
+  };
+}
+
+/** The service gives smaller pages, so that the event loop can go on between them. */
+async function answerPage(exchange: Exchange, request: VersionsRequest, writer: ByteWriter): Promise<void> {
+  const { context } = exchange;
+  const { key, limit } = request;
+  let { before } = request;
+  let count = 0;
+  let isCut = false;
+  let page: VersionsPage;
+  writer.ascii('{"key":');
+  writer.utf8(request.keyJson);
+  writer.ascii(',"versions":[');
+  do {
+    page = await exchange.service.versions(key, { before, limit: limit - count, caller: exchange });
+    if (!exchange.isOpen) return;
+    for (const version of page.versions) {
+      const start = writer.length;
+      if (count > 0) writer.ascii(',');
+      writePastVersion(writer, version);
+      // Each page has at least one version.
+      isCut = count > 0 && writer.length > MAX_PAGE_BYTES;
+      if (isCut) {
+        writer.length = start;
+        break;
+      }
+      count++;
+      before = version.revision;
+    }
+    if (!page.done) await new Promise<void>((resolve) => context.clock.defer(resolve));
+  } while (!page.done && !isCut && count < limit && writer.length < MAX_PAGE_BYTES);
+  const { minRevision } = page;
+  if (before === 0) throw notFound(request.keyJson, minRevision);
+  writer.ascii('],"minRevision":');
+  writer.integer(minRevision);
+  let headers = `application/json${context.dataHeaders(key.partition)}`;
+  if (isCut || !page.done) {
+    const cursor = encodeCursor({ revision: before, lastKey: key.bytes }, request.parameters);
+    writer.ascii(`,"cursor":"${cursor}"`);
+    headers += nextPageHeader(request.path, request.parameters, cursor);
+  }
+  writer.ascii('}');
+  exchange.answer(200, headers, writer.view());
+}
+
+function notFound(keyJson: string, minRevision: number): CairnError {
+  const problem = `there is no key ${keyJson}, and there was none since revision ${minRevision}`;
+  return new CairnError('key_not_found', problem, { extra: { minRevision } });
+}

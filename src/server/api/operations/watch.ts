@@ -1,0 +1,238 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import type { Change } from '../../../database/watch/change.js';
+import type { Watch, WatchEvent } from '../../../database/watch/watch.js';
+import { WatchStream } from '../binary/watch-stream.js';
+import { answerLater, type Exchange } from '../http/exchange.js';
+import type { Query } from '../http/request/query.js';
+import { readWatchQuery } from '../http/request/watch-query.js';
+import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
+import { BodyStream } from '../http/response/body-stream.js';
+import { writeChangeEvent, writeMark, writeStateEvent } from '../http/response/event-writer.js';
+import { asCairnError, problemObject } from '../problem.js';
+import { rangeNames } from './binary-request.js';
+import { boolean, header, parameter, problem, string } from './openapi-parts.js';
+import type { Operation } from './operation.js';
+
+const EVENT_STREAM = 'text/event-stream';
+/** A browser reconnects after this time. */
+const RETRY = Buffer.from('retry: 1000\n\n');
+const STATE_BYTES = 128 << 10;
+const STATE_ITEMS = 1000;
+
+/** Streams changes. A watch lasts for hours, so it counts as neither a read nor a write. */
+export const WATCH: Operation<'watch'> = {
+  label: 'watch',
+  traffic: 'other',
+  routes: [
+    {
+      method: 'get',
+      path: '/api/v1/watch',
+      right: 'keys',
+      operationId: 'watch',
+      description:
+        'Changes of all partitions in one order, as server-sent events. One of key, prefix, or startKey and endKey is needed.',
+      parameters: [
+        parameter('key', 'this key', string),
+        parameter('prefix', 'keys that begin with this; may come several times, and empty for all keys', string),
+        parameter('startKey', 'keys from this one on', string),
+        parameter('endKey', 'keys before this one', string),
+        parameter(
+          'filter',
+          'JSON, as in a query: only values that match it, and the event leave for those that no longer do',
+          string,
+        ),
+        parameter('since', 'begin behind a revision (digits) or an RFC 3339 time; without it: now', string),
+        parameter('initial', 'begin with the state of the keys', boolean),
+        parameter('prev', 'with what each key had before', boolean),
+        parameter('keysOnly', 'without values', boolean),
+        header('Last-Event-ID', 'the last id that came; counts more than since and initial'),
+      ],
+      responses: {
+        200: {
+          description:
+            'events put, delete and expire; leave with filter; state and one live with initial; progress once a second; stalled, lagging',
+          content: { 'text/event-stream': {} },
+        },
+        400: problem('invalid_request, also for a revision in the future; invalid_query, with path'),
+        410: problem('history_gone, with minRevision'),
+        413: problem('too_large: the filter passes a limit'),
+        422: problem('query_too_slow: the filter needs too many steps for a value'),
+        503: problem('overloaded, unavailable; see Retry-After'),
+      },
+      repeatable: 'prefix',
+      handle: handleWatch,
+    },
+  ],
+  request: {
+    cost: () => 1,
+    audited: ({ ranges }) => (ranges?.length === 1 ? rangeNames(ranges[0]!) : {}),
+    isForwarded: false,
+    handle(session, { id }, fields) {
+      const stream = new WatchStream(id, fields, session);
+      if (session.addStream(stream)) stream.start(session.service, fields);
+    },
+  },
+};
+
+/** Clients that watch the same get the same bytes, which are made once. */
+const written = new WeakMap<readonly Change[], Uint8Array>();
+const writtenKeys = new WeakMap<readonly Change[], Uint8Array>();
+
+let lastProgress = { revision: 0, bytes: new Uint8Array(0) };
+
+/** Most watches are at the same revision. */
+function progressBytes(revision: number): Uint8Array {
+  if (lastProgress.revision !== revision) {
+    const text = `id: ${revision}\nevent: progress\ndata: {"revision":${revision}}\n\n`;
+    lastProgress = { revision, bytes: Buffer.from(text) };
+  }
+  return lastProgress.bytes;
+}
+
+function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
+  const options = readWatchQuery(
+    query,
+    request.getQuery(),
+    request.getHeader('last-event-id'),
+    target.context.storeBegin(),
+  );
+  answerLater(target, async (exchange) => {
+    if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '');
+    const watch = await exchange.service.openWatch(options);
+    try {
+      if (exchange.isOpen) await new EventStream(exchange, watch, options.keysOnly).run();
+    } finally {
+      watch.close();
+    }
+  });
+}
+
+/** Sends the events of a watch as server-sent events, as fast as the client reads. */
+class EventStream {
+  readonly #exchange: Exchange;
+  readonly #watch: Watch;
+  readonly #keysOnly: boolean;
+  readonly #stream: BodyStream;
+
+  constructor(exchange: Exchange, watch: Watch, keysOnly: boolean) {
+    this.#exchange = exchange;
+    this.#watch = watch;
+    this.#keysOnly = keysOnly;
+    this.#stream = new BodyStream(exchange, {
+      begin: () => this.#begin(),
+      filler: RETRY,
+      onAborted: () => watch.close(),
+    });
+    watch.onProgress = (revision) => this.#sendProgress(revision);
+  }
+
+  /** Rejects if nothing was sent yet. Then the answer can still be an ordinary error. */
+  async run(): Promise<void> {
+    const { context } = this.#exchange;
+    try {
+      await this.#sendState();
+      while (this.#exchange.isOpen && !context.draining) {
+        const event = await this.#watch.next();
+        if (event === null) break;
+        await this.#send(this.#bytesOf(event));
+      }
+      // The client reconnects to another node, with the id of the last event.
+      await this.#stream.end(this.#framed(new Uint8Array(0)));
+    } catch (error) {
+      if (!this.#stream.hasBegun) throw error;
+      await this.#fail(error);
+    }
+  }
+
+  async #sendState(): Promise<void> {
+    const { state, from } = this.#watch;
+    if (state === null) return;
+    while (!state.done) {
+      if (this.#exchange.context.draining) return;
+      const bytes = await this.#written(async (writer) => {
+        await state.read(STATE_ITEMS, STATE_BYTES, (item) => writeStateEvent(writer, item, this.#keysOnly));
+      });
+      if (!this.#exchange.isOpen) return;
+      // A filter may find nothing for long, and a proxy closes a connection that is silent.
+      await this.#send(bytes.length === 0 && this.#stream.hasBegun ? RETRY : bytes);
+    }
+    await this.#send(await this.#written((writer) => writeMark(writer, 'live', { revision: from }, from)));
+  }
+
+  #bytesOf(event: WatchEvent): Uint8Array {
+    const { writer } = this.#exchange.context;
+    const cache = this.#keysOnly ? writtenKeys : written;
+    const known = event.kind === 'changes' ? cache.get(event.changes) : undefined;
+    if (known !== undefined) return known;
+    writer.reset();
+    switch (event.kind) {
+      case 'progress':
+        return progressBytes(event.revision);
+      case 'stalled':
+        writeMark(writer, 'stalled', { partitions: event.partitions }, 0);
+        // It may have to wait until the client can take it.
+        return copyBytes(writer.view());
+      case 'changes': {
+        const { changes, isWhole } = event;
+        changes.forEach((change, i) => {
+          const next = changes[i + 1];
+          const hasId = next === undefined ? isWhole : next.revision > change.revision;
+          writeChangeEvent(writer, change, hasId, this.#keysOnly);
+        });
+        const bytes = copyBytes(writer.view());
+        cache.set(changes, bytes);
+        return bytes;
+      }
+    }
+  }
+
+  #written(write: (writer: ByteWriter) => void | Promise<void>): Promise<Uint8Array> {
+    return this.#exchange.context.writers.use(async (writer) => {
+      await write(writer);
+      return copyBytes(writer.view());
+    });
+  }
+
+  /** Resolves when the client can take more. */
+  #send(bytes: Uint8Array): Promise<void> {
+    return this.#stream.send(this.#framed(bytes));
+  }
+
+  /** The stream begins with `retry`. */
+  #framed(bytes: Uint8Array): Uint8Array {
+    return this.#stream.hasBegun ? bytes : Buffer.concat([RETRY, bytes]);
+  }
+
+  /** Reports progress while nothing changes. A client that does not read gets no report. */
+  #sendProgress(revision: number): boolean {
+    const { isOpen, context } = this.#exchange;
+    if (!isOpen || context.draining) return false;
+    if (!this.#stream.isBusy) void this.#send(progressBytes(revision));
+    return true;
+  }
+
+  /** Counts the request as answered, and returns its headers. */
+  #begin(): string {
+    const exchange = this.#exchange;
+    exchange.streamBegins(200);
+    return (
+      `${EVENT_STREAM}${exchange.context.dataHeaders(-1)}${commonHeaders(exchange)}` +
+      '\r\nCache-Control: no-store\r\nX-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff'
+    );
+  }
+
+  /** The history may be gone for a client that reads too slowly. It has to begin anew. */
+  #fail(error: unknown): Promise<void> {
+    const known = asCairnError(error);
+    const isLagging = error instanceof CairnError && error.code === 'history_gone';
+    if (!isLagging) reportUnexpected(this.#exchange, error);
+    const { writer } = this.#exchange.context;
+    writer.reset();
+    if (isLagging) writeMark(writer, 'lagging', { revision: this.#watch.deliveredRevision, ...known.extra }, 0);
+    else writeMark(writer, 'error', { ...problemObject(known), requestId: this.#exchange.requestId }, 0);
+    return this.#stream.end(copyBytes(writer.view()));
+  }
+}

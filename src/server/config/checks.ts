@@ -1,0 +1,127 @@
+// Checks of options against each other. Above all, a node that other machines can reach must have
+// TLS or be told `--insecure`.
+
+import { CairnError } from '../../base/errors.js';
+import { hostName, isLoopback } from '../../base/host-name.js';
+import { storedIdentity } from './earlier-reading.js';
+import { checkMirror } from './mirror.js';
+import { OPTIONS, type Config } from './options.js';
+
+/** Throws CairnError 'configuration' for options that contradict or need each other. */
+export function checkConfig(config: Config): void {
+  checkCluster(config);
+  checkPorts(config);
+  checkTls(config);
+  checkAccess(config);
+  checkEncryption(config);
+  checkMirror(config);
+}
+
+function checkEncryption({ encryptionKeyFile, encryptionKeyCommand }: Config): void {
+  if (encryptionKeyFile === '' || encryptionKeyCommand === '') return;
+  const problem = 'expected one of them, found both (as flags, as variables or in the file of --config)';
+  throw new CairnError('configuration', `--encryption-key-file and --encryption-key-command: ${problem}`);
+}
+
+function checkCluster(config: Config): void {
+  const { cluster, nodeId, join } = config;
+  if (join.length > 0 && cluster.length > 0) {
+    throw new CairnError(
+      'configuration',
+      '--join and --cluster: expected one of them: a new cluster begins with --cluster, --join is for a running one',
+    );
+  }
+  if (cluster.length > 0 && !cluster.some((member) => member.nodeId === nodeId)) {
+    const names = cluster.map((member) => member.nodeId).join(', ');
+    throw new CairnError(
+      'configuration',
+      `--cluster: expected this node, "${nodeId}" (--node-id), among its members, found ${names}`,
+    );
+  }
+}
+
+function checkTls({ tlsCert, tlsKey, tlsCa, tlsServerCert, tlsServerKey, peerTls, cluster, join }: Config): void {
+  mustBePair('tls', tlsCert, tlsKey);
+  mustBePair('tls-server', tlsServerCert, tlsServerKey);
+  if (tlsServerCert !== '' && tlsCert === '') {
+    const text = 'expected --tls-cert too, found none; a node with one certificate takes it as --tls-cert';
+    throw new CairnError('configuration', `--tls-server-cert: ${text}`);
+  }
+  // A CA alone is for commands that talk to nodes, and may be there for those.
+  if (tlsCert !== '' && tlsCa === '' && peerTls !== 'off' && (cluster.length > 1 || join.length > 0)) {
+    const text = 'expected --tls-ca too, by which the nodes of a cluster know each other, found none';
+    const remedy = '`cairn cert` makes their certificates; one of a public authority goes into --tls-server-cert';
+    throw new CairnError('configuration', `--tls-cert: ${text}. ${remedy}`);
+  }
+}
+
+function mustBePair(flagStart: string, cert: string, key: string): void {
+  if ((cert === '') === (key === '')) return;
+  const [given, missing] = cert === '' ? ['key', 'cert'] : ['cert', 'key'];
+  throw new CairnError('configuration', `--${flagStart}-${given}: expected --${flagStart}-${missing} too, found none`);
+}
+
+/** Whether other machines can reach the ports for clients. */
+export function isReachable({ host, managementHost }: Pick<Config, 'host' | 'managementHost'>): boolean {
+  return !isLoopback(hostName(host)) || !isLoopback(hostName(managementHost));
+}
+
+/**
+ * Whether the node serves the network without TLS and tokens although `--insecure` is not given.
+ * The release of data format 1 had neither, so its directories start with their old flags.
+ */
+export function isOpenSinceFormat1(config: Config): boolean {
+  return !config.insecure && config.tlsCert === '' && isReachable(config) && format1State(config.dataDir) !== null;
+}
+
+/**
+ * Whether a data directory has format 1, or had it before its upgrade. Null if it is any other, or
+ * can't be read.
+ */
+export function format1State(dataDir: string): 'due' | 'upgraded' | null {
+  const identity = storedIdentity(dataDir);
+  if (identity !== null && identity.format < 2) return 'due';
+  return identity?.upgradedFrom === 1 ? 'upgraded' : null;
+}
+
+function checkAccess(config: Config): void {
+  const { host, managementHost, insecure, tlsCert, peerTls, jwtKeys, jwtIssuer, jwtAudience } = config;
+  const names = { 'jwt-keys': jwtKeys, 'jwt-issuer': jwtIssuer, 'jwt-audience': jwtAudience };
+  const missing = Object.entries(names).find(([, value]) => value === '');
+  const given = Object.entries(names).find(([, value]) => value !== '');
+  if (missing !== undefined && given !== undefined) {
+    throw new CairnError('configuration', `--${given[0]}: expected --${missing[0]} too, found none`);
+  }
+  if (config.jwtRolesClaim !== '' && jwtKeys === '') {
+    throw new CairnError('configuration', '--jwt-roles-claim: expected --jwt-keys too, found none');
+  }
+  const isHere = URL.canParse(jwtKeys) && isLoopback(hostName(new URL(jwtKeys).host));
+  const isPlain = /^http:\/\//i.test(jwtKeys) && !isHere;
+  if (isPlain) throw new CairnError('configuration', '--jwt-keys: expected https:// or a file, found http://');
+  if (insecure || !isReachable(config) || (tlsCert !== '' && peerTls === 'required')) return;
+  if (isOpenSinceFormat1(config)) return;
+  const [flag, address] = isLoopback(hostName(host)) ? ['management-host', managementHost] : ['host', host];
+  const found = tlsCert === '' ? 'no --tls-cert' : `--peer-tls ${peerTls}`;
+  throw new CairnError(
+    'configuration',
+    `--${flag} ${address}: other machines can reach this node, so expected TLS, found ${found}. ` +
+      '`cairn cert` makes certificates. Or let everybody who reaches a port use it: --insecure',
+  );
+}
+
+function checkPorts(config: Config): void {
+  const flags = new Map<number, string>();
+  const hosts = [config.host, config.managementHost].map(hostName);
+  // Two addresses can have the same port.
+  const isApart = hosts[0] !== hosts[1] && !hosts.some((name) => ['0.0.0.0', '[::]', 'localhost'].includes(name));
+  for (const name of ['httpPort', 'managementPort', 'clientPort', 'peerPort'] as const) {
+    if (isApart && name === 'managementPort') continue;
+    const { flag } = OPTIONS[name];
+    const value = config[name];
+    const other = flags.get(value);
+    if (value !== 0 && other !== undefined) {
+      throw new CairnError('configuration', `--${flag} ${value}: --${other} has the same port; each needs its own`);
+    }
+    flags.set(value, flag);
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * The YAML file of `--config`. YAML would make the number 7 of `node-id: 007`, so an option that
+ * takes text gets what was written. Earlier releases took what YAML makes, and their directories
+ * may depend on that. So the file is read in both ways, and `earlier-reading.ts` chooses.
+ */
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { homedir } from 'node:os';
+import { CairnError } from '../../base/errors.js';
+import { decodeAsciiFormat, decodeText, NotTextError } from '../../platform/disk/user-text.js';
+import type { OptionDefinition } from './option-definition.js';
+import { isMapping, readPluginSettings, type PluginSettings } from './plugins.js';
+
+/** The text of each option as its flag would have it, by the name of the flag. */
+export type FileValues = Readonly<Record<string, string>>;
+
+export interface ConfigFile {
+  readonly written: FileValues;
+  /** The values as releases up to 21ecdda read them. Null if they could not read the file. */
+  readonly earlier: FileValues | null;
+  /** Why the file is not UTF-8, or null. Its values have U+FFFD in the place of such bytes. */
+  readonly encodingProblem: string | null;
+  /** The mapping under `plugins`. Its names are the text of that option. */
+  readonly plugins: PluginSettings;
+}
+
+type Members = Readonly<Record<string, unknown>>;
+
+const SWITCH_WORDS: Readonly<Record<string, string>> = { yes: 'true', on: 'true', no: 'false', off: 'false' };
+
+/** Throws CairnError 'configuration'. */
+export function readConfigFile(path: string, options: readonly OptionDefinition[]): ConfigFile {
+  try {
+    const bytes = readFileSync(path);
+    const { typed, verbatim } = parse(decodeAsciiFormat(bytes, path));
+    const plugins = pluginsOf(typed['plugins']);
+    const written = mapValues(typed, (name) => {
+      if (name === 'plugins' && plugins !== null) return [...plugins.keys()].join(',');
+      const option = options.find(({ flag }) => flag === name);
+      // The caller refuses it, and knows the nearest name.
+      return option === undefined ? '' : textOf(option, typed[name], verbatim[name]);
+    });
+    return {
+      written,
+      earlier: earlierValues(bytes),
+      encodingProblem: encodingProblem(bytes, path),
+      plugins: plugins ?? new Map(),
+    };
+  } catch (error) {
+    const [reason] = (error as Error).message.split('\n');
+    const message = `--config ${error instanceof NotTextError ? '' : `${path}: `}${reason}`;
+    throw new CairnError('configuration', message, { cause: error });
+  }
+}
+
+/** Null if the file has none, or names them as the flag does. */
+function pluginsOf(value: unknown): PluginSettings | null {
+  if (value === null) return new Map();
+  try {
+    if (Array.isArray(value) && value.some(isMapping))
+      throw new Error('expected "name:" lines without "-", found a list');
+    return isMapping(value) ? readPluginSettings(value) : null;
+  } catch (cause) {
+    throw new Error(`plugins: ${(cause as Error).message}`, { cause });
+  }
+}
+
+/** `typed` has numbers and booleans, and `verbatim` the text that stands for them. */
+function parse(text: string): { readonly typed: Members; readonly verbatim: Members } {
+  // Loaded only here: it takes 30 ms, and most nodes have no such file.
+  const { parseDocument, visit } = createRequire(import.meta.url)('yaml') as typeof import('yaml');
+  const document = parseDocument(text);
+  const [error] = document.errors;
+  if (error?.code === 'BAD_ALIAS') throw new Error(`line ${error.linePos?.[0].line}: expected quotes around "*"`);
+  if (error !== undefined) throw error;
+  const typed: unknown = document.toJS() ?? {};
+  if (typeof typed !== 'object' || Array.isArray(typed)) {
+    throw new Error(`expected "option: value" lines, found ${Array.isArray(typed) ? 'a list' : typeof typed}`);
+  }
+  visit(document, {
+    Scalar(_key, scalar) {
+      if (scalar.value !== null) scalar.value = scalar.source;
+    },
+  });
+  return { typed: typed as Members, verbatim: (document.toJS() ?? {}) as Members };
+}
+
+function textOf(option: OptionDefinition, typed: unknown, verbatim: unknown): string {
+  const { flag, isList, isPath, isSwitch } = option;
+  if (isList && Array.isArray(verbatim) && verbatim.every((item) => typeof item === 'string')) {
+    return verbatim.join(',');
+  }
+  if (typeof verbatim !== 'string') {
+    const found = verbatim === null ? 'none; YAML needs quotes around "~" and "null"' : JSON.stringify(verbatim);
+    throw new Error(`${flag}: expected one value${isList ? ' or a list of values' : ''}, found ${found}`);
+  }
+  if (isPath) return verbatim.replace(/^~(?=\/|$)/, () => homedir());
+  if (isSwitch) return SWITCH_WORDS[verbatim.toLowerCase()] ?? String(typed);
+  // A number may have any notation of YAML, such as 0x1F90.
+  const meaning = parsed(option, String(typed));
+  const isNumber = typeof meaning === 'number';
+  return isNumber || (meaning !== undefined && parsed(option, verbatim) === undefined) ? String(typed) : verbatim;
+}
+
+/** Undefined if the option does not take the text. */
+function parsed(option: OptionDefinition, text: string): unknown {
+  try {
+    return option.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function earlierValues(bytes: Buffer): FileValues | null {
+  try {
+    const { typed } = parse(bytes.toString('utf8'));
+    return mapValues(typed, (name) => String(typed[name]));
+  } catch {
+    return null;
+  }
+}
+
+function encodingProblem(bytes: Buffer, path: string): string | null {
+  try {
+    decodeText(bytes, path);
+    return null;
+  } catch (error) {
+    return `--config ${(error as Error).message}`;
+  }
+}
+
+function mapValues(members: Members, valueOf: (name: string) => string): FileValues {
+  return Object.fromEntries(Object.keys(members).map((name) => [name, valueOf(name)]));
+}

@@ -1,0 +1,153 @@
+// Makes a `Config` from its sources. A flag overrides an environment variable, which overrides the
+// configuration file, which overrides the default.
+
+import { CairnError } from '../../base/errors.js';
+import { checkConfig } from './checks.js';
+import { readConfigFile, type ConfigFile, type FileValues } from './config-file.js';
+import { defaultSizes, LARGE_MACHINE, type Machine } from './default-sizes.js';
+import { chooseReading } from './earlier-reading.js';
+import { EDGE_SIZES, edgePartitions, isEdge, plainTokenWarning } from './mirror.js';
+import type { OptionDefinition } from './option-definition.js';
+import {
+  environmentName,
+  nearestOption,
+  readEnvironment,
+  type Environment,
+  type ReadEnvironment,
+} from './option-names.js';
+import { OPTIONS, type Config, type OptionName } from './options.js';
+import { originWarning } from './origins.js';
+import { namesPlugin, parsePlugins, type PluginSettings } from './plugins.js';
+
+const OPTION_NAMES = Object.keys(OPTIONS) as OptionName[];
+
+const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
+const FLAGS: readonly string[] = DEFINITIONS.map(({ flag }) => flag);
+
+/** Where the values come from. The names of `flags` have no leading dashes. */
+export interface ConfigSources {
+  readonly flags: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
+  /** `--config`: a YAML file whose keys are the flags' names. */
+  readonly file?: string | undefined;
+  /** Sets the defaults of sizes. Default: a large one. */
+  readonly machine?: Machine;
+  /** Gets what is wrong with the file, but does not stop a start. */
+  readonly warn?: (text: string) => void;
+}
+
+/** Throws CairnError 'configuration' with the option, its source, what was expected and found. */
+export function loadConfig(sources: ConfigSources): Config {
+  const fileName = sources.file ?? sources.environment['CAIRN_CONFIG'];
+  const file = fileName === undefined || fileName === '' ? null : readConfigFile(fileName, DEFINITIONS);
+  const pluginSettings: PluginSettings = file?.plugins ?? new Map();
+  const environment = ownVariables(sources, pluginSettings);
+  const fileValues = file === null ? {} : valuesOfFile(file, fileName!, sources, environment);
+  refuseUnknown(Object.keys(sources.flags), '');
+  refuseUnknown(Object.keys(fileValues), `${fileName}: `);
+  const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
+  const values: Partial<Record<OptionName, unknown>> = {};
+  const edgeSizes: {
+    memtableSizeBytes?: number;
+    blockCacheSizeBytes?: number;
+    logSegmentSizeBytes?: number;
+    workers?: number;
+    scanWorkers?: number;
+  } = {};
+  for (const name of OPTION_NAMES) {
+    const option: OptionDefinition = OPTIONS[name];
+    const fromFlag = sources.flags[option.flag];
+    const fromEnvironment = foreignValue(option, environment) === null ? environment.get(option.flag) : undefined;
+    const [text, source] =
+      fromFlag !== undefined
+        ? [fromFlag, `--${option.repeatedFlag ?? option.flag}`]
+        : fromEnvironment !== undefined
+          ? [fromEnvironment, environmentName(option.flag)]
+          : fileValues[option.flag] !== undefined
+            ? [fileValues[option.flag]!, `${fileName}: ${option.flag}`]
+            : [option.defaultText, ''];
+    if (text === '' && option.defaultText === '' && source === '') {
+      values[name] = 'unset' in option ? option.unset : option.isList ? [] : '';
+      continue;
+    }
+    if (source === '' && (name === 'memtableSizeBytes' || name === 'blockCacheSizeBytes')) {
+      values[name] = sizes[name];
+      edgeSizes[name] = Math.min(sizes[name], EDGE_SIZES[name]);
+      continue;
+    }
+    if (source === '' && name === 'logSegmentSizeBytes') edgeSizes[name] = EDGE_SIZES[name];
+    try {
+      values[name] = name === 'plugins' ? parsePlugins(text, pluginSettings) : option.parse(text);
+    } catch (cause) {
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      throw new CairnError('configuration', `${source}: ${reason}`, { cause });
+    }
+  }
+  const scanWorkers = values.workers === 0 ? sizes.scanWorkers : values.workers;
+  if (values.workers === 0) edgeSizes.workers = edgeSizes.scanWorkers = EDGE_SIZES.workers;
+  if (values.workers === 0) values.workers = sizes.workers;
+  const config = { ...values, scanWorkers } as unknown as Config;
+  checkConfig(config);
+  if (!isEdge(config)) return config;
+  const partitions = config.partitions || edgePartitions(config.dataDir, config.join.length > 0);
+  return { ...config, ...edgeSizes, partitions };
+}
+
+function ownVariables({ environment, warn }: ConfigSources, plugins: PluginSettings): ReadEnvironment['values'] {
+  const values = new Map(readEnvironment(environment, FLAGS).values);
+  const text = values.get('plugins');
+  if (text !== undefined && !namesPlugin(text, plugins)) {
+    values.delete('plugins');
+    warn?.('CAIRN_PLUGINS is ignored: expected NAME=MODULE, models or a plugin of the configuration file, found none');
+  }
+  return values;
+}
+
+function valuesOfFile(
+  file: ConfigFile,
+  path: string,
+  { flags, warn = () => undefined }: ConfigSources,
+  environment: ReadEnvironment['values'],
+): FileValues {
+  const effective = (values: FileValues, flag: string): string =>
+    flags[flag] ?? environment.get(flag) ?? values[flag] ?? DEFINITIONS[FLAGS.indexOf(flag)]!.defaultText;
+  return chooseReading(file, { path, options: DEFINITIONS, effective, warn });
+}
+
+/** Variables that begin with CAIRN_ but are no options. */
+export function ignoredVariables(environment: Environment): readonly string[] {
+  return readEnvironment(environment, FLAGS).ignored;
+}
+
+/** A sentence for each of them that is nearly an option. */
+export function variableHints(environment: Environment): readonly string[] {
+  return readEnvironment(environment, FLAGS).hints;
+}
+
+/** What does not stop a start, but is probably a mistake. */
+export function configWarnings(config: Config, environment: Environment): string[] {
+  const { values } = readEnvironment(environment, FLAGS);
+  const foreign = OPTION_NAMES.map((name) => foreignValue(OPTIONS[name], values));
+  const ofMirror = config.insecure ? null : plainTokenWarning(config);
+  return [...foreign, ...config.corsOrigins.map(originWarning), ofMirror].filter((warning) => warning !== null);
+}
+
+/** The warning if the variable of an option is taken for that of another program, else null. */
+function foreignValue(option: OptionDefinition, values: ReadEnvironment['values']): string | null {
+  const text = values.get(option.flag);
+  try {
+    if (option.hasCommonName === true && text !== undefined) option.parse(text);
+    return null;
+  } catch {
+    // Without the value, which may be a URL with a password.
+    return `${environmentName(option.flag)} is ignored: its value is none that --${option.flag} takes`;
+  }
+}
+
+function refuseUnknown(names: readonly string[], source: string): void {
+  const name = names.find((each) => !FLAGS.includes(each));
+  if (name === undefined) return;
+  const nearest = nearestOption(name, FLAGS);
+  const hint = nearest === null ? '' : `; did you mean "${nearest}"?`;
+  throw new CairnError('configuration', `${source}unknown option "${name}"${hint}`);
+}

@@ -1,0 +1,415 @@
+// Every option of `cairn serve` is one entry of `OPTIONS`. The flags, the environment variables,
+// the keys of a configuration file, `--help` and the type `Config` all follow from this table.
+
+import { RateLimit } from '../../database/access/rate-limits.js';
+import { commaList } from '../../base/comma-list.js';
+import { parseAddresses, parseMembers } from '../../replication/cluster/members/members.js';
+import { parseMirrorPrefixes, parseSourceAddresses } from './mirror.js';
+import type { OptionDefinition } from './option-definition.js';
+import { normalOrigin } from './origins.js';
+import {
+  anyText,
+  checkAllowed,
+  durationMs,
+  host,
+  integer,
+  matching,
+  mebibytes,
+  oneOf,
+  parseHosts,
+  parsePartitionCount,
+  port,
+  trueOrFalse,
+} from './parsers.js';
+import { parsePlugins } from './plugins.js';
+
+/** TLS between nodes. `optional` accepts both, while the nodes of a running cluster change over. */
+const PEER_TLS = ['off', 'optional', 'required'] as const;
+
+/** The servers of the HTTP port. The management port always uses node:http. */
+export const HTTP_SERVERS = ['auto', 'uws', 'node'] as const;
+export type HttpServerName = (typeof HTTP_SERVERS)[number];
+
+export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
+export type LogLevel = (typeof LOG_LEVELS)[number];
+
+/** An option that names a file, and is '' when it is not given. */
+function optionalFile(flag: string, help: string, placeholder = '<file>') {
+  return { flag, placeholder, defaultText: '', help, parse: anyText, isPath: true } as const;
+}
+
+/** All options, in the order of `--help`. */
+export const OPTIONS = {
+  nodeId: {
+    flag: 'node-id',
+    placeholder: '<id>',
+    defaultText: 'n1',
+    help: 'name of this node, kept in its data directory',
+    parse: matching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/, '1 to 63 letters, digits, dots, dashes or underscores'),
+  },
+  dataDir: {
+    flag: 'data-dir',
+    placeholder: '<path>',
+    defaultText: './data',
+    help: 'directory for all data; each node needs its own',
+    parse: matching(/./, 'a path'),
+    isPath: true,
+  },
+  host: {
+    flag: 'host',
+    placeholder: '<host>',
+    defaultText: '127.0.0.1',
+    help: 'address to listen on; 0.0.0.0 for all, which needs TLS, or --insecure',
+    parse: host,
+  },
+  advertiseHost: {
+    flag: 'advertise-host',
+    placeholder: '<host>',
+    defaultText: '',
+    help: 'host name by which others reach this node (default: --host)',
+    parse: anyText,
+  },
+  httpPort: {
+    flag: 'http-port',
+    placeholder: '<port>',
+    defaultText: '8080',
+    help: 'HTTP API; 0 picks a free port',
+    parse: port,
+  },
+  httpServer: {
+    flag: 'http-server',
+    placeholder: '<server>',
+    defaultText: 'auto',
+    help: 'server of the HTTP port: uws (uWebSockets.js, faster), node (node:http), or auto: uws where a fit build of it runs',
+    parse: oneOf(HTTP_SERVERS),
+    hasCommonName: true,
+  },
+  managementPort: {
+    flag: 'management-port',
+    placeholder: '<port>',
+    defaultText: '8081',
+    help: 'the console, health checks, metrics, cluster status',
+    parse: port,
+  },
+  managementHost: {
+    flag: 'management-host',
+    placeholder: '<host>',
+    defaultText: '127.0.0.1',
+    help: 'address that the management port listens on',
+    parse: host,
+  },
+  clientPort: {
+    flag: 'client-port',
+    placeholder: '<port>',
+    defaultText: '9090',
+    help: 'binary protocol',
+    parse: port,
+  },
+  peerPort: {
+    flag: 'peer-port',
+    placeholder: '<port>',
+    defaultText: '9091',
+    help: 'messages between nodes',
+    parse: port,
+  },
+  cluster: {
+    flag: 'cluster',
+    placeholder: '<members>',
+    defaultText: '',
+    help: 'first nodes of a new cluster, the same list on each of them: n1=host:9091,n2=host:9091,n3=host:9091',
+    parse: parseMembers,
+    isList: true,
+  },
+  join: {
+    flag: 'join',
+    placeholder: '<addresses>',
+    defaultText: '',
+    help: 'nodes of a running cluster that this node joins: host:9091,host:9091 (ignored after it has joined)',
+    parse: parseAddresses,
+    isList: true,
+  },
+  zone: {
+    flag: 'zone',
+    placeholder: '<name>',
+    defaultText: '',
+    help: 'rack, data centre or region of this node; replicas are spread over zones once every node has one',
+    parse: matching(/^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$/, '1 to 63 letters, digits, dots, dashes or underscores'),
+  },
+  deadAfterMs: {
+    flag: 'dead-after',
+    placeholder: '<duration>',
+    defaultText: '5m',
+    help: 'a node that does not answer for this long is replaced, if there are enough others',
+    parse: durationMs(1000),
+  },
+  partitions: {
+    flag: 'partitions',
+    placeholder: '<count>',
+    defaultText: '',
+    help: 'slices of the key space, a power of two up to 256; fixed when the data directory is made (default: 64, on an edge 1)',
+    parse: parsePartitionCount,
+    unset: 0,
+  },
+  replicationFactor: {
+    flag: 'replication-factor',
+    placeholder: '<count>',
+    defaultText: '',
+    help: 'copies of each partition once there are enough nodes; fixed when the data directory is made (default: 3)',
+    parse: integer(1, 7),
+    unset: 0,
+  },
+  memtableSizeBytes: {
+    flag: 'memtable-size-mb',
+    placeholder: '<MiB>',
+    defaultText: '100',
+    help: 'size of the writes kept in memory before they go to a table; the default shrinks below 1 GiB of memory, and is 8 on an edge',
+    parse: mebibytes(1, 1024),
+  },
+  blockCacheSizeBytes: {
+    flag: 'block-cache-size-mb',
+    placeholder: '<MiB>',
+    defaultText: '256',
+    help: 'size of the table blocks kept in memory; the default shrinks below 1 GiB of memory, and is 16 on an edge',
+    parse: mebibytes(1, 65_536),
+  },
+  logSegmentSizeBytes: {
+    flag: 'log-segment-size-mb',
+    placeholder: '<MiB>',
+    defaultText: '64',
+    help: 'size of each write-ahead log file, allocated ahead; the default is 18 on an edge',
+    // A segment must have room for the largest entry (17 MiB) and its headers.
+    parse: mebibytes(18, 1024),
+  },
+  historyWindowMs: {
+    flag: 'history-window',
+    placeholder: '<duration>',
+    defaultText: '10m',
+    help: 'how long old versions can be read with at=',
+    parse: durationMs(0),
+  },
+  maxValueBytes: {
+    flag: 'max-value-mb',
+    placeholder: '<MiB>',
+    defaultText: '1',
+    help: 'largest value',
+    parse: mebibytes(1, 16),
+  },
+  workers: {
+    flag: 'workers',
+    placeholder: '<count>',
+    defaultText: '0',
+    help: 'threads for compactions and backups, and as many for counts, exports and queries; 0: cores - 1 (for the latter all cores, unless a CPU quota limits them), from 1 to 4, within the limits of a container, and 1 on an edge (flushes have one more thread)',
+    parse: integer(0, 64),
+  },
+  shutdownNoticeMs: {
+    flag: 'shutdown-notice',
+    placeholder: '<duration>',
+    defaultText: '0s',
+    help: 'how long the node still serves after SIGTERM while readyz answers 503, so that load balancers stop using it',
+    parse: durationMs(0),
+  },
+  shutdownTimeoutMs: {
+    flag: 'shutdown-timeout',
+    placeholder: '<duration>',
+    defaultText: '10s',
+    help: 'how long SIGTERM waits for running requests',
+    parse: durationMs(1),
+  },
+  requestTimeoutMs: {
+    flag: 'request-timeout',
+    placeholder: '<duration>',
+    defaultText: '10s',
+    help: 'how long a request may take; a write that is not durable by then is answered 504, outcome unknown',
+    parse: durationMs(1),
+  },
+  slowRequestMs: {
+    flag: 'slow-request-ms',
+    placeholder: '<duration>',
+    defaultText: '1000',
+    help: 'log requests that take at least this long (a number is milliseconds), without key and value; 0: log none',
+    parse: durationMs(0, 'ms'),
+  },
+  corsOrigins: {
+    flag: 'cors-origin',
+    placeholder: '<origins>',
+    defaultText: '',
+    help: 'sites whose web pages may call the HTTP ports, separated by commas: https://app.example; * for all',
+    parse: (text: string) => commaList(text).map(normalOrigin),
+    isList: true,
+  },
+  allowedHosts: {
+    flag: 'allow-host',
+    placeholder: '<names>',
+    defaultText: '',
+    help: 'names by which clients and proxies call this node, separated by commas: db.example',
+    parse: parseHosts,
+    isList: true,
+  },
+  feedAllow: {
+    flag: 'feed-allow',
+    placeholder: '<addresses>',
+    defaultText: '',
+    help: 'URLs, S3 prefixes and folders to which feeds may deliver, separated by commas; each allows the paths below it (default: none)',
+    parse: (text: string) => commaList(text).map(checkAllowed),
+    isList: true,
+  },
+  mirrorFrom: {
+    flag: 'mirror-from',
+    placeholder: '<addresses>',
+    defaultText: '',
+    help: 'client ports of the cluster to follow: host:9090,host:9090; a new data directory becomes an edge, or with --standby a standby',
+    parse: parseSourceAddresses,
+    isList: true,
+  },
+  mirrorTokenFile: optionalFile(
+    'mirror-token-file',
+    'token with which a mirror connects to its source; the file is read for each connection',
+  ),
+  mirrorPrefixes: {
+    flag: 'mirror-prefix',
+    placeholder: '<prefixes>',
+    defaultText: '',
+    help: 'prefixes that an edge follows, separated by commas, 100 at most; a restart with others drops and adds keys (default: all keys)',
+    parse: parseMirrorPrefixes,
+    isList: true,
+  },
+  mirrorCa: {
+    flag: 'mirror-ca',
+    placeholder: '<file>',
+    defaultText: '',
+    help: "connect to the source with TLS: certificate of the authority that has signed the source's (PEM)",
+    // An empty text, as from a variable that is not set, must not turn TLS off.
+    parse: matching(/\S/, 'a path'),
+    isPath: true,
+  },
+  mirrorMaxStalenessMs: {
+    flag: 'mirror-max-staleness',
+    placeholder: '<duration>',
+    defaultText: 'none',
+    help: 'a mirror answers stale reads and watches with 503 when its data may be older than this, 2s or more; none: no limit',
+    // A mirror hears from its source once a second, so a lower limit would refuse reads on a sound link.
+    parse: (text: string) => (text === 'none' ? Infinity : durationMs(2000)(text)),
+  },
+  standby: {
+    flag: 'standby',
+    placeholder: '<name>',
+    defaultText: '',
+    help: 'with --mirror-from: follow everything, as a standby that can be promoted; the source knows it by this name',
+    parse: matching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/, '1 to 63 letters, digits, dots, dashes or underscores'),
+  },
+  plugins: {
+    flag: 'plugins',
+    repeatedFlag: 'plugin',
+    placeholder: '<name[=module]>',
+    defaultText: '',
+    help: 'run a plugin: bank=./bank.mjs, bank=a-package, or models, which comes with Cairn; repeat it for several (default: none)',
+    parse: parsePlugins,
+    isList: true,
+  },
+  tlsCert: optionalFile(
+    'tls-cert',
+    'certificate of this node (PEM): all ports speak TLS; `cairn cert` makes one, and a node alone takes any. A new file is taken without a restart',
+  ),
+  tlsKey: optionalFile('tls-key', 'its private key'),
+  tlsCa: optionalFile('tls-ca', 'certificate of the authority that has signed those of all nodes; needed in a cluster'),
+  tlsServerCert: optionalFile(
+    'tls-server-cert',
+    'another certificate for the HTTP, management and client ports, as from a public authority (default: --tls-cert)',
+  ),
+  tlsServerKey: optionalFile('tls-server-key', 'its private key'),
+  peerTls: {
+    flag: 'peer-tls',
+    placeholder: '<mode>',
+    defaultText: 'required',
+    help: 'between nodes, with --tls-cert: required; optional also accepts nodes without TLS; off',
+    parse: oneOf(PEER_TLS),
+  },
+  encryptionKeyFile: {
+    flag: 'encryption-key-file',
+    placeholder: '<file>',
+    defaultText: '',
+    help: 'encrypt the data directory: keys of `cairn key new`, one on each line; the first one writes, and all read',
+    // An empty text, as from a variable that is not set, must not turn encryption off.
+    parse: matching(/\S/, 'a path'),
+    isPath: true,
+  },
+  encryptionKeyCommand: {
+    flag: 'encryption-key-command',
+    placeholder: '<command>',
+    defaultText: '',
+    help: 'instead of that file: a shell command that prints the keys within 30 s, for example from a KMS',
+    parse: matching(/\S/, 'a command'),
+  },
+  insecure: {
+    flag: 'insecure',
+    placeholder: '',
+    defaultText: 'false',
+    help: 'listen on other addresses than loopback without TLS and authentication: whoever reaches a port may use it',
+    parse: trueOrFalse,
+    isSwitch: true,
+  },
+  authMaxAgeMs: {
+    flag: 'auth-max-age',
+    placeholder: '<duration>',
+    defaultText: '60s',
+    help: 'with authentication: refuse requests when changes of rights could be unknown here for longer; never: go on',
+    parse: (text: string) => (text === 'never' ? Infinity : durationMs(10_000)(text)),
+  },
+  jwtKeys: optionalFile(
+    'jwt-keys',
+    'public keys (JWKS) of another issuer whose tokens this node accepts; needs --jwt-issuer and --jwt-audience',
+    '<file|url>',
+  ),
+  jwtIssuer: {
+    flag: 'jwt-issuer',
+    placeholder: '<issuer>',
+    defaultText: '',
+    help: 'what "iss" must be in those tokens',
+    parse: anyText,
+  },
+  jwtAudience: {
+    flag: 'jwt-audience',
+    placeholder: '<audience>',
+    defaultText: '',
+    help: 'what "aud" must be in them',
+    parse: anyText,
+  },
+  jwtRolesClaim: {
+    flag: 'jwt-roles-claim',
+    placeholder: '<claim>',
+    defaultText: '',
+    help: 'claim in them that names roles of this cluster, which the user then has: roles, or realm_access.roles (default: none)',
+    parse: anyText,
+  },
+  rateLimit: {
+    flag: 'rate-limit',
+    placeholder: '<requests>',
+    defaultText: '',
+    help: 'most requests that this node takes from one user, or from one address without a user: 5000/s or 300/m; each node counts for itself (default: no limit)',
+    parse: (text: string) => RateLimit.parse(text),
+    unset: null,
+  },
+  auditLog: optionalFile(
+    'audit-log',
+    'add a line of JSON to this file for each request: who, what, when, never values; SIGHUP opens it again, for logrotate',
+  ),
+  logLevel: {
+    flag: 'log-level',
+    placeholder: '<level>',
+    defaultText: 'info',
+    help: LOG_LEVELS.join(', '),
+    parse: oneOf(LOG_LEVELS),
+  },
+} as const satisfies Record<string, OptionDefinition>;
+
+export type OptionName = keyof typeof OPTIONS;
+
+type ValueOf<Option extends OptionDefinition> =
+  | ReturnType<Option['parse']>
+  | (Option extends { unset: null } ? null : never);
+
+/** The value of each option. One that has no default and is not given has its `unset` value. */
+export type Config = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> } & {
+  /** The threads for scans, which follow from `workers`. */
+  readonly scanWorkers: number;
+};

@@ -1,0 +1,81 @@
+// A parser turns the text of an option into its value, or throws an Error that names what was
+// expected and what was found.
+
+import { commaList } from '../../base/comma-list.js';
+import { hostName } from '../../base/host-name.js';
+import { parseAllowed } from '../../base/sink-address.js';
+import { parseDuration, type DurationUnit } from '../../base/times.js';
+
+const MEBIBYTE = 1 << 20;
+
+type Parser<T> = (text: string) => T;
+
+export function integer(min: number, max: number): Parser<number> {
+  return (text) => {
+    const value = Number(text);
+    if (/^-?\d+$/.test(text) && value >= min && value <= max) return value;
+    throw new Error(`expected an integer from ${min} to ${max}, found "${text}"`);
+  };
+}
+
+export function mebibytes(min: number, max: number): Parser<number> {
+  const parse = integer(min, max);
+  return (text) => parse(text) * MEBIBYTE;
+}
+
+/** A bare number has `unit`. */
+export function durationMs(min: number, unit: Extract<DurationUnit, 's' | 'ms'> = 's'): Parser<number> {
+  return (text) => {
+    const value = Math.round(parseDuration(text, unit) * (unit === 's' ? 1000 : 1));
+    if (value >= min) return value;
+    throw new Error(
+      `expected a duration of at least ${min}ms such as 90 (90${unit}), 500ms, 10m or 30d, found "${text}"`,
+    );
+  };
+}
+
+export function matching(pattern: RegExp, expected: string): Parser<string> {
+  return (text) => {
+    if (pattern.test(text)) return text;
+    throw new Error(`expected ${expected}, found ${JSON.stringify(text)}`);
+  };
+}
+
+export function parseHosts(text: string): string[] {
+  return commaList(text).map((entry) => {
+    const hasPort = /^[^:]*:[^:]*$|\]:/.test(entry);
+    if (hostName(entry) !== '' && !hasPort) return entry;
+    throw new Error(`expected names of hosts without a port, such as db.example, found "${entry}"`);
+  });
+}
+
+/** An entry of `--feed-allow` stays as it was written, so the operator knows it in a list. */
+export function checkAllowed(entry: string): string {
+  parseAllowed(entry);
+  return entry;
+}
+
+export const port = integer(0, 65_535);
+
+export function parsePartitionCount(text: string): number {
+  const value = integer(1, 256)(text);
+  if ((value & (value - 1)) === 0) return value;
+  throw new Error('expected a power of two from 1 to 256');
+}
+
+export function oneOf<T extends string>(names: readonly T[]): Parser<T> {
+  return (text) => {
+    const name = names.find((known) => known === text);
+    if (name !== undefined) return name;
+    throw new Error(`expected one of ${names.join(', ')}, found "${text}"`);
+  };
+}
+
+export const host = matching(/^[^\s/]+$/, 'a host name or an IP address');
+
+export const anyText: Parser<string> = (text) => text;
+
+export function trueOrFalse(text: string): boolean {
+  if (text === 'true' || text === 'false') return text === 'true';
+  throw new Error(`expected true or false, found "${text}"`);
+}

@@ -1,0 +1,146 @@
+import { createHash } from 'node:crypto';
+import { CairnError, CorruptionError } from '../../base/errors.js';
+import { HIGHEST_VERSION } from '../../base/versions.js';
+import type { KeyList } from '../../encoding/codec/encryption-keys.js';
+import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../../storage/engine/manifest/format.js';
+import { joinCluster, type JoinClusterOptions } from '../../replication/cluster/members/join-cluster.js';
+import type { Member } from '../../replication/cluster/members/members.js';
+import {
+  createIdentity,
+  DEFAULT_PARTITIONS,
+  DEFAULT_REPLICATION_FACTOR,
+  IDENTITY_FILE,
+  readIdentity,
+  writeIdentity,
+  type Contact,
+  type IdentityOptions,
+  type NodeIdentity,
+} from '../../replication/cluster/members/node-identity.js';
+import type { MirrorFrom } from '../../streams/mirror/link.js';
+import type { PeerAddress } from '../../replication/peers/host.js';
+import type { SyncDisk } from '../../ports/disk.js';
+import { refuseMissingKeys } from './keys-in-use.js';
+
+/** The options that say which node this is, and in which cluster. */
+export interface BootstrapOptions {
+  readonly nodeId: string;
+  /** What may fail together with this node; '' or absent for none. */
+  readonly zone?: string;
+  readonly dataDir: string;
+  /** 0: as the data directory says. */
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  /** The nodes that a new cluster begins with, this one among them; empty: this one alone. */
+  readonly cluster: readonly Member[];
+  /** Any nodes of the running cluster that a new directory joins; empty: none. */
+  readonly join: readonly PeerAddress[];
+  /** The highest cluster version that this node can run. The simulator lowers it. */
+  readonly highestVersion?: number;
+  /** The keys for encryption at rest. Absent: new files are plain, and only plain ones can be read. */
+  readonly encryptionKeys?: KeyList | undefined;
+  /** With it, a new cluster is a mirror. */
+  readonly mirrorFrom?: Pick<MirrorFrom, 'prefixes' | 'standby'> | undefined;
+}
+
+export interface ClaimOptions
+  extends BootstrapOptions, Pick<JoinClusterOptions, 'own' | 'disk' | 'network' | 'clock' | 'random' | 'logger'> {}
+
+/** The folders of a data directory. The first start makes them. */
+export const STORAGE_DIRECTORIES = ['log', 'tables'];
+
+/**
+ * The identity in the data directory, or null. Throws if it is that of another node or cluster, of
+ * another format, or if a key of the directory is missing. Changes nothing.
+ */
+export function readPlace(disk: SyncDisk, options: BootstrapOptions): NodeIdentity | null {
+  const identity = readIdentity(disk, options.dataDir, identityOptions(options));
+  if (identity !== null) refuseMissingKeys(options.dataDir, identity, options.encryptionKeys);
+  return identity;
+}
+
+/**
+ * Returns the identity in the data directory. A new directory gets one: that of a new cluster, or
+ * of the running one that it joins. Removes what an interrupted first start has left.
+ */
+export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity> {
+  const { dataDir, disk, join, random, clock } = options;
+  let known = readPlace(disk, options);
+  if (join.length > 0 && (known === null || known.clusterId === '')) {
+    if (options.own.port === 0) {
+      throw new CairnError('configuration', '--join: expected a fixed --peer-port for the other nodes, found 0');
+    }
+    await joinCluster({ ...options, addresses: join, known });
+    known = readPlace(disk, options);
+  }
+  if (known?.clusterId === '') {
+    throw new CairnError('configuration', `${dataDir} was made to join a cluster: start it with --join`);
+  }
+  if (known !== null && known.logId !== '') return known;
+  removeLeftovers(disk, dataDir, known);
+  const identity = known ?? createIdentity(identityOptions(options), random, clock);
+  if (known === null) writeIdentity(disk, dataDir, identity);
+  return identity;
+}
+
+/** The nodes that this one was told of, by --cluster or when it joined. */
+export function contactsOf(
+  { cluster, dataDir }: BootstrapOptions,
+  { contacts, members }: NodeIdentity,
+): readonly Contact[] {
+  if (cluster.length > 0) return cluster.map(asContact);
+  if (members.length > 1 && (contacts ?? []).length === 0) {
+    const names = members.join(', ');
+    throw new CairnError('configuration', `${dataDir} belongs to a cluster of ${names}: name them with --cluster`);
+  }
+  return contacts ?? [];
+}
+
+function identityOptions({ cluster, ...options }: BootstrapOptions): IdentityOptions {
+  const { nodeId, partitions, replicationFactor, highestVersion = HIGHEST_VERSION, mirrorFrom } = options;
+  const mirror = mirrorFrom && { prefixes: mirrorFrom.prefixes, isStandby: mirrorFrom.standby !== '' };
+  const own = { nodeId, partitions, replicationFactor, highestVersion, ...(mirror && { mirror }) };
+  if (cluster.length === 0) return own;
+  const members = cluster.map((member) => member.nodeId);
+  return { ...own, members, clusterId: clusterIdOf({ cluster, ...options }), contacts: cluster.map(asContact) };
+}
+
+/**
+ * The same on all nodes that are given the same members, partitions and replication factor. Nodes
+ * with other options refuse each other.
+ */
+function clusterIdOf({ cluster, partitions, replicationFactor, mirrorFrom }: BootstrapOptions): string {
+  const members = cluster.map(({ nodeId, host, port }) => `${nodeId}=${host}:${port}`).join(',');
+  const text = `${members} ${partitions || DEFAULT_PARTITIONS} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
+  // A founder without --mirror-from would take writes in the partitions that it leads.
+  const role = mirrorFrom === undefined ? '' : ` mirror ${JSON.stringify(mirrorFrom.prefixes)}`;
+  return createHash('sha256')
+    .update(text + role)
+    .digest('hex')
+    .slice(0, 32);
+}
+
+function asContact(member: Member): Contact {
+  return { ...member, incarnation: '' };
+}
+
+function removeLeftovers(disk: SyncDisk, dataDir: string, known: NodeIdentity | null): void {
+  const leftovers = STORAGE_DIRECTORIES.flatMap((name) => filesIn(disk, `${dataDir}/${name}`)).concat(
+    filesIn(disk, dataDir).filter((path) => isManifestFile(path.slice(dataDir.length + 1))),
+  );
+  if (known === null && leftovers.length > 0) {
+    throw new CorruptionError(
+      `${dataDir}/${IDENTITY_FILE}`,
+      `the identity of a directory with ${leftovers[0]}`,
+      'no file',
+    );
+  }
+  for (const path of leftovers) disk.remove(path);
+}
+
+function filesIn(disk: SyncDisk, directory: string): string[] {
+  return disk.exists(directory) ? disk.list(directory).map((name) => `${directory}/${name}`) : [];
+}
+
+function isManifestFile(name: string): boolean {
+  return name === CURRENT_NAME || name === CURRENT_TEMPORARY_NAME || parseManifestName(name) !== null;
+}

@@ -1,0 +1,489 @@
+import { CorruptionError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
+import { Engine } from '../../storage/engine/engine.js';
+import type { EngineOptions } from '../../storage/engine/engine-options.js';
+import { Log } from '../../storage/log/log.js';
+import type { LogOptions } from '../../storage/log/log-options.js';
+import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import type { BlockReaderThread } from '../../ports/block-reader-thread.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import type { Disk } from '../../ports/disk.js';
+import type { Executor } from '../../ports/executor.js';
+import type { LogWriter } from '../../ports/log-writer.js';
+import type { Random } from '../../ports/random.js';
+import { emptyGroupState, type GroupState } from '../../storage/lsm/version/version-edit.js';
+import { decodeConfiguration, encodeConfiguration } from '../../replication/raft/configuration-codec.js';
+import { NO_CONFIGURATION } from '../../replication/raft/configuration.js';
+import type { MemberId } from '../../replication/raft/entry.js';
+import {
+  DEFAULT_RAFT_OPTIONS,
+  NOTHING_LOST,
+  type RaftEnvironment,
+  type RaftOptions,
+  type RaftStart,
+} from '../../replication/raft/options.js';
+import { Pacing } from '../../replication/raft/pacing.js';
+import { Raft } from '../../replication/raft/raft.js';
+import { UncommittedBytes } from '../../replication/raft/uncommitted-bytes.js';
+import { Group } from '../../replication/groups/group.js';
+import { RevisionClock } from '../../replication/groups/revision-clock.js';
+import type { Position } from '../../replication/cluster/timelines.js';
+import { every } from '../../replication/cluster/jobs.js';
+import { initialReplicas } from '../../replication/cluster/members/bootstrap.js';
+import type { Leaders } from '../../replication/groups/leaders.js';
+import { GroupHost } from '../../replication/groups/group-host.js';
+import { groupIds, partitionOfGroup } from '../../replication/groups/group-ids.js';
+import { LogMonitor } from '../../replication/groups/host/log-monitor.js';
+import { LogRelease } from '../../replication/groups/log-release.js';
+import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
+import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
+import { KeyRotation, ROTATION_INTERVAL_MS } from './key-rotation.js';
+import type { NodeJobs } from './node-jobs.js';
+import { writeIdentity, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { GroupRecovery, type RecoveredGroup } from '../../replication/groups/recovery/recover-groups.js';
+import { Repairs } from '../../replication/groups/recovery/repairs.js';
+
+const LOG_DIRECTORY = 'log';
+/** When the log is about this many times as large as a memtable, the engine flushes. */
+const LOG_TO_MEMTABLE = 4;
+/**
+ * Raft's tick. A follower waits 1 to 2 s for its leader, and a leader sends heartbeats every 100
+ * ms.
+ */
+const TICK_MS = 50;
+/** Applied entries that all groups together keep in memory for slow followers. */
+const KEPT_ENTRIES_BYTES = 64 << 20;
+/**
+ * What the leaders on this node together may have appended and not committed. Above it writes are
+ * refused with `overloaded`.
+ */
+const MAX_UNCOMMITTED_BYTES = 64 << 20;
+/** How often the node checks whether damaged groups are whole again. */
+const REPAIR_CHECK_MS = 1000;
+const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
+/** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
+const MAX_ENTRY_BYTES = 17 << 20;
+
+export interface LocalNodeOptions {
+  /** The identity of the data directory, which no other process may use. */
+  readonly identity: NodeIdentity;
+  readonly dataDir: string;
+  /** For encryption at rest. The identity lists the first one already. */
+  readonly keys?: DirectoryKeys;
+  readonly memtableSizeBytes: number;
+  readonly blockCacheSizeBytes: number;
+  readonly logSegmentSizeBytes: number;
+  /** The share of KEPT_ENTRIES_BYTES that the groups keep: 1, or less in a small container. */
+  readonly memoryShare?: number;
+  readonly historyWindowMs: number;
+  /** Compactions keep all history from this revision on. */
+  readonly keepFrom?: Revision;
+  readonly requestTimeoutMs: number;
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly executor: Executor<NodeJobs>;
+  readonly logWriter: LogWriter;
+  /** Reads blocks of tables; without it they are read through `disk`. */
+  readonly blockReaderThread?: BlockReaderThread;
+  readonly logger: Logger;
+  readonly transport: RaftTransport;
+  readonly roundTrips: RoundTrips;
+  /** Knows the leaders of partitions that other nodes hold. */
+  readonly directory: Leaders;
+  /** The initial members that a new node has not connected to yet. */
+  readonly missingMembers: () => readonly string[];
+  /** The node can't go on, for example after a failed sync. The process must end. */
+  readonly onFatal: (error: Error) => void;
+  /** A write to the log has not returned for 30 s. The process must end. */
+  readonly onHangingDisk: () => void;
+  readonly onLogWrite?: (durationMs: number, bytes: number, records: number) => void;
+  /** Largest part of a batch in one partition; the log's ring has twice the size. */
+  readonly maxEntryBytes?: number;
+  /** Sizes and limits that users have no option for; the simulator makes them tiny. */
+  readonly tuning?: Pick<EngineOptions, 'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0' | 'stretches'> &
+    Pick<LogOptions, 'ringBytes'> & {
+      readonly garbageIntervalMs?: number;
+      readonly rotationIntervalMs?: number;
+      readonly tickMs?: number;
+      readonly readersStayMs?: number | undefined;
+      readonly maxUncommittedBytes?: number;
+      readonly raft?: Partial<RaftOptions>;
+      /** Called when the groups are read from disk, before anything else happens to them. */
+      readonly onRecovered?: (host: GroupHost, log: Log) => void;
+    };
+}
+
+export interface LocalNode {
+  readonly identity: NodeIdentity;
+  readonly engine: Engine;
+  readonly log: Log;
+  readonly host: GroupHost;
+  readonly revisionClock: RevisionClock;
+  /** What the disk had at the start. Null unless the node was the only member of its cluster. */
+  readonly recovered: Position | null;
+  readonly encryption: Pick<KeyRotation, 'status'>;
+  /** Largest payload of one entry. */
+  readonly maxEntryBytes: number;
+  /** A write to the log has not returned for too long. */
+  readonly isDiskHanging: boolean;
+  /** Finishes what was accepted, then closes all files. */
+  close(): Promise<void>;
+}
+
+/**
+ * Opens the data of a node: first manifest and tables, then the log, whose committed entries go
+ * back into memtables. Resolves when the groups whose only voter is this node serve.
+ */
+export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNode> {
+  const { clock, disk, dataDir, identity, tuning } = options;
+  const parts: Parts = { log: null, host: null, revisionClock: null, logRelease: null, watching: null, groups: [] };
+  const engine = await openEngine(options, parts);
+  try {
+    const states = await groupStates(engine, identity);
+    const births = initialReplicas(identity);
+    const replay = new GroupRecovery(engine, identity.nodeId, births, states);
+    const isRepairable = states.some(({ configuration }, i) => isShared(configuration, births[i]!));
+    const log = openLog(options, parts, engine, replay, isRepairable);
+    parts.log = log;
+    const logWatch = new LogMonitor(log, options.onHangingDisk);
+    // The monitor also runs while the node starts: its first entries wait for the disk.
+    const watching = every(clock, tuning?.tickMs ?? TICK_MS, () => logWatch.tick());
+    parts.watching = watching;
+    const recovered = replay.result();
+    const repairs = openRepairs(options, recovered);
+    const revisionClock = openClock(options, parts, engine, log, recovered);
+    const position = { lastChange: lastRevisionOf(recovered), revision: revisionClock.floor };
+    const host = openGroups(options, parts, { engine, log, logWatch, recovered, repairs, revisionClock });
+    tuning?.onRecovered?.(host, log);
+    await host.startAlone();
+    const bound: NodeIdentity = { ...identity, logId: Buffer.from(log.logId).toString('hex') };
+    if (identity.logId === '') writeIdentity(disk.blocking, dataDir, bound);
+
+    const intervalMs = tuning?.garbageIntervalMs ?? GARBAGE_INTERVAL_MS;
+    const rounds = new GarbageRounds({ engine, host, intervalMs });
+    const garbage = every(clock, intervalMs, () => void rounds.run().catch(options.onFatal));
+    const isWhole = (groupId: number): boolean => host.allGroups[groupId]?.raft.repairing !== true;
+    const checkRepairs = (): void => repairs.finished(isWhole, () => engine.flush());
+    const repairing = repairs.count === 0 ? null : every(clock, REPAIR_CHECK_MS, checkRepairs);
+    const rotationMs = tuning?.rotationIntervalMs ?? ROTATION_INTERVAL_MS;
+    const rotation = new KeyRotation({
+      ...options,
+      engine,
+      log,
+      logRelease: parts.logRelease!,
+      intervalMs: rotationMs,
+    });
+    return {
+      identity: bound,
+      engine,
+      log,
+      host,
+      revisionClock,
+      recovered: host.allGroups.every(({ isServing, raft }) => isServing && raft.configuration.members.length === 1)
+        ? position
+        : null,
+      encryption: rotation,
+      maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
+      get isDiskHanging() {
+        return logWatch.isHanging;
+      },
+      async close() {
+        garbage.cancel();
+        rounds.close();
+        repairing?.cancel();
+        const rotated = rotation.close();
+        parts.logRelease?.close();
+        await host.close();
+        await engine.close();
+        await rotated;
+        // A repair that is being written down may wait for a flush.
+        await repairs.close();
+        await log.close(() => revisionClock.stop());
+        watching.cancel();
+      },
+    };
+  } catch (error) {
+    // The caller unlocks the directory next, so nothing may write to it any more. Only the first
+    // error is reported.
+    await parts.log?.close().catch(() => undefined);
+    parts.watching?.cancel();
+    await engine.close().catch(() => undefined);
+    throw error;
+  }
+}
+
+/**
+ * Parts of a node that call each other. Each is null until it is open: the engine may ask for disk
+ * space before there is a log.
+ */
+interface Parts {
+  log: Log | null;
+  host: GroupHost | null;
+  revisionClock: RevisionClock | null;
+  logRelease: LogRelease | null;
+  watching: Timer | null;
+  groups: readonly Group[];
+}
+
+function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
+  const { blockReaderThread, keys, onFatal } = options;
+  return Engine.open({
+    ...options.tuning,
+    directory: options.dataDir,
+    disk: options.disk,
+    executor: options.executor,
+    clock: options.clock,
+    ...(keys && { keys, random: options.random }),
+    memtableSizeBytes: options.memtableSizeBytes,
+    blockCacheSizeBytes: options.blockCacheSizeBytes,
+    ...(blockReaderThread === undefined ? {} : { blockReaderThread }),
+    historyWindowMs: options.historyWindowMs,
+    ...(options.keepFrom === undefined ? {} : { keepFrom: options.keepFrom }),
+    nowRevision: () => parts.revisionClock?.boundNow() ?? 0,
+    captureAppliedState: () => ({
+      groups: parts.groups.filter((group) => group.isPresent && !group.isInstalling).map(groupState),
+      clockBound: parts.log?.clockBound ?? 0,
+    }),
+    onFlushed: () => void parts.logRelease?.run().catch(onFatal),
+    giveSpaceBack: () => {
+      shrinkLog(parts, onFatal);
+      return parts.log?.giveSpaceBack() ?? Promise.resolve(false);
+    },
+    onError: onFatal,
+    log: options.logger,
+  });
+}
+
+function shrinkLog({ logRelease }: Parts, onFatal: (error: Error) => void): void {
+  logRelease?.shrink().catch(onFatal);
+}
+
+/** Reads the log into `replay`. `isRepairable`: other nodes may have what is damaged here. */
+function openLog(
+  options: LocalNodeOptions,
+  parts: Parts,
+  engine: Engine,
+  replay: GroupRecovery,
+  isRepairable: boolean,
+): Log {
+  const { clock, identity, logger, memtableSizeBytes, logSegmentSizeBytes, onFatal, onLogWrite } = options;
+  const startedMs = clock.monotonicMs();
+  const log = Log.open(
+    {
+      directory: `${options.dataDir}/${LOG_DIRECTORY}`,
+      disk: options.disk,
+      clock,
+      random: options.random,
+      ...(options.keys && { keys: options.keys }),
+      writer: options.logWriter,
+      expectedLogId: identity.logId === '' ? null : Buffer.from(identity.logId, 'hex'),
+      maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
+      segmentBytes: logSegmentSizeBytes,
+      // The log keeps as many spares as one flush may release. The next memtable will need them.
+      maxSpareCount: 1 + Math.round(memtableSizeBytes / logSegmentSizeBytes),
+      isRepairable,
+      ...options.tuning,
+      onDurable: (sequence) => parts.host?.durable(sequence),
+      isSpaceNeeded: () => engine.needsSpace,
+      onAdmission: () => parts.host?.admissionChanged(),
+      onNoSpace: () => shrinkLog(parts, onFatal),
+      onGivenBack: (ranges) => parts.host?.logReleased(ranges),
+      onFatal,
+      // Small records fill whole blocks of 512 bytes, so segments may be full long before the
+      // memtable. A flush releases them.
+      sizeBoundBytes: LOG_TO_MEMTABLE * memtableSizeBytes + 2 * logSegmentSizeBytes,
+      onWarning: (message) => {
+        logger.info({}, `flushing: ${message}`);
+        clock.defer(() => void engine.flush());
+      },
+      ...(onLogWrite === undefined ? {} : { onWrite: onLogWrite }),
+    },
+    replay,
+  );
+  const { entryCount, tornBytes } = log.recovered;
+  if (entryCount > 0 || tornBytes > 0) {
+    const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
+    logger.info({ entries: entryCount, replayed: replay.appliedCount, tornBytes, elapsedMs }, 'log recovered');
+  }
+  return log;
+}
+
+function openRepairs({ dataDir, disk, logger }: LocalNodeOptions, recovered: readonly RecoveredGroup[]): Repairs {
+  const repairs = Repairs.open(
+    disk,
+    dataDir,
+    recovered.map(({ raft }) => raft),
+  );
+  if (repairs.count > 0) {
+    const text = 'the log is damaged: these groups need entries from other nodes';
+    logger.error({ groups: repairs.count }, text);
+  }
+  return repairs;
+}
+
+/** The clock begins above all timestamps that an earlier process of this node may have given. */
+function openClock(
+  { clock }: LocalNodeOptions,
+  parts: Parts,
+  engine: Engine,
+  log: Log,
+  recovered: readonly RecoveredGroup[],
+): RevisionClock {
+  const flushedBound = log.recovered.endedCleanly ? 0 : engine.recovered.clockBound;
+  const bound = Math.max(flushedBound, log.clockBound, lastRevisionOf(recovered));
+  // Before the groups are open, nothing is known of other clocks.
+  const revisionClock = new RevisionClock(clock, bound, (ms) => parts.host?.clusterClocks.capAt(ms) ?? -Infinity);
+  parts.revisionClock = revisionClock;
+  return revisionClock;
+}
+
+function lastRevisionOf(recovered: readonly RecoveredGroup[]): Revision {
+  return Math.max(...recovered.map(({ raft, revision }) => raft.log.entries.at(-1)?.revision ?? revision));
+}
+
+interface OpenParts {
+  readonly engine: Engine;
+  readonly log: Log;
+  readonly logWatch: LogMonitor;
+  readonly recovered: readonly RecoveredGroup[];
+  readonly repairs: Repairs;
+  readonly revisionClock: RevisionClock;
+}
+
+function openGroups(options: LocalNodeOptions, parts: Parts, open: OpenParts): GroupHost {
+  const { clock, random, tuning } = options;
+  const { engine, log, recovered, repairs, revisionClock } = open;
+  const pacing = new Pacing();
+  const openCore = coreFactory(options, parts, revisionClock, pacing, recovered.length);
+  const groups = recovered.map((start) => {
+    const raft = openCore({ ...start.raft, ...repairs.boundOf(start.raft.group) });
+    return new Group(start.raft.group, { ...start, raft });
+  });
+  parts.groups = groups;
+  parts.logRelease = new LogRelease(engine, log, clock, groups, async (group) => parts.host?.changes.forget(group));
+  const [meta, ...partitions] = groups;
+  const host = new GroupHost({
+    ...options,
+    engine,
+    log,
+    logWatch: open.logWatch,
+    revisionClock,
+    pacing,
+    readersStayMs: tuning?.readersStayMs,
+    nodeId: options.identity.nodeId,
+    meta: meta!,
+    groups: partitions,
+    newCore: (group, id) => openCore(emptyStart(group, id)),
+    tickMs: tuning?.tickMs ?? TICK_MS,
+    firstReadToken: randomToken(random),
+  });
+  parts.host = host;
+  return host;
+}
+
+/**
+ * Makes the Raft cores of this node. They share the limits of what they keep and have uncommitted.
+ */
+function coreFactory(
+  { random, roundTrips, tuning, memoryShare = 1 }: LocalNodeOptions,
+  parts: Parts,
+  revisionClock: RevisionClock,
+  pacing: Pacing,
+  groupCount: number,
+): (start: RaftStart) => Raft {
+  const maxUncommittedBytes = tuning?.maxUncommittedBytes ?? MAX_UNCOMMITTED_BYTES;
+  const uncommitted = new UncommittedBytes(
+    bugPlanted('cluster-uncommitted-unbounded') ? Infinity : maxUncommittedBytes,
+  );
+  const maxBytesInMemory = (memoryShare * KEPT_ENTRIES_BYTES) / groupCount;
+  const options = { ...DEFAULT_RAFT_OPTIONS, maxBytesInMemory, ...tuning?.raft };
+  return (start) => {
+    const partition = partitionOfGroup(start.group);
+    const environment: RaftEnvironment = {
+      random: (bound) => random.uint32() % bound,
+      clock: () => revisionClock.now(),
+      promisedClock: () => revisionClock.promised,
+      wallClock: () => revisionClock.wall,
+      durableClock: () => revisionClock.durableBound,
+      raiseClock: (instant) => {
+        if (!bugPlanted('cluster-clock-not-raised')) revisionClock.raise(instant);
+      },
+      nextRevision: (above) => parts.host!.nextRevisionAbove(partition, above),
+      readToken: () => parts.host!.readToken,
+      hasSlowLinks: () => roundTrips.longestMs > 0,
+      uncommitted,
+      // Every node acts on what the meta group commits.
+      pacing: partition < 0 ? undefined : pacing,
+    };
+    return new Raft(start, environment, options);
+  };
+}
+
+/** The state of each group in the manifest. In a new directory this makes the groups. */
+async function groupStates(engine: Engine, identity: NodeIdentity): Promise<GroupState[]> {
+  const ids = groupIds(identity.partitions);
+  const known = engine.recovered.groups;
+  const isNew = identity.logId === '';
+  const replicaIds = isNew ? await engine.createReplicas(ids) : [];
+  return ids.map((groupId, i) => {
+    const state = isNew ? emptyGroupState(groupId, replicaIds[i]!) : known.get(groupId);
+    if (state === undefined) {
+      throw new CorruptionError('manifest', `the replicas of ${ids.length} groups`, `none of group ${groupId}`);
+    }
+    return state;
+  });
+}
+
+/** Whether other nodes may have the group too, and can repair what is lost here. */
+function isShared(configuration: Uint8Array, bornOn: readonly string[]): boolean {
+  return (configuration.length === 0 ? bornOn : decodeConfiguration(configuration).members).length !== 1;
+}
+
+/**
+ * The start of an empty replica. The group's term and vote stay (rule new-directory-new-member).
+ */
+function emptyStart(group: Group, id: MemberId): RaftStart {
+  const { term, vote } = group.raft.hardState;
+  return {
+    group: group.groupId,
+    id,
+    hardState: { term, vote, commit: 0 },
+    log: { baseIndex: 0, baseTerm: 0, runs: [], revision: 0, entries: [] },
+    appliedIndex: 0,
+    configuration: NOTHING_RECORDED,
+    ...NOTHING_LOST,
+  };
+}
+
+/**
+ * The first token of this process. It is random, as a number on disk would have to be written again
+ * at each start.
+ */
+function randomToken(random: Random): number {
+  return 1 + (random.uint32() % 2 ** 20) * 2 ** 32 + random.uint32();
+}
+
+/** The applied state of the group, for the manifest. */
+function groupState(group: Group): GroupState {
+  const { raft } = group;
+  const { term, vote } = raft.hardState;
+  const { index, configuration } = raft.configurationAt(group.appliedIndex) ?? NOTHING_RECORDED;
+  return {
+    groupId: group.groupId,
+    replicaId: group.replicaId,
+    appliedIndex: group.appliedIndex,
+    appliedTerm: group.appliedTerm,
+    revision: group.appliedRevision,
+    term,
+    vote,
+    memberId: raft.id,
+    hasLeft: false,
+    configIndex: index,
+    configuration: encodeConfiguration(configuration),
+    hasOpenTransactions: group.hasOpenTransactions,
+  };
+}

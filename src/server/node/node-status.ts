@@ -1,0 +1,92 @@
+import { reportsEncryption, WITHOUT_KEYS } from '../api/management/encryption-progress.js';
+import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
+import type { LeaderCache, HeardReport } from '../../replication/cluster/members/leader-cache.js';
+import type { PeerTransport } from '../../replication/peers/transport.js';
+import type { LocalNode } from './local-node.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { NodeStatus } from '../../database/service/service.js';
+
+export interface NodeStatusOptions {
+  readonly node: LocalNode;
+  readonly dataDir: string;
+  readonly advertiseHost?: string;
+  readonly version: string;
+  readonly startedAtMs: number;
+  readonly httpLibrary: string;
+  readonly clusterVersion?: Pick<ClusterVersion, 'current' | 'highest'>;
+  readonly peers?: NodeStatus['peers'];
+  /** Knows the partitions that other nodes hold. */
+  readonly directory?: Pick<LeaderCache, 'report'>;
+}
+
+/** What `GET /api/v1/cluster` shows: this node, and the cluster as it knows it. */
+export function nodeStatus(options: NodeStatusOptions): NodeStatus {
+  const { encryption, engine, host, identity, log, revisionClock } = options.node;
+  const { clusterVersion } = options;
+  const stats = engine.stats();
+  return {
+    nodeId: identity.nodeId,
+    version: options.version,
+    startedAtMs: options.startedAtMs,
+    httpLibrary: options.httpLibrary,
+    dataDir: options.dataDir,
+    ...(options.advertiseHost === undefined ? {} : { advertiseHost: options.advertiseHost }),
+    clusterId: identity.clusterId,
+    ...(clusterVersion && { clusterVersion: clusterVersion.current, highestVersion: clusterVersion.highest }),
+    revision: revisionClock.now(),
+    partitions: host.groups.map((group) => ({
+      partition: group.partition,
+      leader: host.leaderOf(group) ?? '',
+      ...placeOf(group, options.directory?.report(group.partition) ?? null),
+      role: group.role,
+      commitIndex: group.raft.commitIndex,
+      appliedIndex: group.appliedIndex,
+      electionsStood: group.raft.electionsStood,
+      electionsWon: group.raft.electionsWon,
+      followers: group.raft.progress.map(({ nodeId, state, match }) => ({
+        nodeId,
+        state,
+        lagEntries: group.raft.lastIndex - match,
+      })),
+    })),
+    peers: options.peers ?? [],
+    storage: {
+      memtableBytes: stats.memtableBytes,
+      frozenMemtables: stats.frozenMemtables,
+      levels: stats.levels,
+      logBytes: log.sizeBytes,
+      blockCacheBytes: stats.blockCacheBytes,
+    },
+    encryption: encryption.status(),
+  };
+}
+
+export function peerStatus(peers: PeerTransport, nodeId: string): NodeStatus['peers'][number] {
+  const highestVersion = peers.highestVersionOf(nodeId);
+  return {
+    nodeId,
+    isUp: peers.isUp(nodeId),
+    roundTripMs: peers.roundTripMs(nodeId),
+    ...(highestVersion !== null && { highestVersion }),
+    ...(reportsEncryption(highestVersion) && !peers.hasKeys(nodeId) && { encryption: WITHOUT_KEYS }),
+  };
+}
+
+/** For a group without a replica here, this is what its leader reported last. */
+function placeOf(
+  { isPresent, raft }: Group,
+  report: HeardReport | null,
+): { replicas: readonly string[]; voters: readonly string[]; term: number } {
+  const { members, joint } = raft.configuration;
+  if (isPresent) {
+    const voters = members.filter(({ incoming }) => incoming === 'voter' && !joint);
+    return { replicas: members.map(nodeOf), voters: voters.map(nodeOf), term: raft.term };
+  }
+  if (report === null) return { replicas: [], voters: [], term: 0 };
+  const voters = report.members.filter(({ role }) => role === 'voter' && !report.isChanging);
+  return { replicas: report.members.map(nodeOf), voters: voters.map(nodeOf), term: report.term };
+}
+
+function nodeOf({ nodeId }: { readonly nodeId: string }): string {
+  return nodeId;
+}

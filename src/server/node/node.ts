@@ -1,0 +1,353 @@
+// A node is put together here and nowhere else, from ports that are real (main.ts) or simulated.
+// This file only wires: it opens the data, builds one context, and lets each feature open itself
+// from it, lowest layer first. A feature opens its own settings and serves its own RPCs. The peer
+// port opens last, so no request meets a node that is half built.
+import { Access, type AccessConfig } from '../../database/access/access.js';
+import { OpenStreams } from '../../database/access/open-streams.js';
+import { withBackupKey } from '../../streams/backup/backup-keys.js';
+import { Backups, type BackupsOptions } from '../../streams/backup/backups.js';
+import type { BackupTuning } from '../../streams/backup/write/tuning.js';
+import { CairnError } from '../../base/errors.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
+import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
+import type { Membership } from '../../replication/cluster/members/membership.js';
+import { openMembers } from '../../replication/cluster/members/open-members.js';
+import type { Upgrade } from '../../replication/cluster/members/upgrade.js';
+import { partitionMap, type PartitionMap } from '../../replication/cluster/partition-map.js';
+import { Settings } from '../../replication/cluster/settings.js';
+import { Timelines } from '../../replication/cluster/timelines.js';
+import type { IndexSet } from '../../database/commands/index-set.js';
+import { Feeds, type FeedsOptions } from '../../streams/feeds/feeds.js';
+import type { FeedTuning } from '../../streams/feeds/tuning.js';
+import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
+import { Indexes, type IndexTuning } from '../../database/indexes/indexes.js';
+import type { MirrorFrom } from '../../streams/mirror/link.js';
+import type { MirrorService } from '../../streams/mirror/mirror-service.js';
+import { Mirror } from '../../streams/mirror/mirror.js';
+import { Role } from '../../streams/mirror/role.js';
+import { shownRole } from '../../streams/mirror/shown-role.js';
+import { StandbyList } from '../../streams/mirror/standby/standby-list.js';
+import type { PeerLimits } from '../../replication/peers/limits.js';
+import type { PeerTransport } from '../../replication/peers/transport.js';
+import type { Network } from '../../ports/network.js';
+import { IndexPlanner } from '../../database/queries/planner/index-planner.js';
+import { Queries } from '../../database/queries/queries.js';
+import type { StepLimits } from '../../database/queries/step-server.js';
+import { NO_MEMBER } from '../../replication/raft/entry.js';
+import { HistoryBegin } from '../../database/reads/history-begin.js';
+import { MirrorView } from '../../database/reads/mirror-view.js';
+import { openReads, type Reads } from '../../database/reads/open-reads.js';
+import type { PartReadsOptions } from '../../database/reads/parts/part-reads.js';
+import type { ScanPoolLimits } from '../../database/reads/pool/scan-pool.js';
+import { openSchemaCache, Schemas } from '../../database/schemas/schemas.js';
+import { NodeService } from '../../database/service/node-service.js';
+import { RoutedService, type RoutedServiceOptions } from '../../database/service/routing/routed-service.js';
+import type { EncryptionStatus } from '../../base/encryption-status.js';
+import type { NodeStatus } from '../../database/service/service.js';
+import { ValueChecker } from '../../database/schemas/value-checker.js';
+import { LeaderLocks } from '../../database/transactions/leader-locks.js';
+import { OpenRecords } from '../../database/transactions/open-records.js';
+import { Transactions } from '../../database/transactions/transactions.js';
+import { Writer } from '../../database/writes/writer.js';
+import { Consumers } from '../../database/watch/consumer.js';
+import { ResumedWatches } from '../../database/watch/resumed-watches.js';
+import { Watches, type WatchesOptions } from '../../database/watch/watches.js';
+import { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
+import { claimIdentity, type BootstrapOptions } from './claim-identity.js';
+import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
+import { enterFirstKey } from './keys-in-use.js';
+import { openLocalNode, type LocalNode, type LocalNodeOptions } from './local-node.js';
+import { nodeStatus, peerStatus } from './node-status.js';
+import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
+import { registerRpcs } from './register-rpcs.js';
+
+export interface NodeOptions
+  extends
+    BootstrapOptions,
+    Omit<LocalNodeOptions, 'identity' | 'keys' | 'transport' | 'roundTrips' | 'directory' | 'missingMembers'> {
+  readonly network: Network;
+  /** Where this node listens for the others; port 0: any free one. */
+  readonly host: string;
+  readonly peerPort: number;
+  /** Where others reach it; '': at `host`. */
+  readonly advertiseHost: string;
+  /** Where clients of the binary protocol reach it; 0 until that is open. */
+  readonly clientPort: () => number;
+  readonly maxValueBytes: number;
+  readonly deadAfterMs?: number;
+  /** The executor's threads for scans. Default: 1. */
+  readonly workers?: number;
+  readonly access?: AccessConfig;
+  /** For `NodeStatus`. */
+  readonly about: Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
+  /** Called when the groups are open, before the node connects to others. */
+  readonly onOpened?: (node: LocalNode) => Promise<void> | void;
+  /** Where backups can be kept. Without it this node keeps none. */
+  readonly backups?: Pick<BackupsOptions, 'openTarget' | 'compressor'>;
+  /** What feeds deliver to. Without it this node has none. */
+  readonly feeds?: Pick<FeedsOptions, 'sinks'>;
+  /** Where the cluster finds its source while it is a mirror. */
+  readonly mirrorFrom?: MirrorFrom | undefined;
+  /** The node was removed from its cluster and must be stopped. */
+  readonly onRemoved: () => void;
+  /** Sizes that users have no option for; the simulator makes them tiny. */
+  readonly tuning?: LocalNodeOptions['tuning'] & {
+    readonly peers?: Partial<PeerLimits>;
+    readonly routed?: Pick<RoutedServiceOptions, 'maxCalls' | 'maxBytes'>;
+    readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
+    readonly pool?: Partial<ScanPoolLimits>;
+    readonly queries?: Partial<StepLimits>;
+    readonly watches?: Pick<WatchesOptions, 'indexBytes'>;
+    readonly indexes?: IndexTuning;
+    readonly backups?: Partial<BackupTuning>;
+    readonly feeds?: Partial<FeedTuning>;
+    readonly mirror?: { readonly pageBytes: number };
+    /** Wraps the transport of the groups. The simulator loses single messages there. */
+    readonly carry?: (transport: RaftTransport) => RaftTransport;
+  };
+}
+
+/** A running node. serve-clients.ts opens its ports for clients. */
+export interface Node extends LocalNode, Reads {
+  /** Over this node's own groups. */
+  readonly localService: NodeService;
+  /** Over the whole cluster. */
+  readonly service: MirrorService;
+  readonly mirror: Mirror;
+  readonly peers: PeerTransport;
+  readonly membership: Membership;
+  readonly version: ClusterVersion;
+  readonly upgrade: Upgrade;
+  readonly settings: Settings;
+  readonly writer: Writer;
+  readonly transactions: Transactions;
+  readonly queries: Queries;
+  readonly watches: Watches;
+  readonly consumers: Consumers;
+  readonly historyBegin: HistoryBegin;
+  readonly timelines: Timelines;
+  readonly schemas: Schemas;
+  readonly indexes: Indexes;
+  readonly access: Access;
+  readonly backups: Backups | null;
+  readonly feeds: Feeds | null;
+}
+
+/** All that a feature may take when it opens. Its own options name the members that it needs. */
+interface NodeContext
+  extends
+    ClusterContext,
+    Omit<NodeOptions, 'host' | 'maxEntryBytes'>,
+    Pick<LocalNode, 'identity' | 'maxEntryBytes'>,
+    Pick<PeerLinks, 'directory'> {
+  readonly clusterId: string;
+  readonly settings: Settings;
+  readonly map: PartitionMap;
+  readonly calls: LeaderCalls;
+  readonly mirrorView: MirrorView;
+}
+
+/**
+ * Starts a node: its identity, then its data and groups, then its services and its connections to
+ * the other nodes. No other process may use the data directory. Rejects with `configuration` if the
+ * directory does not fit the options.
+ */
+export async function openNode(options: NodeOptions): Promise<Node> {
+  const { host, advertiseHost, peerPort, dataDir, encryptionKeys, tuning } = options;
+  const disk = options.disk.blocking;
+  const claimed = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });
+  const upgraded = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
+  const identity = enterFirstKey(disk, dataDir, upgraded, encryptionKeys);
+  const links = openPeerLinks(options, identity);
+  const { peers, known, directory } = links;
+  const local = await openLocalNode({
+    ...options,
+    identity,
+    ...(encryptionKeys && { keys: { ...encryptionKeys, incarnation: identity.incarnation } }),
+    transport: tuning?.carry?.(peers) ?? peers,
+    roundTrips: peers.roundTrips,
+    directory,
+    missingMembers: () => known.missingMembers,
+    // Compactions drop no history before the consumers have their holds.
+    keepFrom: 0,
+  });
+  try {
+    await options.onOpened?.(local);
+    return await startServices(options, local, links);
+  } catch (error) {
+    directory.close();
+    await peers.close();
+    await local.close();
+    throw error;
+  }
+}
+
+function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): NodeContext {
+  const { host, engine, identity, maxEntryBytes } = local;
+  const { peers, version, known, directory } = links;
+  const cluster = {
+    ...options,
+    host,
+    engine,
+    features: version,
+    others: () => known.others,
+    ask: peers.call.bind(peers),
+    roundTrips: peers.roundTrips,
+    serve: peers.serve.bind(peers),
+  };
+  const map = partitionMap(options.nodeId, host, directory);
+  return {
+    ...cluster,
+    identity,
+    clusterId: identity.clusterId,
+    maxEntryBytes,
+    directory,
+    settings: new Settings(cluster),
+    map,
+    calls: new LeaderCalls({ ...cluster, map }),
+    mirrorView: new MirrorView(options),
+  };
+}
+
+/** Opens the features, listens, and connects to the other nodes. */
+async function startServices(options: NodeOptions, local: LocalNode, links: PeerLinks): Promise<Node> {
+  const { nodeId, dataDir } = options;
+  const { version, known, peers, directory } = links;
+  const { host } = local;
+  if (!host.meta.isPresent && host.meta.lastMemberId !== NO_MEMBER) {
+    const problem = `${dataDir}: node "${nodeId}" was removed from its cluster; with an empty --data-dir it can join again`;
+    throw new CairnError('configuration', problem);
+  }
+  const context = contextOf(options, local, links);
+  const schemaCache = await openSchemaCache(context);
+  const records = await OpenRecords.open({ ...context, groups: host.groups });
+  const locks = new LeaderLocks({ ...context, records });
+  const writer = new Writer({ ...context, locks, validator: new ValueChecker(schemaCache.known) });
+  const transactions = new Transactions({ ...context, records, locks, writer });
+  const claims = new IdempotencyReservations({ ...context, partitionCount: host.groups.length, writer });
+  const schemas = new Schemas({ ...context, ...schemaCache, writer });
+  const indexes = new Indexes({ ...context, ...schemaCache, ...options.tuning?.indexes, writer, records, locks });
+  const { membership, upgrade } = await openMembers({ ...context, ...links });
+  const { isJoining } = known;
+  const access = await Access.open({ ...context, isJoining });
+  const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
+  context.settings.role = shownRole(role, context.engine);
+  const reads = openReads(context, transactions);
+  const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
+  const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };
+  const localService = new NodeService({
+    ...options,
+    ...local,
+    ...reads,
+    roundTrips: peers.roundTrips,
+    historyBegin,
+    mirrorView: context.mirrorView,
+    writer,
+    transactions,
+    accessProblem: () => access.known.problem,
+    status: () =>
+      nodeStatus({
+        ...options.about,
+        node: { ...local, encryption },
+        dataDir,
+        advertiseHost: links.address().host,
+        clusterVersion: version,
+        peers: known.others.map((other) => peerStatus(peers, other)),
+        directory,
+      }),
+  });
+  const watches = new Watches({
+    ...options.tuning?.watches,
+    ...context,
+    ...reads,
+    records,
+    openScan: (scan) => localService.openScan(scan),
+  });
+  const deliveredChanges = (): number => watches.deliveredChanges;
+  const timelines = await Timelines.open({ ...context, recovered: local.recovered, deliveredChanges });
+  const planner = new IndexPlanner({ engine: context.engine, indexes, groups: context.host.groups });
+  const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner });
+  const routed = new RoutedService({
+    ...context,
+    local: localService,
+    queries,
+    watches: new ResumedWatches({ ...context, watches, timelines, historyBegin }),
+    claims,
+    openStreams: new OpenStreams(access.known),
+    onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
+    ...options.tuning?.routed,
+  });
+  const consumers = new Consumers({ ...context, watches });
+  const standbys = await StandbyList.open({ ...context, consumers, historyId: () => role.state.history?.id ?? null });
+  const indexSet = (): IndexSet => schemaCache.known.indexes;
+  const mirror = new Mirror({
+    ...context,
+    ...reads,
+    role,
+    schemas,
+    standbys,
+    writer,
+    records,
+    indexSet,
+    access,
+    routed,
+    historyBegin,
+    timelines,
+    watches,
+  });
+  const { service } = mirror;
+  // Not over `service`: that ends what has no user when authentication is turned on.
+  const backups =
+    options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));
+  const features = { localService, membership, writer, transactions, queries, watches, access, ...reads };
+  const feeds =
+    options.feeds &&
+    (await Feeds.open({ ...context, ...features, sinks: options.feeds.sinks, historyBegin, service, consumers }));
+  registerRpcs({ ...context, ...features, claims });
+  await timelines.start();
+  access.start();
+  backups?.start();
+  feeds?.start();
+  consumers.start(() => role.heldFrom);
+  mirror.start();
+  indexes.start();
+  await listen(options, links, host, membership);
+  return {
+    ...local,
+    get isDiskHanging() {
+      return local.isDiskHanging;
+    },
+    ...features,
+    encryption,
+    service,
+    mirror,
+    peers,
+    version,
+    upgrade,
+    settings: context.settings,
+    consumers,
+    historyBegin,
+    timelines,
+    schemas,
+    indexes,
+    backups: backups ?? null,
+    feeds: feeds ?? null,
+    async close() {
+      timelines.close();
+      mirror.close();
+      feeds?.close();
+      backups?.close();
+      access.close();
+      consumers.close();
+      queries.close();
+      watches.close();
+      indexes.close();
+      await local.close();
+      transactions.close();
+      membership.close();
+      directory.close();
+      await peers.close();
+    },
+  };
+}

@@ -1,0 +1,122 @@
+import { HIGHEST_VERSION } from '../../base/versions.js';
+import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
+import { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
+import { KnownNodes } from '../../replication/cluster/members/known-nodes.js';
+import { LeaderCache } from '../../replication/cluster/members/leader-cache.js';
+import type { Membership } from '../../replication/cluster/members/membership.js';
+import type { Contact, NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { REPORT } from '../../replication/cluster/members/node-report.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { PeerAddress } from '../../replication/peers/host.js';
+import { PeerTransport } from '../../replication/peers/transport.js';
+import { NO_MEMBER } from '../../replication/raft/entry.js';
+import { contactsOf } from './claim-identity.js';
+import type { NodeOptions } from './node.js';
+
+/**
+ * The connections to the other nodes, and what this node knows of them before its data are open.
+ */
+export interface PeerLinks {
+  readonly peers: PeerTransport;
+  readonly version: ClusterVersion;
+  readonly known: KnownNodes;
+  readonly directory: LeaderCache;
+  /** Where the other nodes reach this one. */
+  readonly address: () => PeerAddress;
+}
+
+/** Nothing connects before `listen`. */
+export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): PeerLinks {
+  const { dataDir, host, peerPort, clock, random, logger, network, tuning } = options;
+  const disk = options.disk.blocking;
+  const contacts = contactsOf(options, identity);
+  const highest = options.highestVersion ?? HIGHEST_VERSION;
+  const version = new ClusterVersion({ identity, highest, dataDir, disk, logger });
+  const known = new KnownNodes({ identity, contacts, version, dataDir, disk, logger });
+  const isAlone = (): boolean => !known.others.some((other) => peers.isUp(other));
+  const address = (): PeerAddress => ownAddress(options, contacts, peers.port);
+  const peers: PeerTransport = new PeerTransport({
+    ...identity,
+    network,
+    clock,
+    random,
+    host,
+    port: peerPort,
+    version,
+    mapEpoch: () => known.mapEpoch,
+    advertised: address,
+    zone: options.zone ?? '',
+    hasKeys: (options.encryptionKeys?.keys.length ?? 0) > 0,
+    addresses: () => known.addresses,
+    otherAddresses: (other) => configuredAddresses(options, other, isAlone()),
+    admit: (peer) => known.admit(peer),
+    logger,
+    ...(tuning?.peers === undefined ? {} : { limits: tuning.peers }),
+  });
+  const directory = new LeaderCache({
+    clock,
+    others: () => known.others,
+    ask: (nodeId, timeoutMs) => peers.call(REPORT, nodeId, null, timeoutMs),
+  });
+  return { peers, version, known, directory, address };
+}
+
+/** Opens the peer port and connects to the other nodes. All RPCs must have their handlers. */
+export async function listen(
+  { logger, onFatal }: NodeOptions,
+  { known, peers, directory }: PeerLinks,
+  host: GroupHost,
+  membership: Membership,
+): Promise<void> {
+  await peers.listen({
+    onMessages: (from, messages) => host.receive(from, messages),
+    beforeSending: () => host.beforeSending(),
+    onBulk: (_from, header, stream) => host.receiveBulk(header, stream),
+    onPeerUp: (peer) => {
+      logger.info({ peer }, 'peer connected');
+      directory.connected(peer);
+      known.welcomedBy(peer);
+    },
+    onPeerDown: (peer) => {
+      logger.warn({ peer }, 'peer lost');
+      host.peerDown(peer);
+    },
+    wallClock: () => host.wallClock,
+    onClock: (peer, wallClock) => host.clusterClocks.heard(peer, wallClock),
+    onRemoved: () => membership.leaveCluster(),
+    onFatal,
+  });
+  directory.start(() => host.groups.some(({ isCurrent, raft }) => !isCurrent || raft.leader === NO_MEMBER));
+  const members = known.missingMembers;
+  if (members.length > 0)
+    logger.info(
+      { members },
+      `waiting for the initial members ${members.join(', ')}: a new node starts only after it has connected to each of them`,
+    );
+}
+
+/**
+ * Where others reach this node: the address in --cluster, otherwise --advertise-host or --host. If
+ * --host names no address for others, such as 0.0.0.0, the host that the node joined with counts.
+ * The port is that in --cluster, or else the one that it listens on.
+ */
+export function ownAddress(
+  { cluster, nodeId, advertiseHost, host }: Pick<NodeOptions, 'cluster' | 'nodeId' | 'advertiseHost' | 'host'>,
+  contacts: readonly Contact[],
+  listeningPort: number,
+): PeerAddress {
+  const initial = cluster.find((member) => member.nodeId === nodeId);
+  if (initial !== undefined) return { host: initial.host, port: initial.port || listeningPort };
+  const before = contacts.find((contact) => contact.nodeId === nodeId);
+  const known = isOfThisMachine(host) ? before?.host : host;
+  return { host: advertiseHost || known || host, port: listeningPort };
+}
+
+/**
+ * Where another node may be if it is not where the cluster map says. If all nodes have moved, only
+ * the options have their new addresses. `--join` does not say whose address it is, so it counts
+ * only while this node is connected to no other one.
+ */
+function configuredAddresses({ cluster, join }: NodeOptions, nodeId: string, isAlone: boolean): readonly PeerAddress[] {
+  return isAlone && join.length > 0 ? join : cluster.filter((member) => member.nodeId === nodeId);
+}

@@ -1,0 +1,74 @@
+import type { Access } from '../../database/access/access.js';
+import { partRefusal, stepRefusal } from '../../database/access/part-refusal.js';
+import { clusterStatus, STATUS } from '../api/management/cluster-status.js';
+import { membersStatus } from '../api/management/members.js';
+import { ForwardedCalls } from '../api/forwarded/forwarded-calls.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { Membership } from '../../replication/cluster/members/membership.js';
+import type { NodeService } from '../../database/service/node-service.js';
+import type { Queries } from '../../database/queries/queries.js';
+import { QUERY_STEP } from '../../database/queries/step-rpc.js';
+import { PART } from '../../database/reads/parts/part-reads.js';
+import type { PartServer } from '../../database/reads/parts/part-server.js';
+import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../../database/writes/idempotency/reservation-rpcs.js';
+import type { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
+import type { PartitionMap } from '../../replication/cluster/partition-map.js';
+import { CALL } from '../../database/service/routing/routed-call.js';
+import { COORDINATE, END_LOCK, LOCK, OUTCOMES } from '../../database/transactions/rpcs.js';
+import type { Transactions } from '../../database/transactions/transactions.js';
+import { CHANGES } from '../../database/watch/changes-rpc.js';
+import type { Watches } from '../../database/watch/watches.js';
+
+export interface RpcHandlers extends ClusterContext {
+  readonly localService: NodeService;
+  readonly map: PartitionMap;
+  readonly membership: Membership;
+  readonly partServer: PartServer;
+  readonly queries: Queries;
+  readonly transactions: Transactions;
+  readonly claims: IdempotencyReservations;
+  readonly watches: Watches;
+  readonly access: Access;
+  readonly maxValueBytes: number;
+}
+
+/** Serves the RPCs of the data path. Settings, members and reads serve their own when they open. */
+export function registerRpcs(handlers: RpcHandlers): void {
+  const { host, clock, logger, serve, map, maxValueBytes } = handlers;
+  const { localService, membership, partServer, queries, transactions, claims, watches, access } = handlers;
+  const calls = new ForwardedCalls({
+    local: localService,
+    map,
+    access: access.known,
+    clock,
+    logger,
+    requestTimeoutMs: handlers.requestTimeoutMs,
+    onWrite: (partition, through) => host.writeOrigins.cameThrough(partition, through),
+    limits: { maxValueBytes },
+  });
+  serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
+  serve(CLAIM, claims.answer);
+  serve(WRITE_CLAIM, claims.answer);
+  serve(FIND_RECORD, claims.findRecord);
+  serve(PART, async (part) => {
+    const refusal = partRefusal(access.known, part);
+    if (refusal !== null) throw refusal;
+    return partServer.handle(part);
+  });
+  serve(QUERY_STEP, async (step) => {
+    const refusal = stepRefusal(access.known, step);
+    if (refusal !== null) throw refusal;
+    return queries.steps.handle(step);
+  });
+  serve(CHANGES, (request) => watches.elsewhere.handle(request));
+  const { participants, coordinator } = transactions;
+  serve(COORDINATE, (request, _from, timeoutMs) => coordinator.takeOver(request, timeoutMs));
+  serve(LOCK, (request, _from, timeoutMs) => participants.answerLock(request, timeoutMs));
+  serve(END_LOCK, (request) => participants.answerEnd(request));
+  serve(OUTCOMES, ({ attempts, readTimestamp }) =>
+    Promise.all(attempts.map((attempt) => coordinator.outcomeOf(attempt, readTimestamp))),
+  );
+  serve(STATUS, async () =>
+    clusterStatus(localService.status(), localService.readiness().ready, membersStatus(membership), membership.zones),
+  );
+}

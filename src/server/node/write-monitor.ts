@@ -1,0 +1,63 @@
+import type { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+
+const POLL_INTERVAL_MS = 500;
+/** A short wait for the disk is not worth a line. */
+const TIMEOUT_MS = 2000;
+/**
+ * The shortage is over when no write was refused for this long. On a nearly full disk, single
+ * writes get through.
+ */
+const CALM_MS = 10_000;
+
+export interface WriteMonitorOptions {
+  /** Why no write is taken now, or null. */
+  readonly refusal: () => CairnError | null;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Logs when this node refuses writes for longer than a moment, and when it has accepted them again
+ * for a while.
+ */
+export class WriteMonitor {
+  readonly #options: WriteMonitorOptions;
+  /** When writes were first and last seen refused; null: they are taken. */
+  #refused: { readonly sinceMs: number; lastMs: number } | null = null;
+  #isTold = false;
+  #timer: Timer;
+
+  constructor(options: WriteMonitorOptions) {
+    this.#options = options;
+    this.#timer = this.#look();
+  }
+
+  close(): void {
+    this.#timer.cancel();
+  }
+
+  #look(): Timer {
+    const { clock, refusal } = this.#options;
+    this.#take(refusal(), clock.monotonicMs());
+    return clock.setTimer(POLL_INTERVAL_MS, () => (this.#timer = this.#look()));
+  }
+
+  #take(refusal: CairnError | null, nowMs: number): void {
+    const { logger } = this.#options;
+    if (refusal !== null) {
+      this.#refused ??= { sinceMs: nowMs, lastMs: nowMs };
+      this.#refused.lastMs = nowMs;
+      if (this.#isTold || nowMs - this.#refused.sinceMs < TIMEOUT_MS) return;
+      this.#isTold = true;
+      logger.warn({ code: refusal.code, reason: refusal.message }, 'writes are refused');
+      return;
+    }
+    if (this.#refused === null || nowMs - this.#refused.lastMs < CALM_MS) return;
+    const elapsedMs = Math.round(this.#refused.lastMs - this.#refused.sinceMs);
+    if (this.#isTold) logger.info({ elapsedMs }, 'writes are accepted again');
+    this.#refused = null;
+    this.#isTold = false;
+  }
+}

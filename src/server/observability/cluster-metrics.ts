@@ -1,0 +1,261 @@
+import type { Backups } from '../../streams/backup/backups.js';
+import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
+import type { Membership } from '../../replication/cluster/members/membership.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { PeerCounters, PeerState, PeerStats } from '../../replication/peers/stats.js';
+import type { PartReads } from '../../database/reads/parts/part-reads.js';
+import type { ScanPool } from '../../database/reads/pool/scan-pool.js';
+import type { CommitFences } from '../../database/reads/timestamps/commit-fences.js';
+import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
+import type { SchemaCache } from '../../database/schemas/schema-cache.js';
+import type { Transactions } from '../../database/transactions/transactions.js';
+import type { Watches } from '../../database/watch/watches.js';
+import { Durations, type Sample } from './durations.js';
+import type { Metrics } from './metrics.js';
+
+/** Adds a sample for each Raft group with a replica here: role, term, lag, elections. */
+export function observeGroups(metrics: Metrics, groups: readonly Group[]): void {
+  const present = (): readonly Group[] => groups.filter(({ isPresent }) => isPresent);
+  const each = (value: (raft: Group['raft']) => number): Sample[] =>
+    present().map(({ partition, raft }) => ({ labels: { partition }, value: value(raft) }));
+  metrics.gauge('cairn_group_role', "1 for this replica's role", ['partition', 'role'], () =>
+    present().map(({ partition, role }) => ({ labels: { partition, role }, value: 1 })),
+  );
+  metrics.gauge('cairn_group_term', 'The term of the group', ['partition'], () => each(({ term }) => term));
+  metrics.gauge('cairn_group_lag_entries', 'Committed entries that are not applied here', ['partition'], () =>
+    each(({ commitIndex, appliedIndex }) => commitIndex - appliedIndex),
+  );
+  metrics.gauge(
+    'cairn_group_follower_lag_entries',
+    "On the leader: entries of its log that are not on the other node's disk, as far as it knows",
+    ['partition', 'node'],
+    () =>
+      present().flatMap(({ partition, raft }) =>
+        raft.progress.map(({ nodeId, match }) => ({
+          labels: { partition, node: nodeId },
+          value: raft.lastIndex - match,
+        })),
+      ),
+  );
+  metrics.counter('cairn_group_elections_total', 'Elections in which this replica stood', ['partition'], () =>
+    each(({ electionsStood }) => electionsStood),
+  );
+  metrics.counter('cairn_group_elections_won_total', 'Elections that this replica won', ['partition'], () =>
+    each(({ electionsWon }) => electionsWon),
+  );
+}
+
+/** Adds how many values were stored although they do not fit their schema. */
+export function observeSchemas(metrics: Metrics, known: Pick<SchemaCache, 'warnings'>): void {
+  const help = 'Values that were stored under a schema that only warns, and do not fit it';
+  metrics.counterOf('cairn_schema_warnings_total', help, () => known.warnings);
+}
+
+/** Adds how many partitions still have to move, each on the node that leads it. */
+export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'ledMoves'>): void {
+  metrics.gauge(
+    'cairn_group_moves',
+    'Partitions led here whose replicas belong on other nodes: waiting, or moving now',
+    ['state'],
+    () => {
+      const { waiting, moving } = membership.ledMoves ?? { waiting: 0, moving: 0 };
+      return [
+        { labels: { state: 'waiting' }, value: waiting },
+        { labels: { state: 'moving' }, value: moving },
+      ];
+    },
+  );
+}
+
+/**
+ * Adds the versions. An upgrade is due while the lowest of all nodes' highest versions is above the
+ * cluster's.
+ */
+export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, 'current' | 'highest'>): void {
+  metrics.gaugeOf(
+    'cairn_cluster_version',
+    'The cluster version, which says what nodes may write and send',
+    () => version.current,
+  );
+  metrics.gaugeOf(
+    'cairn_highest_cluster_version',
+    'The highest cluster version that this node can run',
+    () => version.highest,
+  );
+}
+
+/**
+ * Adds the cost of reads over several partitions: the rounds of this node, and the commit fences
+ * that leaders here have kept for all nodes.
+ */
+export function observeInstants(
+  metrics: Metrics,
+  timestamps: Pick<ReadTimestamps, 'rounds' | 'failedRounds' | 'endedFences'>,
+  fences: Pick<CommitFences, 'count' | 'fencedMs'>,
+): void {
+  metrics.counterOf(
+    'cairn_instant_rounds_total',
+    'Rounds in which this node asked the leaders for a read timestamp',
+    () => timestamps.rounds,
+  );
+  metrics.counterOf(
+    'cairn_instant_rounds_failed_total',
+    'Read timestamp rounds that failed and were repeated',
+    () => timestamps.failedRounds,
+  );
+  metrics.counterOf(
+    'cairn_instant_holds_ended_total',
+    'Read timestamp rounds that failed because a commit fence ended too early',
+    () => timestamps.endedFences,
+  );
+  metrics.counterOf(
+    'cairn_instant_held_seconds_total',
+    'Time for which leaders here held commits back for read timestamp rounds',
+    () => fences.fencedMs / 1000,
+  );
+  metrics.gaugeOf('cairn_instant_holds', 'Snapshot reads for which leaders here hold commits back', () => fences.count);
+}
+
+/**
+ * Adds what became of transactions over several partitions that this node led, and the locks here.
+ */
+export function observeTransactions(
+  metrics: Metrics,
+  { coordinator, locks, records, outcomes }: Pick<Transactions, 'coordinator' | 'locks' | 'records' | 'outcomes'>,
+  timestamps: Pick<ReadTimestamps, 'repeatedRounds'>,
+): void {
+  const byLabel = (name: string, counts: Readonly<Record<string, number>>): Sample[] =>
+    Object.entries(counts).map(([label, value]) => ({ labels: { [name]: label }, value }));
+  const durations = new Durations();
+  const waits = new Durations();
+  coordinator.onEnded = (durationMs) => durations.observe(durationMs);
+  locks.onWaited = (durationMs) => waits.observe(durationMs);
+  metrics.counter('cairn_transactions_total', 'Transactions over several partitions', ['result'], () =>
+    byLabel('result', coordinator.results),
+  );
+  metrics.counterOf(
+    'cairn_transaction_attempts_total',
+    'Attempts of transactions over several partitions',
+    () => coordinator.attempts,
+  );
+  metrics.counterOf(
+    'cairn_transaction_handovers_total',
+    'Transactions that were given to the partition of a busy key',
+    () => coordinator.handovers,
+  );
+  metrics.histogram('cairn_transaction_duration_seconds', 'Time of a transaction over several partitions', () => [
+    [{}, durations],
+  ]);
+  metrics.gaugeOf(
+    'cairn_locked_keys',
+    'Keys that transactions have locked in the replicas here',
+    () => records.locked().keys,
+  );
+  metrics.gaugeOf(
+    'cairn_lock_age_seconds_max',
+    'Age of the oldest lock of a transaction on this node',
+    () => records.locked().oldestMs / 1000,
+  );
+  metrics.histogram('cairn_lock_wait_seconds', 'Time that writes have waited for a locked key', () => [[{}, waits]]);
+  metrics.counter(
+    'cairn_lock_questions_total',
+    'Requests for the outcome of a transaction, by a reader that met its lock or a leader with an old lock',
+    ['asker'],
+    () => byLabel('asker', outcomes.questions),
+  );
+  metrics.gaugeOf(
+    'cairn_decisions',
+    'Committed transactions whose locks elsewhere may still be there',
+    () => records.commitRecordCount,
+  );
+  metrics.counterOf(
+    'cairn_instants_repeated_total',
+    'Read timestamp rounds that were repeated because of a transaction',
+    () => timestamps.repeatedRounds,
+  );
+}
+
+/** Adds the watches of this node's clients, and the events that they have delivered. */
+export function observeWatches(
+  metrics: Metrics,
+  watches: Pick<Watches, 'count' | 'deliveredChanges'> & { readonly feed: Pick<Watches['feed'], 'rounds'> },
+): void {
+  metrics.gaugeOf('cairn_watches', 'Watches of clients of this node', () => watches.count);
+  metrics.counterOf(
+    'cairn_watch_events_total',
+    'Changes delivered to clients of this node, counted for each watch',
+    () => watches.deliveredChanges,
+  );
+  metrics.counterOf(
+    'cairn_watch_rounds_total',
+    'Rounds in which this node asked leaders which changes are complete',
+    () => watches.feed.rounds,
+  );
+}
+
+/** Adds the cost of reads of partitions that have no replica here. */
+export function observeParts(metrics: Metrics, parts: Pick<PartReads, 'requests' | 'failures'>): void {
+  metrics.counterOf(
+    'cairn_part_requests_total',
+    'Parts of reads that another node was asked for',
+    () => parts.requests,
+  );
+  metrics.counterOf(
+    'cairn_part_failures_total',
+    'Parts of reads that failed, so that another node was asked',
+    () => parts.failures,
+  );
+}
+
+/** Adds who reads counts, exports and queries. The main thread steps in when the workers are busy or late. */
+export function observeScans(metrics: Metrics, { keys }: Pick<ScanPool, 'keys'>): void {
+  metrics.counter(
+    'cairn_scan_keys_total',
+    'Keys read for counts, exports and the scans of queries, by the thread that read them',
+    ['thread'],
+    () => Object.entries(keys).map(([thread, value]) => ({ labels: { thread }, value })),
+  );
+}
+
+/**
+ * Adds how far the backup reaches. Only the node that keeps it knows, so alerts need the cluster of
+ * each value.
+ */
+export function observeBackup(metrics: Metrics, clusterId: string, backups: Pick<Backups, 'plan' | 'progress'>): void {
+  const enabled = 'Whether the cluster has to keep a backup';
+  metrics.gauge('cairn_backup_enabled', enabled, ['cluster_id'], () => {
+    const { plan } = backups;
+    return plan === null ? [] : [{ labels: { cluster_id: clusterId }, value: Number(plan.address !== '') }];
+  });
+  const reach = 'Everything up to this time can be restored, in seconds since 1970; from the node that runs the backup';
+  metrics.gauge('cairn_backup_restorable_timestamp_seconds', reach, ['cluster_id'], () => {
+    const untilMs = backups.progress?.restorableUntilMs ?? null;
+    return untilMs === null ? [] : [{ labels: { cluster_id: clusterId }, value: untilMs / 1000 }];
+  });
+}
+
+/** Adds what the connections to other nodes measure. */
+export function observePeers(metrics: Metrics, stats: () => PeerStats): void {
+  const read = (name: string, help: string, value: (peer: PeerState) => number | null): void =>
+    metrics.gauge(name, help, ['node'], () =>
+      stats().peers.flatMap((peer) => {
+        const found = value(peer);
+        return found === null ? [] : [{ labels: { node: peer.nodeId }, value: found }];
+      }),
+    );
+  const count = (name: string, help: string, counter: keyof PeerCounters): void =>
+    metrics.counterOf(name, help, () => stats()[counter]);
+  read('cairn_peer_up', '1 while messages can be sent to that peer', ({ up }) => Number(up));
+  read('cairn_peer_round_trip_seconds', 'Median round-trip time of the last pings to that peer', ({ roundTripMs }) =>
+    roundTripMs === null ? null : roundTripMs / 1000,
+  );
+  read('cairn_peer_queued_bytes', 'Bytes that wait to be sent to that peer', ({ queuedBytes }) => queuedBytes);
+  count('cairn_peer_sent_bytes_total', 'Bytes of messages sent to other nodes', 'sentBytes');
+  count('cairn_peer_received_bytes_total', 'Bytes of messages received from other nodes', 'receivedBytes');
+  count('cairn_peer_sent_messages_total', 'Messages sent to other nodes', 'sentMessages');
+  count('cairn_peer_received_messages_total', 'Messages received from other nodes', 'receivedMessages');
+  count('cairn_peer_sent_frames_total', 'Frames of messages sent to other nodes', 'sentFrames');
+  count('cairn_peer_received_frames_total', 'Frames of messages received from other nodes', 'receivedFrames');
+  count('cairn_peer_dropped_messages_total', 'Messages not sent: no connection, or too much waits', 'droppedMessages');
+  count('cairn_peer_lost_connections_total', 'Connections to other nodes that ended', 'lostConnections');
+}

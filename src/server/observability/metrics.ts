@@ -1,0 +1,196 @@
+import { Counter, Gauge, Registry, type Metric } from 'prom-client';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { Log } from '../../storage/log/log.js';
+import { Durations, type FinishedSample, type Sample } from './durations.js';
+import { LOOP_DELAY_METRIC, type LoopDelaySummary } from './loop-delay.js';
+import { RequestMetrics } from './request-metrics.js';
+import { Traffic } from './traffic.js';
+
+export interface ObservedNode {
+  readonly engine: Engine;
+  readonly host: GroupHost;
+  readonly log: Log;
+}
+
+/**
+ * The metrics of a node. A request only changes typed arrays, which prom-client reads at each
+ * scrape. Other modules add metrics through the methods of this class.
+ */
+export class Metrics {
+  readonly registry = new Registry();
+  readonly traffic = new Traffic();
+  readonly http: RequestMetrics = new RequestMetrics(this, 'http', Number);
+  readonly #logWrites = new Durations();
+  #logBytes = 0;
+  #logRecords = 0;
+
+  constructor() {
+    this.histogram('cairn_log_write_duration_seconds', 'Time that a synced write of the write-ahead log takes', () => [
+      [{}, this.#logWrites],
+    ]);
+    this.counterOf('cairn_log_written_bytes_total', 'Bytes written to the write-ahead log', () => this.#logBytes);
+    this.counterOf(
+      'cairn_log_records_total',
+      'Records written to the write-ahead log; divided by cairn_log_write_duration_seconds_count: records per sync',
+      () => this.#logRecords,
+    );
+  }
+
+  /** Counts one synced write of the log. */
+  logWrite(durationMs: number, bytes: number, records: number): void {
+    this.#logWrites.observe(durationMs);
+    this.#logBytes += bytes;
+    this.#logRecords += records;
+  }
+
+  /** Adds the metrics of the engine, the log, the Raft groups and the event loop. */
+  observeNode({ node, loopDelay }: { readonly node: ObservedNode; readonly loopDelay: LoopDelaySummary }): void {
+    const { engine, host, log } = node;
+    this.gaugeOf('cairn_memtable_bytes', 'Bytes used in the active memtable', () => engine.stats().memtableBytes);
+    this.gaugeOf('cairn_memtables_frozen', 'Memtables that wait for their flush', () => engine.stats().frozenMemtables);
+    this.gaugeOf(
+      'cairn_memtable_arena_bytes',
+      'Bytes allocated for all memtables',
+      () => engine.stats().memtableArenaBytes,
+    );
+    this.counterOf('cairn_flushes_total', 'Tables written by flushes', () => engine.stats().flushedTables);
+    this.counterOf('cairn_flushed_bytes_total', 'Bytes written by flushes', () => engine.stats().flushedBytes);
+    this.gauge('cairn_level_tables', 'Tables by level', ['level'], () =>
+      engine.stats().levels.map(({ files }, level) => ({ labels: { level }, value: files })),
+    );
+    this.gauge('cairn_level_bytes', 'Bytes of tables by level', ['level'], () =>
+      engine.stats().levels.map(({ bytes }, level) => ({ labels: { level }, value: bytes })),
+    );
+    this.counterOf('cairn_compactions_total', 'Compactions finished', () => engine.stats().compactions);
+    this.gaugeOf('cairn_compaction_running', '1 while a compaction runs', () =>
+      Number(engine.stats().compactionRunning),
+    );
+    this.counterOf(
+      'cairn_compaction_read_bytes_total',
+      'Bytes read by compactions',
+      () => engine.stats().compactionReadBytes,
+    );
+    this.counterOf(
+      'cairn_compaction_written_bytes_total',
+      'Bytes written by compactions',
+      () => engine.stats().compactionWrittenBytes,
+    );
+    this.gaugeOf(
+      'cairn_table_meta_bytes',
+      'Approximate bytes of memory for indexes and filters of open tables',
+      () => engine.stats().tableMetaBytes,
+    );
+    this.gaugeOf('cairn_block_cache_bytes', 'Bytes in the block cache', () => engine.stats().blockCacheBytes);
+    this.counterOf(
+      'cairn_block_cache_hits_total',
+      'Block reads answered by the cache',
+      () => engine.stats().blockCacheHits,
+    );
+    this.counterOf(
+      'cairn_block_cache_misses_total',
+      'Block reads that went to the disk',
+      () => engine.stats().blockCacheMisses,
+    );
+    this.gaugeOf('cairn_log_bytes', 'Bytes of the write-ahead log on disk', () => log.sizeBytes);
+    this.gaugeOf('cairn_log_segments', 'Files of the write-ahead log', () => log.segmentCount);
+    this.gaugeOf(
+      'cairn_unapplied_entries',
+      'Writes of this node that are not applied yet',
+      () => host.unappliedEntries,
+    );
+    this.gauge(
+      'cairn_groups',
+      'Partitions by the role of this node in their Raft group; none: it has no replica',
+      ['role'],
+      () => {
+        const roles = new Map<string, number>();
+        for (const { role } of host.groups) roles.set(role, (roles.get(role) ?? 0) + 1);
+        return [...roles].map(([role, value]) => ({ labels: { role }, value }));
+      },
+    );
+    this.gaugeOf(
+      'cairn_groups_without_leader',
+      'Raft groups whose leader this node does not know',
+      () => host.groups.filter((group) => host.leaderOf(group) === null).length,
+    );
+    this.gaugeOf('cairn_raft_term_max', 'The highest term of any group', () =>
+      Math.max(...host.groups.map((g) => g.raft.term)),
+    );
+    this.gaugeOf(
+      'cairn_raft_lag_entries_max',
+      'Committed entries that this node has not applied, in the group that has most of them',
+      () => Math.max(...host.groups.map(({ raft }) => raft.commitIndex - raft.appliedIndex)),
+    );
+    this.counterOf('cairn_snapshots_sent_total', 'Snapshots of groups sent to other nodes', () => host.snapshots.sent);
+    this.counterOf('cairn_snapshots_received_total', 'Snapshots of groups received', () => host.snapshots.received);
+    this.gauge('cairn_writes_refused', '1 while new writes are refused, by reason', ['reason'], () => {
+      const refusal = host.proposing.trouble();
+      return refusal === null ? [] : [{ labels: { reason: refusal.code }, value: 1 }];
+    });
+    const help = 'Delay of the event loop; the quantiles cover the last one to two minutes';
+    this.#finished('summary', LOOP_DELAY_METRIC, help, () => loopDelay.samples());
+  }
+
+  gauge(
+    name: string,
+    help: string,
+    labelNames: readonly string[],
+    read: () => Iterable<Sample> | Promise<Iterable<Sample>>,
+  ): void {
+    new Gauge({
+      name,
+      help,
+      labelNames: [...labelNames],
+      registers: [this.registry],
+      async collect(): Promise<void> {
+        const samples = await read();
+        this.reset();
+        for (const { labels, value } of samples) this.set(labels, value);
+      },
+    });
+  }
+
+  counter(name: string, help: string, labelNames: readonly string[], read: () => Iterable<Sample>): void {
+    new Counter({
+      name,
+      help,
+      labelNames: [...labelNames],
+      registers: [this.registry],
+      collect(): void {
+        this.reset();
+        for (const { labels, value } of read()) this.inc(labels, value);
+      },
+    });
+  }
+
+  /** Adds a gauge without labels. */
+  gaugeOf(name: string, help: string, read: () => number): void {
+    this.gauge(name, help, [], () => [{ labels: {}, value: read() }]);
+  }
+
+  /** Adds a counter without labels. */
+  counterOf(name: string, help: string, read: () => number): void {
+    this.counter(name, help, [], () => [{ labels: {}, value: read() }]);
+  }
+
+  histogram(name: string, help: string, read: () => [labels: Record<string, string>, durations: Durations][]): void {
+    this.#finished('histogram', name, help, () =>
+      read().flatMap(([labels, durations]) => durations.samples(name, labels)),
+    );
+  }
+
+  /** The Prometheus text format. */
+  text(): Promise<string> {
+    return this.registry.metrics();
+  }
+
+  /**
+   * Registers a metric whose samples are already summed up. The classes Histogram and Summary of
+   * prom-client only take single observations.
+   */
+  #finished(type: 'histogram' | 'summary', name: string, help: string, read: () => FinishedSample[]): void {
+    const get = (): object => ({ name, help, type, values: read(), aggregator: 'sum' });
+    this.registry.registerMetric({ name, help, get, reset() {} } as unknown as Metric);
+  }
+}

@@ -1,0 +1,43 @@
+// Every node of a mirror reports its own lag, because each answers stale reads by itself. A source
+// reports the lag of its standbys too: their metrics may be out of reach together with their region.
+
+import type { MirrorStatusJson } from '../../base/mirror-json.js';
+import type { Metrics } from './metrics.js';
+
+const ROLES = ['source', 'edge', 'standby'] as const;
+const STATES = ['copying', 'following', 'offline', 'diverged'] as const;
+
+export function observeMirror(metrics: Metrics, clusterId: string, status: () => MirrorStatusJson): void {
+  metrics.gauge('cairn_mirror_role', "1 for the role of this node's cluster: source, edge or standby", ['role'], () => {
+    const current = status().role;
+    return ROLES.map((role) => ({ labels: { role }, value: Number(role === current) }));
+  });
+  const states = '1 for the state of a mirror as this node knows it: copying, following, offline or diverged';
+  metrics.gauge('cairn_mirror_state', states, ['state'], () => {
+    const current = status().state;
+    if (current === undefined) return [];
+    return STATES.map((state) => ({ labels: { state }, value: Number(state === current) }));
+  });
+  const lag = 'The most by which this node of a mirror is behind its source; absent while that is unknown';
+  metrics.gauge('cairn_mirror_lag_seconds', lag, ['cluster_id'], () => {
+    const { role, stalenessMs } = status();
+    return role === 'source' || stalenessMs === undefined
+      ? []
+      : [{ labels: { cluster_id: clusterId }, value: stalenessMs / 1000 }];
+  });
+  const unfenced = '1 after a forced promotion of this cluster, while the old source may still take writes';
+  metrics.gauge('cairn_mirror_unfenced_source', unfenced, ['cluster_id'], () => [
+    { labels: { cluster_id: clusterId }, value: Number(status().unfencedSource === true) },
+  ]);
+  const warnings = 'Number of warnings that `cairn mirror status` shows at this node';
+  metrics.gauge('cairn_mirror_warnings', warnings, ['cluster_id'], () => [
+    { labels: { cluster_id: clusterId }, value: status().warnings?.length ?? 0 },
+  ]);
+  const standbyLag = 'Age of the revision up to which a standby has confirmed; from every node of its source';
+  metrics.gauge('cairn_standby_lag_seconds', standbyLag, ['cluster_id', 'standby'], () =>
+    (status().standbys ?? []).map(({ name, lagSeconds }) => ({
+      labels: { cluster_id: clusterId, standby: name },
+      value: lagSeconds,
+    })),
+  );
+}

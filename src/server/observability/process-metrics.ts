@@ -1,0 +1,50 @@
+import type { Clock } from '../../ports/clock.js';
+import type { Service } from '../../database/service/service.js';
+import type { Metrics } from './metrics.js';
+
+export interface ObservedProcess {
+  readonly service: Pick<Service, 'readiness'>;
+  readonly clock: Pick<Clock, 'wallMs'>;
+  readonly startedAtMs: number;
+  /** The space of the file system with the data directory. */
+  readonly diskSpace: () => Promise<{ readonly sizeBytes: number; readonly freeBytes: number }>;
+}
+
+/**
+ * Adds metrics of the whole process. Where Prometheus' own clients have the same metric, it has
+ * their name.
+ */
+export function observeProcess(metrics: Metrics, { service, clock, startedAtMs, diskSpace }: ObservedProcess): void {
+  metrics.gaugeOf('cairn_ready', '1 while readyz says 200', () => Number(service.readiness().ready));
+  metrics.gaugeOf('cairn_clock_seconds', "The machine's clock", () => clock.wallMs() / 1000);
+  metrics.gauge('cairn_disk_bytes', 'The file system of the data directory', ['kind'], async () => {
+    // A broken disk must not hide the other metrics.
+    const space = await diskSpace().catch(() => null);
+    if (space === null) return [];
+    const { sizeBytes, freeBytes } = space;
+    return [
+      { labels: { kind: 'size' }, value: sizeBytes },
+      { labels: { kind: 'free' }, value: freeBytes },
+    ];
+  });
+  metrics.gaugeOf('process_start_time_seconds', 'When the process started', () => startedAtMs / 1000);
+  metrics.gaugeOf('process_resident_memory_bytes', 'Resident memory', () => residentBytes());
+  metrics.counterOf('process_cpu_seconds_total', 'CPU time of all threads', () => {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1e6;
+  });
+}
+
+let lastResidentBytes = 0;
+
+/**
+ * Node reads the resident size from a file, which fails while the process has no free descriptor.
+ */
+export function residentBytes(): number {
+  try {
+    lastResidentBytes = process.memoryUsage.rss();
+  } catch {
+    // The last one is near enough.
+  }
+  return lastResidentBytes;
+}

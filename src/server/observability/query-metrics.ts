@@ -1,0 +1,31 @@
+import type { Indexes } from '../../database/indexes/indexes.js';
+import type { Queries } from '../../database/queries/queries.js';
+import type { Metrics } from './metrics.js';
+
+export function observeQueries(metrics: Metrics, { stats }: Pick<Queries, 'stats'>): void {
+  const answered = 'Pages of queries and aggregates that this node has answered, by plan: scan or index';
+  metrics.counter('cairn_queries_total', answered, ['plan'], () => [
+    { labels: { plan: 'scan' }, value: stats.byScan },
+    { labels: { plan: 'index' }, value: stats.byIndex },
+  ]);
+  const running = 'Queries and aggregates of clients of this node that are under way';
+  metrics.gaugeOf('cairn_queries_running', running, () => stats.running);
+  const examined = 'Keys that queries and aggregates have read here, also for other nodes';
+  metrics.counterOf('cairn_query_examined_keys_total', examined, () => stats.examined);
+  const timeouts = 'Queries and aggregates that have passed their timeout';
+  metrics.counterOf('cairn_query_timeouts_total', timeouts, () => stats.timeouts);
+  const replans = 'Pages that were planned again, because a replica could not read their index';
+  metrics.counterOf('cairn_query_replans_total', replans, () => stats.replans);
+}
+
+/** No label has the name of an index: the right `metrics` does not allow to know it. */
+export function observeIndexes(metrics: Metrics, indexes: Pick<Indexes, 'known' | 'stats'>): void {
+  metrics.gaugeOf('cairn_indexes', 'Secondary indexes of the cluster', () => indexes.known.length);
+  const tasks = 'Builds and removals of indexes that are not finished, one for each index and partition led here';
+  metrics.gauge('cairn_index_tasks', tasks, ['kind'], () => [
+    { labels: { kind: 'build' }, value: indexes.stats.building },
+    { labels: { kind: 'removal' }, value: indexes.stats.removing },
+  ]);
+  const rows = 'Index rows that the leaders here have written or deleted';
+  metrics.counterOf('cairn_index_rows_written_total', rows, () => indexes.stats.rowsWritten);
+}

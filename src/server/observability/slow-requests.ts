@@ -1,0 +1,73 @@
+import type { Logger } from '../../base/logger.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import { FIELD_NAMES, type Protocol, type RequestOutcome } from './request-metrics.js';
+
+/** It has neither key nor value: both may be personal data, and many people read logs. */
+export interface SlowRequest {
+  readonly protocol: Protocol;
+  /** The label of its operation. */
+  readonly kind: string;
+  readonly outcome: RequestOutcome;
+  /** The partition of the key; -1 when the request has no key or several. */
+  readonly partition: number;
+  readonly durationMs: number;
+  readonly requestId: string;
+}
+
+export interface SlowRequestLog {
+  /** The caller reports requests that take at least this long. Infinity: none. */
+  readonly thresholdMs: number;
+  report(request: SlowRequest): void;
+}
+
+export const NO_SLOW_REQUEST_LOG: SlowRequestLog = { thresholdMs: Infinity, report() {} };
+
+export interface SlowRequestsOptions {
+  readonly thresholdMs: number;
+  readonly clock: Pick<Clock, 'setTimer'>;
+  readonly logger: Logger;
+}
+
+/** How many slow requests of a period are logged. An overloaded node has thousands a second. */
+const MAX_LINES = 10;
+const PERIOD_MS = 10_000;
+
+/** Logs the first slow requests of each period, and at its end how many others there were. */
+export class SlowRequests implements SlowRequestLog {
+  readonly thresholdMs: number;
+  readonly #clock: Pick<Clock, 'setTimer'>;
+  readonly #logger: Logger;
+  /** Slow requests in this period. A period begins with its first slow request. */
+  #count = 0;
+  #periodEnd: Timer | null = null;
+
+  constructor({ thresholdMs, clock, logger }: SlowRequestsOptions) {
+    this.thresholdMs = thresholdMs;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  report(request: SlowRequest): void {
+    this.#periodEnd ??= this.#clock.setTimer(PERIOD_MS, () => this.#endPeriod());
+    if (++this.#count > MAX_LINES) return;
+    const { protocol, kind, outcome, requestId, partition, durationMs } = request;
+    const names = FIELD_NAMES[protocol];
+    const fields = { protocol, [names.kind]: kind, [names.outcome]: outcome, requestId };
+    this.#logger.warn(
+      { ...fields, ...(partition !== -1 && { partition }), durationMs: Math.round(durationMs) },
+      'slow request',
+    );
+  }
+
+  close(): void {
+    this.#periodEnd?.cancel();
+    this.#endPeriod();
+  }
+
+  #endPeriod(): void {
+    const leftOut = this.#count - MAX_LINES;
+    this.#periodEnd = null;
+    this.#count = 0;
+    if (leftOut > 0) this.#logger.warn({ leftOut }, 'more requests were slow and are not logged');
+  }
+}

@@ -1,0 +1,226 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { PLAIN, type KeyId } from '../../../base/key-id.js';
+import type { Revision } from '../../../base/times.js';
+import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
+import type { BlockHandle } from '../../lsm/table/format.js';
+import type { BlockReaderThread } from '../../../ports/block-reader-thread.js';
+import type { ReadLoopJob } from './read-loop.js';
+import {
+  ANSWER_FAILED,
+  AT_ANSWER,
+  AT_FILE_HIGH,
+  AT_FILE_LOW,
+  AT_KEY_ID,
+  AT_OFFSET_HIGH,
+  AT_OFFSET_LOW,
+  AT_OPERATION,
+  AT_REVISION_HIGH,
+  AT_REVISION_LOW,
+  AT_ROW_LENGTH,
+  AT_SIZE,
+  OPERATION_FORGET,
+  OPERATION_READ,
+  OPERATION_SEARCH,
+  SharedSlots,
+  SLOT_BYTES,
+  SLOT_COUNT,
+  WORD_ANSWERS,
+  WORD_ASLEEP,
+  WORD_READ_MICROS,
+  WORD_TOLD,
+} from './shared-slots.js';
+
+export { ANSWER_ABSENT, ANSWER_BEFORE, ANSWER_FAILED } from './shared-slots.js';
+
+/** Reads leave some slots free for `forget`. */
+const READ_SLOTS = SLOT_COUNT - 32;
+/**
+ * The thread reads one block after the other. It gets a read only while the reads before it wait
+ * for the disk less than this together. So it takes all reads while the blocks are in the page cache,
+ * and few when they come from the disk. The others go through libuv, several at a time.
+ */
+const QUEUE_MICROS = 2000;
+
+/** Waits for an answer. The method is called once and must not throw. */
+export interface BlockWaiter {
+  /**
+   * `answer`: how many bytes at the start of `room` are the block or the record, valid until this
+   * returns. Below 0: why there is none (ANSWER_FAILED, ...).
+   */
+  blockAnswered(answer: number, room: Uint8Array, revision: Revision): void;
+}
+
+/** The table of a request. */
+export interface ReadTable {
+  readonly fileNumber: number;
+  readonly keyId: KeyId;
+}
+
+const EMPTY = new Uint8Array(0);
+
+/**
+ * A thread of its own reads, checks, decrypts and decompresses blocks, and searches them when
+ * asked. The main thread only copies the result. One message tells it of all answers that are ready.
+ *
+ * Through libuv each read costs the main thread a queue operation, a wake-up and the decompression.
+ * bench/micro/engine.ts measures this.
+ */
+export class BlockReader {
+  readonly #slots = new SharedSlots();
+  readonly #thread: BlockReaderThread;
+  readonly #free: number[] = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
+  readonly #waiting: (BlockWaiter | null)[] = Array.from({ length: SLOT_COUNT }, () => null);
+  readonly #forgotten: number[] = [];
+  #reading = 0;
+  #answered = 0;
+  #ended = false;
+  #turnPending = false;
+  /** True while each loop turn looks for answers. The thread then sends no messages. */
+  #looking = false;
+  readonly #defer: (callback: () => void) => void;
+  /**
+   * Runs at the end of a loop turn and wakes the thread once for all requests of the turn. A
+   * wake-up for each request took 13% of the main thread's time.
+   */
+  readonly #turn = (): void => {
+    this.#turnPending = false;
+    if (Atomics.load(this.#slots.words, WORD_ASLEEP) === 1) this.#thread.wake();
+    if (this.#looking) this.#takeAnswers();
+  };
+
+  /** `defer` calls back at the end of the loop turn. */
+  constructor(
+    thread: BlockReaderThread,
+    tablesDirectory: string,
+    keys: DirectoryKeys,
+    defer: (callback: () => void) => void,
+  ) {
+    this.#thread = thread;
+    this.#defer = defer;
+    thread.onProgress = () => this.#takeAnswers();
+    thread.onEnd = () => this.#end();
+    const job: ReadLoopJob = { slots: this.#slots.buffer, tablesDirectory, keys };
+    thread.start(job);
+  }
+
+  /**
+   * The decoded bytes of a block. Returns null when the thread is busy or gone, and resolves to
+   * null when the thread failed. In both cases read the block through `Disk`.
+   */
+  read(table: ReadTable, handle: BlockHandle): Promise<Uint8Array | null> | null {
+    if (!this.#takes(handle)) return null;
+    return new Promise((resolve) => {
+      this.#submit(this.#fill(OPERATION_READ, table, handle), {
+        blockAnswered: (answer, room) => resolve(answer < 0 ? null : copyBytes(room, 0, answer)),
+      });
+    });
+  }
+
+  /**
+   * Looks in a block for the newest version of `row` at or below `revision`. False when the thread
+   * is busy or gone: then `waiter` is not called.
+   */
+  search(table: ReadTable, handle: BlockHandle, row: Uint8Array, revision: Revision, waiter: BlockWaiter): boolean {
+    if (!this.#takes(handle)) return false;
+    const slot = this.#fill(OPERATION_SEARCH, table, handle);
+    const { words, rooms } = this.#slots;
+    const at = this.#slots.at(slot);
+    rooms[slot]!.set(row);
+    words[at + AT_ROW_LENGTH] = row.length;
+    words[at + AT_REVISION_LOW] = revision;
+    words[at + AT_REVISION_HIGH] = Math.floor(revision / 0x1_0000_0000);
+    this.#submit(slot, waiter);
+    return true;
+  }
+
+  /** Has the thread close a file that is about to be removed, so that its space is freed. */
+  forget(fileNumber: number): void {
+    if (this.#ended) return;
+    if (this.#free.length === 0) this.#forgotten.push(fileNumber);
+    else this.#submit(this.#fill(OPERATION_FORGET, { fileNumber, keyId: PLAIN }, { offset: 0, sizeBytes: 0 }), null);
+  }
+
+  async close(): Promise<void> {
+    await this.#thread.stop();
+    this.#end();
+  }
+
+  #takes(handle: BlockHandle): boolean {
+    // After a compaction of many tables `forget` may hold every slot.
+    if (this.#ended || this.#free.length === 0 || handle.sizeBytes > SLOT_BYTES) return false;
+    if (this.#reading >= READ_SLOTS) return false;
+    return this.#reading * this.#slots.words[WORD_READ_MICROS]! <= QUEUE_MICROS;
+  }
+
+  /** Writes the request into a free slot. */
+  #fill(operation: number, { fileNumber, keyId }: ReadTable, handle: BlockHandle): number {
+    const slot = this.#free.pop()!;
+    const { words } = this.#slots;
+    const at = this.#slots.at(slot);
+    words[at + AT_OPERATION] = operation;
+    words[at + AT_FILE_LOW] = fileNumber;
+    words[at + AT_FILE_HIGH] = Math.floor(fileNumber / 0x1_0000_0000);
+    words[at + AT_KEY_ID] = keyId;
+    words[at + AT_OFFSET_LOW] = handle.offset;
+    words[at + AT_OFFSET_HIGH] = Math.floor(handle.offset / 0x1_0000_0000);
+    words[at + AT_SIZE] = handle.sizeBytes;
+    return slot;
+  }
+
+  #submit(slot: number, waiter: BlockWaiter | null): void {
+    this.#waiting[slot] = waiter;
+    if (waiter !== null && this.#reading++ === 0) this.#thread.hold(true);
+    this.#slots.publishRequest(slot);
+    this.#deferTurn();
+  }
+
+  #deferTurn(): void {
+    if (this.#turnPending) return;
+    this.#turnPending = true;
+    this.#defer(this.#turn);
+  }
+
+  #takeAnswers(): void {
+    const { words } = this.#slots;
+    this.#looking = true;
+    if (!this.#takeSome()) {
+      // Cleared before the last look: the thread sends a message for any later answer.
+      Atomics.store(words, WORD_TOLD, 0);
+      if (!this.#takeSome()) {
+        this.#looking = false;
+        return;
+      }
+      Atomics.store(words, WORD_TOLD, 1);
+    }
+    this.#deferTurn();
+  }
+
+  /** False when there are no answers. */
+  #takeSome(): boolean {
+    const { words, rooms } = this.#slots;
+    if (Atomics.load(words, WORD_ANSWERS) === this.#answered) return false;
+    while (Atomics.load(words, WORD_ANSWERS) !== this.#answered) {
+      const slot = this.#slots.answer(this.#answered);
+      this.#answered = (this.#answered + 1) | 0;
+      const waiter = this.#waiting[slot]!;
+      if (waiter !== null) {
+        const at = this.#slots.at(slot);
+        const revision = words[at + AT_REVISION_HIGH]! * 0x1_0000_0000 + (words[at + AT_REVISION_LOW]! >>> 0);
+        this.#waiting[slot] = null;
+        if (--this.#reading === 0) this.#thread.hold(false);
+        waiter.blockAnswered(words[at + AT_ANSWER]!, rooms[slot]!, revision);
+      }
+      this.#free.push(slot);
+    }
+    while (this.#forgotten.length > 0 && this.#free.length > 0) this.forget(this.#forgotten.pop()!);
+    return true;
+  }
+
+  #end(): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    const waiting = this.#waiting.filter((waiter) => waiter !== null);
+    this.#waiting.fill(null);
+    for (const waiter of waiting) waiter.blockAnswered(ANSWER_FAILED, EMPTY, 0);
+  }
+}

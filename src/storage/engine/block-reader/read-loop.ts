@@ -1,0 +1,169 @@
+import type { KeyId } from '../../../base/key-id.js';
+import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
+import { Block } from '../../lsm/table/block.js';
+import { decodeBlock, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.js';
+import { BlockSearch } from '../../lsm/table/block-search.js';
+import { blockName } from '../../lsm/table/format.js';
+import type { BlockReaderJob } from '../../../ports/block-reader-thread.js';
+import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
+import { readExactlySync } from '../../../ports/file-io.js';
+import { tableName } from '../tree/table-name.js';
+import {
+  ANSWER_ABSENT,
+  ANSWER_BEFORE,
+  ANSWER_FAILED,
+  AT_ANSWER,
+  AT_FILE_HIGH,
+  AT_FILE_LOW,
+  AT_KEY_ID,
+  AT_OFFSET_HIGH,
+  AT_OFFSET_LOW,
+  AT_OPERATION,
+  AT_REVISION_HIGH,
+  AT_REVISION_LOW,
+  AT_ROW_LENGTH,
+  AT_SIZE,
+  OPERATION_FORGET,
+  OPERATION_SEARCH,
+  SharedSlots,
+  SLOT_BYTES,
+  WORD_READ_MICROS,
+  WORD_REQUESTS,
+  WORD_TOLD,
+} from './shared-slots.js';
+
+const MAX_OPEN_FILES = 256;
+/** Weight of the newest read in the moving average. */
+const NEWEST_WEIGHT = 1 / 16;
+/** A longer read counts as this: the thread may have lost its core meanwhile. */
+const MAX_MICROS = 200;
+
+export interface ReadLoopJob extends BlockReaderJob {
+  readonly keys: DirectoryKeys;
+}
+
+interface TableHandle extends TableIdentity {
+  readonly file: SyncFile;
+}
+
+/** The work of the block reader's thread, without the waiting: it answers requests in order. */
+export class ReadLoop {
+  readonly #slots: SharedSlots;
+  readonly #directory: string;
+  readonly #disk: SyncDisk;
+  readonly #keyring: Keyring;
+  readonly #nowMs: () => number;
+  readonly #tell: () => void;
+  /** Oldest first. */
+  readonly #files = new Map<number, TableHandle>();
+  /** The stored block of a request. A decoded block may be a view of it, valid for one step. */
+  readonly #buffer = new Uint8Array(SLOT_BYTES);
+  readonly #search = new BlockSearch();
+  /** The next request's number. */
+  #next = 0;
+  #readMicros = 0;
+
+  /**
+   * `tell` makes the main thread look at the answers. It is not called again until that has looked.
+   */
+  constructor(job: ReadLoopJob, disk: SyncDisk, nowMs: () => number, tell: () => void) {
+    this.#slots = new SharedSlots(job.slots);
+    this.#directory = job.tablesDirectory;
+    this.#disk = disk;
+    this.#keyring = new Keyring(job.keys);
+    this.#nowMs = nowMs;
+    this.#tell = tell;
+  }
+
+  /** Answers one request; false when there is none. */
+  step(): boolean {
+    const { words } = this.#slots;
+    if (Atomics.load(words, WORD_REQUESTS) === this.#next) return false;
+    const slot = this.#slots.request(this.#next);
+    this.#next = (this.#next + 1) | 0;
+    words[this.#slots.at(slot) + AT_ANSWER] = this.#answer(slot);
+    this.#slots.publishAnswer(slot);
+    if (Atomics.exchange(words, WORD_TOLD, 1) === 0) this.#tell();
+    return true;
+  }
+
+  close(): void {
+    for (const fileNumber of [...this.#files.keys()]) this.#forget(fileNumber);
+  }
+
+  #answer(slot: number): number {
+    const { words, rooms } = this.#slots;
+    const at = this.#slots.at(slot);
+    const fileNumber = words[at + AT_FILE_HIGH]! * 0x1_0000_0000 + (words[at + AT_FILE_LOW]! >>> 0);
+    const offset = words[at + AT_OFFSET_HIGH]! * 0x1_0000_0000 + (words[at + AT_OFFSET_LOW]! >>> 0);
+    const size = words[at + AT_SIZE]!;
+    try {
+      if (words[at + AT_OPERATION] === OPERATION_FORGET) {
+        this.#forget(fileNumber);
+        return 0;
+      }
+      if (size > this.#buffer.length) return ANSWER_FAILED;
+      const stored = this.#buffer.subarray(0, size);
+      const table = this.#open(fileNumber, words[at + AT_KEY_ID]! >>> 0);
+      this.#read(table.file, stored, offset);
+      const contents = decodeBlock(table, offset, stored);
+      if (contents.length > SLOT_BYTES) return ANSWER_FAILED;
+      if (words[at + AT_OPERATION] === OPERATION_SEARCH) {
+        return this.#searchBlock(new Block(contents, blockName(fileNumber, offset)), slot);
+      }
+      rooms[slot]!.set(contents);
+      return contents.length;
+    } catch {
+      // The main thread then reads the block through `Disk` and reports what goes wrong there.
+      return ANSWER_FAILED;
+    }
+  }
+
+  /**
+   * Times only the disk, because libuv can take over only that wait. A read that the main thread
+   * keeps is also decrypted and decompressed there, which slows every other request.
+   */
+  #read(file: SyncFile, target: Uint8Array, offset: number): void {
+    const started = this.#nowMs();
+    readExactlySync(file, target, offset);
+    const micros = Math.min(MAX_MICROS, (this.#nowMs() - started) * 1000);
+    this.#readMicros += (micros - this.#readMicros) * NEWEST_WEIGHT;
+    this.#slots.words[WORD_READ_MICROS] = this.#readMicros;
+  }
+
+  #searchBlock(block: Block, slot: number): number {
+    const { words, rooms } = this.#slots;
+    const at = this.#slots.at(slot);
+    const room = rooms[slot]!;
+    const revision = words[at + AT_REVISION_HIGH]! * 0x1_0000_0000 + (words[at + AT_REVISION_LOW]! >>> 0);
+    if (!this.#search.seek(block, room, 0, words[at + AT_ROW_LENGTH]!, revision)) return ANSWER_BEFORE;
+    if (!this.#search.sameRow) return ANSWER_ABSENT;
+    const { entry } = this.#search;
+    const start = entry.keyAt + entry.unshared;
+    room.set(block.bytes.subarray(start, start + entry.valueLength));
+    words[at + AT_REVISION_LOW] = entry.revision;
+    words[at + AT_REVISION_HIGH] = Math.floor(entry.revision / 0x1_0000_0000);
+    return entry.valueLength;
+  }
+
+  #open(fileNumber: number, keyId: KeyId): TableHandle {
+    const known = this.#files.get(fileNumber);
+    if (known !== undefined) return known;
+    if (this.#files.size >= MAX_OPEN_FILES) {
+      const [oldest] = this.#files.keys();
+      if (oldest !== undefined) this.#forget(oldest);
+    }
+    const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
+    const file = this.#disk.open(`${this.#directory}/${tableName(fileNumber)}`, 'read');
+    const table = { fileNumber, cipher, file };
+    this.#files.set(fileNumber, table);
+    return table;
+  }
+
+  #forget(fileNumber: number): void {
+    const table = this.#files.get(fileNumber);
+    if (table === undefined) return;
+    this.#files.delete(fileNumber);
+    table.file.close();
+  }
+}

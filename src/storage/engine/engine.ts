@@ -1,0 +1,742 @@
+// Random writes to a sorted file are slow, and readers need a stable view while writes go on. The
+// engine is a log-structured merge tree (LSM tree) with multi-version concurrency control (MVCC). A
+// write adds a version to a memtable, a flush turns a full memtable into an immutable sorted table
+// (SSTable), and leveled compaction merges tables. A reader names a revision, and sees the newest
+// version at or below it.
+
+import { assert, AssertionFailure } from '../../base/assert.js';
+import { copyBytes, equalRanges } from '../../base/bytes.js';
+import { PLAIN } from '../../base/key-id.js';
+import { SILENT_LOGGER } from '../../base/logger.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { NO_DIRECTORY_KEYS } from '../../encoding/codec/keyring.js';
+import type { Cursor } from '../lsm/cursor.js';
+import type { PrefetchList } from '../lsm/memtable/hash-index.js';
+import type { Memtable } from '../lsm/memtable/memtable.js';
+import { isTombstone } from '../lsm/record.js';
+import {
+  isScannedByUsers,
+  isShortLived,
+  LATEST,
+  MAX_ROW_KEY_BYTES,
+  makeRowKey,
+  readSpace,
+  SPACE_BYTES,
+  writeSpace,
+} from '../lsm/row-key.js';
+import { ABSENT, BLOCKED, FOUND, type FindResult } from '../lsm/table/table-reader.js';
+import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';
+import type { Version } from '../lsm/version/version.js';
+import { BlockReader } from './block-reader/block-reader.js';
+import { BlockCache } from './cache/block-cache.js';
+import { ReadLimiter } from './cache/read-limiter.js';
+import { EngineCursor, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
+import {
+  CONCURRENT_BLOCK_READS,
+  DEFAULT_LEVEL0_LIMITS,
+  DEFAULT_MAX_FROZEN_MEMTABLES,
+  LEVEL_FACTOR,
+  MAX_TARGET_TABLE_SIZE_BYTES,
+  tableOptionsOf,
+  type CapturedState,
+  type EngineOptions,
+  type Level0Limits,
+} from './engine-options.js';
+import { collectStats, type EngineStats } from './engine-stats.js';
+import { KeyOrders } from './key-order/key-orders.js';
+import type { Manifest } from './manifest/manifest.js';
+import { ManifestKeys } from './manifest/manifest-keys.js';
+import { FlushPipeline } from './memtables/flush-pipeline.js';
+import { MemtableSet } from './memtables/memtable-set.js';
+import { ShortLivedRows } from './memtables/short-lived-rows.js';
+import { collectOrphans, openManifest, openTables, TABLES_DIRECTORY } from './open-tree.js';
+import { Hit, lookupTables, PointRead, TableWalk, type FoundRecord, type PointReads } from './point-read.js';
+import type { RowBounds, ScanRange } from './range-cursors.js';
+import { Retry } from './retry.js';
+import { firstPiece } from './scan-piece.js';
+import { nearTables, shareTable, type SharedScan } from './shared-scan.js';
+import type { ReplicaImporter } from './snapshot/replica-importer.js';
+import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
+import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
+import { EmptyStretches } from './stretches/empty-stretches.js';
+import { ScanShortcuts } from './stretches/scan-shortcuts.js';
+import { DEFAULT_STRETCH_LIMITS, type SurveyContext } from './stretches/survey.js';
+import { Compactor, type CompactionWork } from './tree/compactor.js';
+import { History, type RevisionPin } from './tree/history.js';
+import { KeyRewrite } from './tree/key-rewrite.js';
+import { TableStore, type OpenTable } from './tree/table-store.js';
+import { VersionSet } from './tree/version-set.js';
+
+export { ABSENT, BLOCKED, FOUND } from '../lsm/table/table-reader.js';
+
+/**
+ * `slow`: delay writers a little. `stop`: admit no new write. The engine still takes writes that
+ * were admitted before.
+ */
+export type Pressure = 'none' | 'slow' | 'stop';
+export type PressureReason = 'flush_behind' | 'level0' | 'disk_full';
+
+/** What a restart finds. */
+export interface RecoveredState {
+  /**
+   * The state of each group, by groupId. The log entries after `appliedIndex` must be applied
+   * again.
+   */
+  readonly groups: ReadonlyMap<number, GroupState>;
+  readonly clockBound: Revision;
+  readonly nextReplicaId: number;
+}
+
+/** A spare arena is prepared when the active memtable is this full. */
+const PREPARE_SPARE_FILL = 0.5;
+
+/**
+ * The storage of one node: memtables over a tree of tables, for all replicas. This class only
+ * connects the parts, which have their own files: memtables/ (rotation, flush), tree/ (versions,
+ * tables, compaction, history), manifest/, cache/, jobs/, stretches/ (runs of deleted keys).
+ *
+ * The engine has no log. Entries that are not in tables yet are in the node's log (src/storage/log). After
+ * a restart the node applies them again, from `recovered` on.
+ */
+export class Engine {
+  readonly recovered: RecoveredState;
+  /** What the last `lookup` found. */
+  readonly hit: Hit = new Hit();
+  /** Brings the files under the first key. It does nothing until it is run. */
+  readonly keyRewrite: KeyRewrite;
+
+  readonly #options: EngineOptions;
+  readonly #level0: Level0Limits;
+  readonly #maxFrozenMemtables: number;
+  readonly #manifest: Manifest;
+  readonly #memtables: MemtableSet;
+  readonly #shortLived: ShortLivedRows;
+  readonly #stretches: EmptyStretches;
+  readonly #scanSources: ScanSources;
+  readonly #surveys: SurveyContext;
+  readonly #cache: BlockCache;
+  readonly #store: TableStore;
+  readonly #versions: VersionSet;
+  readonly #history: History;
+  readonly #flushes: FlushPipeline;
+  readonly #compactor: Compactor;
+  readonly #transfers: ReplicaTransfers;
+  readonly #retry: Retry;
+  #isClosing = false;
+  /** An Int32 each, which workers read. */
+  readonly #flushesWaiting = new SharedArrayBuffer(4);
+  readonly #closing = new SharedArrayBuffer(4);
+  /** The row of the last look-up, and how far the look-up came. */
+  readonly #row = new Uint8Array(MAX_ROW_KEY_BYTES);
+  readonly #walk: TableWalk;
+  readonly #reads: PointReads;
+  /** The revision of the last look-up if it was BLOCKED and nothing was written since; else -1. */
+  #blockedAt: Revision = -1;
+  #blockedLength = 0;
+  #failure: Error | null = null;
+  #arenaJobs: Promise<void> = Promise.resolve();
+
+  static async open(options: EngineOptions): Promise<Engine> {
+    const { disk, directory } = options;
+    const log = options.log ?? SILENT_LOGGER;
+    const tablesDirectory = `${directory}/${TABLES_DIRECTORY}`;
+    const manifestKeys = new ManifestKeys(options.keys, options.random);
+    const { manifest, version } = await openManifest(disk, directory, tablesDirectory, manifestKeys);
+    await collectOrphans(disk, tablesDirectory, version, log);
+    const cache = new BlockCache(options.blockCacheSizeBytes);
+    const limiter = new ReadLimiter(CONCURRENT_BLOCK_READS);
+    const { blockReaderThread, keys = NO_DIRECTORY_KEYS } = options;
+    const reader =
+      blockReaderThread === undefined
+        ? null
+        : new BlockReader(blockReaderThread, tablesDirectory, keys, (callback) => options.clock.defer(callback));
+    const store = new TableStore(disk, tablesDirectory, keys, cache, limiter, reader, log);
+    const tables = await openTables(store, version).catch(async (error: unknown) => {
+      await store.closeAll();
+      await reader?.close();
+      await manifest.close();
+      throw error;
+    });
+    const retry = new Retry(options);
+    let engine: Engine | null = null;
+    const onError = (error: unknown): void => {
+      if (engine !== null) engine.#fail(error);
+    };
+    const versions = new VersionSet(manifest, store, retry, version, tables, onError);
+    engine = new Engine(options, tablesDirectory, manifest, cache, store, versions, retry);
+    engine.#compactor.wake();
+    return engine;
+  }
+
+  private constructor(
+    options: EngineOptions,
+    tablesDirectory: string,
+    manifest: Manifest,
+    cache: BlockCache,
+    store: TableStore,
+    versions: VersionSet,
+    retry: Retry,
+  ) {
+    const { disk, executor } = options;
+    this.#options = options;
+    this.#level0 = { ...DEFAULT_LEVEL0_LIMITS, ...options.level0 };
+    this.#maxFrozenMemtables = options.maxFrozenMemtables ?? DEFAULT_MAX_FROZEN_MEMTABLES;
+    this.#manifest = manifest;
+    this.#cache = cache;
+    this.#store = store;
+    this.#versions = versions;
+    this.#retry = retry;
+    this.#walk = new TableWalk(versions.current);
+    this.#reads = { store, versions };
+    const { groups, clockBound, nextReplicaId } = versions.current.version;
+    this.recovered = { groups, clockBound, nextReplicaId };
+    this.#history = new History(versions, options);
+    this.#memtables = new MemtableSet(options.memtableSizeBytes, (buffer, recycled) =>
+      this.#prepareArena(buffer, recycled),
+    );
+    this.#shortLived = new ShortLivedRows(this.#memtables, this);
+    this.#stretches = new EmptyStretches(options.clock);
+    this.#scanSources = { memtables: this.#memtables, versions, orders: new KeyOrders(cache) };
+    this.#surveys = {
+      stretches: this.#stretches,
+      limits: options.stretches ?? DEFAULT_STRETCH_LIMITS,
+      versions,
+      open: (range, absentRows) => new ScanCursor(this.#scanSources, range, absentRows),
+    };
+    const onError = (error: unknown): void => this.#fail(error);
+    const flushesWaiting = this.#flushesWaiting;
+    const table = tableOptionsOf(options);
+    const tree = {
+      versions,
+      store,
+      history: this.#history,
+      disk,
+      executor,
+      retry,
+      tablesDirectory,
+      limits: {
+        level0Tables: this.#level0.compactionTables,
+        levelBaseBytes: options.levelBaseSizeBytes ?? 4 * options.memtableSizeBytes,
+        levelFactor: LEVEL_FACTOR,
+      },
+      targetTableBytes:
+        options.targetTableSizeBytes ?? Math.min(MAX_TARGET_TABLE_SIZE_BYTES, options.memtableSizeBytes),
+      table,
+      closing: this.#closing,
+      onError,
+    };
+    const logger = options.log ?? SILENT_LOGGER;
+    const compacting = {
+      ...tree,
+      urgentLevel0Tables: this.#level0.slowTables,
+      flushSpaceBytes: this.#maxFrozenMemtables * options.memtableSizeBytes,
+    };
+    this.#compactor = new Compactor({
+      ...compacting,
+      flushesWaiting,
+      automatic: options.automaticCompaction ?? true,
+      onCorruption: (error) => {
+        const what = 'a table is damaged: compaction stops until it is repaired, and writes stop when level 0 is full';
+        logger.error({ error: error.message }, what);
+      },
+    });
+    const writingId = options.keys?.writingId ?? PLAIN;
+    this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor, logger });
+    this.#transfers = new ReplicaTransfers({
+      ...tree,
+      compactor: this.#compactor,
+      memtables: this.#memtables,
+      clock: options.clock,
+    });
+    this.#flushes = new FlushPipeline({
+      memtables: this.#memtables,
+      versions,
+      store,
+      executor,
+      retry,
+      flushesWaiting,
+      table,
+      onInstalled: (captured) => {
+        options.onFlushed?.(captured.groups);
+        this.#compactor.wake();
+      },
+      onError,
+    });
+  }
+
+  // --- Replicas and groups: each change is durable when the promise resolves.
+
+  /** The durable state of each group, by groupId. */
+  groupStates(): ReadonlyMap<number, GroupState> {
+    return this.#versions.current.version.groups;
+  }
+
+  /**
+   * The index up to which each live replica's entries are in tables; 0 when no flush has covered
+   * the replica yet. Dropped replicas are missing.
+   */
+  flushedIndexes(): Map<number, number> {
+    const { groups, liveReplicas } = this.#versions.current.version;
+    const indexes = new Map([...liveReplicas].map((replicaId) => [replicaId, 0]));
+    for (const { replicaId, appliedIndex } of groups.values()) {
+      if (liveReplicas.has(replicaId)) indexes.set(replicaId, appliedIndex);
+    }
+    return indexes;
+  }
+
+  /** Creates a replica for each group, with an id that no replica had before. */
+  async createReplicas(groupIds: readonly number[]): Promise<number[]> {
+    let replicaIds: number[] = [];
+    await this.#versions.commit((version) => {
+      const first = version.nextReplicaId;
+      replicaIds = groupIds.map((_, i) => first + i);
+      const groups = groupIds.flatMap((groupId, i) =>
+        version.groups.has(groupId) ? [] : [emptyGroupState(groupId, first + i)],
+      );
+      return { nextReplicaId: first + groupIds.length, createdReplicas: replicaIds, groups };
+    });
+    return replicaIds;
+  }
+
+  async createReplica(groupId: number): Promise<number> {
+    const [replicaId] = await this.createReplicas([groupId]);
+    assert(replicaId !== undefined, 'a replica was asked for');
+    return replicaId;
+  }
+
+  /**
+   * Gives the group a new, empty replica and drops the one that it had. `installed` is called in
+   * the turn in which readers find the new one.
+   */
+  async replaceReplica(stateOf: (replicaId: number) => GroupState, installed: () => void): Promise<void> {
+    const edit = (version: Version): VersionEdit => {
+      const replicaId = version.nextReplicaId;
+      const state = stateOf(replicaId);
+      const former = version.groups.get(state.groupId)?.replicaId;
+      return {
+        nextReplicaId: replicaId + 1,
+        createdReplicas: [replicaId],
+        droppedReplicas: former !== undefined && version.liveReplicas.has(former) ? [former] : [],
+        groups: [state],
+      };
+    };
+    await this.#versions.commit(edit, [], installed);
+    this.#compactor.wake();
+  }
+
+  /**
+   * Drops a replica and its group's state. Readers lose its rows at once; later compactions remove
+   * them from the disk.
+   */
+  async dropReplica(replicaId: number): Promise<void> {
+    await this.#versions.commit((version) => {
+      const removedGroups = [...version.groups.values()].filter((state) => state.replicaId === replicaId);
+      return { droppedReplicas: [replicaId], removedGroups: removedGroups.map((state) => state.groupId) };
+    });
+    this.#compactor.wake();
+  }
+
+  // --- Snapshots of replicas, on their way to and from other nodes.
+
+  /**
+   * A snapshot of a replica as of the last applied entry, read in chunks. Call it between two
+   * entries. Must be closed.
+   */
+  openReplicaSnapshot(request: ReplicaSnapshotRequest): ReplicaSnapshot {
+    if (!bugPlanted('engine-snapshot-without-short-lived')) this.#shortLived.moveToMemtable();
+    return this.#transfers.open(request);
+  }
+
+  /** Turns such chunks into a new replica. Must be finished or aborted. */
+  beginReplicaImport(options: ReplicaImportOptions = {}): Promise<ReplicaImporter> {
+    return this.#transfers.begin(options);
+  }
+
+  // --- Writes.
+
+  /**
+   * Makes sure that all inserts of one entry fit into the active memtable. Call it before the first
+   * insert of each entry, when all entries before it are wholly applied. `bytes` is the length of
+   * all user keys and records together.
+   */
+  prepare(bytes: number, count: number): void {
+    const memtables = this.#memtables;
+    if (!memtables.hasRoom(bytes + this.#shortLived.bytes, count + this.#shortLived.count)) {
+      if (!bugPlanted('engine-flush-without-short-lived')) this.#shortLived.moveToMemtable();
+      if (!memtables.hasRoom(bytes, count)) void this.#rotate(bytes, count);
+    } else if (memtables.fill > PREPARE_SPARE_FILL) memtables.prepareSpare();
+  }
+
+  /** Makes the inserts of these keys faster, and empties the list. */
+  prefetch(list: PrefetchList): void {
+    this.#memtables.active.memtable.prefetch(list);
+  }
+
+  /** Adds one version; see Memtable.insert. The entry was prepared, so it fits. */
+  insert(
+    space: number,
+    key: Uint8Array,
+    keyStart: number,
+    keyLength: number,
+    hash: number,
+    revision: Revision,
+    record: Uint8Array,
+    recordStart: number,
+    recordLength: number,
+  ): void {
+    const isTaken =
+      isShortLived(space) &&
+      this.#shortLived.take(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
+    this.#blockedAt = -1;
+    if (isTaken) return;
+    if (this.#stretches.isWatching && isScannedByUsers(space) && !isTombstone(record, recordStart)) {
+      this.#stretches.written(space, key, keyStart, keyLength);
+    }
+    const fits = this.#memtables.active.memtable.insert(
+      space,
+      key,
+      keyStart,
+      keyLength,
+      hash,
+      revision,
+      record,
+      recordStart,
+      recordLength,
+    );
+    if (!fits) throw new AssertionFailure(`an insert of ${keyLength} + ${recordLength} bytes that was not prepared`);
+  }
+
+  /** Work in the background brings it back to `none` (rule write-stalls-end). */
+  get pressure(): Pressure {
+    const { diskFull } = this.#retry;
+    const level0 = this.#versions.current.version.levels[0]!.length;
+    const frozen = this.#memtables.frozen.length;
+    const behind = frozen >= this.#maxFrozenMemtables;
+    if (diskFull || this.#failure !== null || level0 >= this.#level0.stopTables) return 'stop';
+    if (frozen > this.#maxFrozenMemtables || (behind && this.#memtables.nearlyFull)) return 'stop';
+    return behind || level0 >= this.#level0.slowTables ? 'slow' : 'none';
+  }
+
+  /** Because of a damaged table. Level 0 then grows until no write is taken. */
+  get hasStoppedCompacting(): boolean {
+    return this.#compactor.failure !== null;
+  }
+
+  /** How far level 0 is beyond the size at which writes slow down, in tables. */
+  get level0Excess(): number {
+    return Math.max(0, this.#versions.current.version.levels[0]!.length - this.#level0.slowTables + 1);
+  }
+
+  /** A flush or compaction has found too little disk space, so nobody may reserve any. */
+  get needsSpace(): boolean {
+    return this.#retry.needsSpace;
+  }
+
+  /** The cause of `pressure`; null when there is none. */
+  get pressureReason(): PressureReason | null {
+    if (this.#retry.diskFull) return 'disk_full';
+    if (this.#versions.current.version.levels[0]!.length >= this.#level0.slowTables) {
+      return this.#compactor.isShortOfSpace ? 'disk_full' : 'level0';
+    }
+    return this.pressure === 'none' ? null : 'flush_behind';
+  }
+
+  // --- Reads.
+
+  /**
+   * Finds the newest version of a key at or below `at`, from memory alone. FOUND: `hit` has the
+   * version, which may be a tombstone or expired. BLOCKED: a block must be read, so call `read`.
+   * Allocates nothing.
+   */
+  lookup(space: number, key: Uint8Array, keyStart: number, keyLength: number, hash: number, at: Revision): FindResult {
+    this.#blockedAt = -1;
+    if (this.#lookupMemtables(space, key, keyStart, keyLength, hash, at)) return FOUND;
+    if (isShortLived(space) && this.#shortLived.lookup(space, key, keyStart, keyLength, hash, at, this.hit))
+      return FOUND;
+    const row = this.#row;
+    const rowLength = SPACE_BYTES + keyLength;
+    if (rowLength > MAX_ROW_KEY_BYTES) return ABSENT;
+    writeSpace(row, 0, space);
+    for (let i = 0; i < keyLength; i++) row[SPACE_BYTES + i] = key[keyStart + i]!;
+    this.#walk.start(this.#versions.current);
+    const found = lookupTables(this.#walk, row, rowLength, hash, at, this.hit);
+    if (found === BLOCKED) {
+      this.#blockedAt = at;
+      this.#blockedLength = rowLength;
+    }
+    return found;
+  }
+
+  /**
+   * Looks for the newest version of a user's key in the memtables alone, also in the one that was
+   * flushed last (memtable-set.ts). If it returns true, `hit` has the version.
+   */
+  lookupRecent(space: number, key: Uint8Array, hash: number): boolean {
+    this.#blockedAt = -1;
+    const flushed = this.#memtables.wantFlushed();
+    if (this.#lookupMemtables(space, key, 0, key.length, hash, LATEST)) return true;
+    return flushed !== null && this.#takeHit(flushed, flushed.find(space, key, 0, key.length, hash, LATEST));
+  }
+
+  /**
+   * Does the same as `lookup`, and reads blocks that are not in memory. Rejects with
+   * CorruptionError or DiskError. Directly after a BLOCKED look-up of the same key it continues
+   * that.
+   */
+  read(space: number, key: Uint8Array, hash: number, at: Revision): Promise<FoundRecord | null> {
+    if (!this.#wasBlockedOn(space, key, at)) {
+      const found = this.lookup(space, key, 0, key.length, hash, at);
+      if (found === ABSENT) return Promise.resolve(null);
+      if (found === FOUND) {
+        const { bytes, start, length, revision } = this.hit;
+        return Promise.resolve({ record: copyBytes(bytes, start, length), revision });
+      }
+    }
+    this.#blockedAt = -1;
+    const walk = this.#walk.copy();
+    const { blockedTable, blockedOn } = this.hit;
+    const row = makeRowKey(space, key);
+    return new Promise((resolve, reject) => {
+      new PointRead(this.#reads, walk, blockedTable!, blockedOn, row, hash, at, resolve, reject).start();
+    });
+  }
+
+  /** The number of the memtable that takes inserts now. Later ones have higher numbers. */
+  get activeMemtable(): number {
+    return this.#memtables.rotationCount;
+  }
+
+  /** `lookup` finds all that was inserted into this memtable or a later one without the disk. */
+  get oldestMemtable(): number {
+    return this.#memtables.rotationCount - this.#memtables.frozen.length;
+  }
+
+  /** All versions of all rows; must be closed. */
+  cursor(bounds: RowBounds = {}): EngineCursor {
+    this.#shortLived.moveToMemtable();
+    return EngineCursor.open(this.#memtables, this.#versions, bounds);
+  }
+
+  /**
+   * The live keys of some spaces at a revision, in the order of user keys. The cursor has no
+   * position yet and must be closed. Each call on it is short: it ends early after many invisible
+   * entries (cursor.ts).
+   */
+  scan(range: ScanRange): Cursor {
+    if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
+    // A stretch has one timestamp from which its keys are deleted or expired.
+    if (range.expiryAt !== undefined || !range.spaces.every(isScannedByUsers)) {
+      return new ScanCursor(this.#scanSources, range, null);
+    }
+    return new SkippingScanCursor(this.#scanSources, range, new ScanShortcuts(this.#surveys, range));
+  }
+
+  /**
+   * As `scan`, but for another thread and without memtables, so flush first. It may have only the
+   * first part of the range. The tables stay until `release`.
+   */
+  shareScan(wanted: ScanRange, maxTables = 256): { readonly scan: SharedScan; release(): void } {
+    const view = this.#versions.pin();
+    const { range, levels } = nearTables(view.levels, wanted, maxTables);
+    return {
+      scan: { range, memtables: [], tables: this.#shareTables(levels), keys: this.#store.keys },
+      release: () => {
+        // A worker may end after the engine.
+        if (!this.#isClosing) this.#versions.unpin(view);
+      },
+    };
+  }
+
+  /**
+   * As `scan` of users' keys, but for another thread and only of the first piece (scan-piece.ts).
+   * The memtables and tables stay until `release`.
+   */
+  sharePiece(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
+    const view = this.#versions.pin();
+    const all = [this.#memtables.active, ...this.#memtables.frozen.toReversed()];
+    const held = bugPlanted('scan-piece-without-frozen') ? all.slice(0, 1) : all;
+    for (const each of held) this.#memtables.pin(each);
+    const { range, memtables, levels } = firstPiece(
+      held.map(({ memtable }) => memtable),
+      view.levels,
+      wanted,
+      maxBytes,
+    );
+    return {
+      scan: { range, memtables, tables: this.#shareTables(levels), keys: this.#store.keys },
+      release: () => {
+        if (this.#isClosing) return;
+        this.#versions.unpin(view);
+        for (const each of held) this.#memtables.unpin(each);
+      },
+    };
+  }
+
+  #shareTables(levels: readonly (readonly OpenTable[])[]): SharedScan['tables'] {
+    return levels.map((level) => level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber))));
+  }
+
+  // --- History.
+
+  /** Reads below this revision may miss versions and must be refused. */
+  get historyFloor(): Revision {
+    return this.#history.floor;
+  }
+
+  /** Where a compaction could move the floor to if the revision clock showed `now`. */
+  historyFloorAt(now: Revision): Revision {
+    return this.#history.attainableAt(now);
+  }
+
+  /** Everything that is visible at this revision or above is still there. */
+  get keptFrom(): Revision {
+    return this.#history.keptFrom;
+  }
+
+  /**
+   * Keeps everything that is visible at `revision` until the pin is released. `revision` must not
+   * be below the floor.
+   */
+  pinRevision(revision: Revision): RevisionPin {
+    return this.#history.pin(revision);
+  }
+
+  /** Refuses new reads below `floor`. It is not durable, so the caller repeats it after each start. */
+  raiseHistoryFloor(floor: Revision): void {
+    void this.#history.raise(floor);
+  }
+
+  /** Replaces `EngineOptions.keepFrom` by a function, which each compaction calls. */
+  keepFrom(revision: () => Revision): void {
+    this.#history.keepFrom = revision;
+  }
+
+  // --- Upkeep.
+
+  /** Resolves when everything applied so far is in tables. Must not be called within an entry. */
+  flush(): Promise<void> {
+    if (!bugPlanted('engine-flush-without-short-lived')) this.#shortLived.moveToMemtable();
+    if (this.#memtables.active.memtable.versionCount > 0) return this.#rotate(0, 0);
+    return this.#flushes.add(null, this.#options.captureAppliedState());
+  }
+
+  /** Flushes, then merges all tables into one level. */
+  async compact(): Promise<void> {
+    await this.flush();
+    await this.#compactor.compactAll();
+    const failure = this.#failure ?? this.#compactor.failure;
+    if (failure !== null) throw failure;
+  }
+
+  /** The oldest and newest revision in the active memtable; null when it is empty. */
+  get unflushedRevisions(): { readonly oldest: Revision; readonly newest: Revision } | null {
+    const { versionCount, minRevision, maxRevision } = this.#memtables.active.memtable;
+    return versionCount === 0 ? null : { oldest: minRevision, newest: maxRevision };
+  }
+
+  /** Whether the disk has room for the active memtable, and as much again. */
+  async hasSpaceToFlush(): Promise<boolean> {
+    const { disk, directory } = this.#options;
+    const freeBytes = await disk.freeBytes(`${directory}/${TABLES_DIRECTORY}`).catch(() => 0);
+    return freeBytes > 2 * this.#memtables.active.memtable.usedBytes;
+  }
+
+  /** Whether `collectGarbage` would have work if the revision clock showed `now`. */
+  hasGarbageAt(now: Revision): Promise<boolean> {
+    return this.#compactor.hasGarbage(this.historyFloorAt(now));
+  }
+
+  /** Runs one compaction only to remove garbage. Resolves with null if none was run. */
+  collectGarbage(): Promise<CompactionWork | null> {
+    return this.#compactor.collectGarbage();
+  }
+
+  /**
+   * Call it now and then, so that writes stop paying for stretches that nobody reads. It also
+   * frees the spans of tables that are gone.
+   */
+  forgetUnusedStretches(): void {
+    this.#stretches.forgetUnused();
+    this.#scanSources.orders.keepOnly(this.#versions.current);
+  }
+
+  /** Resolves when all flushes and compactions that are due have ended. */
+  async settled(): Promise<void> {
+    await this.#flushes.idle();
+    await this.#compactor.idle();
+    await this.#versions.idle();
+  }
+
+  stats(): EngineStats {
+    return collectStats(this.#memtables, this.#versions, this.#cache, this.#flushes, this.#compactor);
+  }
+
+  /** Ends background work and closes the files. Entries in memtables are then only in the log. */
+  async close(): Promise<void> {
+    this.#retry.close();
+    // A running compaction slice ends at its next row.
+    this.#isClosing = true;
+    Atomics.store(new Int32Array(this.#closing), 0, 1);
+    await this.#transfers.close();
+    await this.settled();
+    await this.#arenaJobs;
+    await this.#store.closeAll();
+    await this.#options.blockReaderThread?.stop();
+    await this.#manifest.close();
+  }
+
+  #wasBlockedOn(space: number, key: Uint8Array, at: Revision): boolean {
+    if (this.#blockedAt !== at || this.#blockedLength !== SPACE_BYTES + key.length) return false;
+    return (
+      this.#walk.view === this.#versions.current &&
+      readSpace(this.#row, 0) === space &&
+      equalRanges(this.#row, SPACE_BYTES, key, 0, key.length)
+    );
+  }
+
+  #lookupMemtables(
+    space: number,
+    key: Uint8Array,
+    keyStart: number,
+    keyLength: number,
+    hash: number,
+    at: Revision,
+  ): boolean {
+    let { memtable } = this.#memtables.active;
+    let handle = memtable.find(space, key, keyStart, keyLength, hash, at);
+    const { frozen } = this.#memtables;
+    for (let i = frozen.length - 1; handle === 0 && i >= 0; i--) {
+      memtable = frozen[i]!.memtable;
+      handle = memtable.find(space, key, keyStart, keyLength, hash, at);
+    }
+    return this.#takeHit(memtable, handle);
+  }
+
+  #takeHit(memtable: Memtable, handle: number): boolean {
+    if (handle === 0) return false;
+    const { hit } = this;
+    hit.bytes = memtable.bytes;
+    hit.start = memtable.recordStart(handle);
+    hit.length = memtable.recordLength(handle);
+    hit.revision = memtable.revisionAt(handle);
+    return true;
+  }
+
+  #rotate(bytes: number, count: number): Promise<void> {
+    const captured: CapturedState = this.#options.captureAppliedState();
+    return this.#flushes.add(this.#memtables.rotate(bytes, count), captured);
+  }
+
+  #prepareArena(buffer: SharedArrayBuffer, recycled: boolean): Promise<void> {
+    const job = this.#options.executor.run('prepareArena', { buffer, recycled }, 'urgent').then(() => {});
+    this.#arenaJobs = job.catch(() => {});
+    return job;
+  }
+
+  #fail(error: unknown): void {
+    if (this.#failure !== null) return;
+    this.#failure = error instanceof Error ? error : new Error(String(error));
+    this.#options.onError(this.#failure);
+  }
+}

@@ -1,0 +1,114 @@
+import { detour } from '../../../base/failpoints.js';
+import type { Revision } from '../../../base/times.js';
+import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
+import type { Cursor } from '../../lsm/cursor.js';
+import { LevelCursor } from '../../lsm/cursors/level-cursor.js';
+import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
+import { TableCursor } from '../../lsm/cursors/table-cursor.js';
+import { mergeInto } from '../../lsm/compaction/merge.js';
+import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.js';
+import { LATEST } from '../../lsm/row-key.js';
+import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
+import type { TableFile } from '../../lsm/version/table-file.js';
+import type { SyncDisk } from '../../../ports/disk.js';
+import type { Random } from '../../../ports/random.js';
+import { STEP_BYTES } from './steps.js';
+import { SyncBlockSource } from './sync-block-source.js';
+import { TableWriter } from './table-writer.js';
+
+export interface InputTable {
+  readonly fileNumber: number;
+  readonly path: string;
+}
+
+export interface CompactionSliceInput {
+  /** Tables that overlap each other, newest first: level 0. */
+  readonly overlapping: readonly InputTable[];
+  /** Levels, newest first; the tables of each in row order. */
+  readonly sorted: readonly (readonly InputTable[])[];
+  /** The last row of the slice before; null for the first slice. */
+  readonly resumeAfter: Uint8Array | null;
+  readonly fileNumber: number;
+  readonly path: string;
+  readonly targetBytes: number;
+  readonly table: Partial<TableOptions>;
+  readonly keys: DirectoryKeys;
+  /** The durable history floor. */
+  readonly floor: Revision;
+  readonly liveReplicas: readonly number[];
+  /** Tables below the output, by level. */
+  readonly olderRows: readonly (readonly RowRange[])[];
+  /** An Int32 each: the slice ends early when one is above 0. */
+  readonly stopFlags: readonly SharedArrayBuffer[];
+}
+
+export interface CompactionSliceOutput {
+  /** Null when nothing was kept; then there is no file. The file is not synced. */
+  readonly table: TableFile | null;
+  /** The last row of this slice; null when the compaction is complete. */
+  readonly resumeAfter: Uint8Array | null;
+}
+
+/**
+ * One slice of a compaction: merges the rows after `resumeAfter` into one table. It ends when the
+ * table has its target size, the input ends, or a stop flag is set. Slices share only the resume
+ * row, so any worker can run the next one, and a worker that dies costs one table.
+ *
+ * A slice makes a whole table: slices of 4 MB would make small tables (25,000 open files for 100
+ * GB) or move the builder's state between threads. A stop flag ends the slice at the next row, so a
+ * flush waits only for that row and for the filter and index. It need not wait for a sync either,
+ * because the job makes none. Yields now and then, see jobs.ts.
+ */
+export function* compactionSliceSteps(
+  disk: SyncDisk,
+  random: Random,
+  input: CompactionSliceInput,
+): Generator<void, CompactionSliceOutput> {
+  const stopFlags = input.stopFlags.map((buffer) => new Int32Array(buffer));
+  const isTold = (): boolean => detour('engine-slice-ended') || stopFlags.some((flag) => Atomics.load(flag, 0) > 0);
+  const source = new SyncBlockSource(disk, input.keys);
+  const liveReplicas = new Set(input.liveReplicas);
+  const olderRows = new OlderTables(input.olderRows);
+  let writer: TableWriter | null = null;
+  const open = (): TableBuilder =>
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random })).builder;
+  try {
+    const cursor = openInputs(source, input);
+    if (input.resumeAfter === null) cursor.seekToFirst();
+    else cursor.seek(rowBehind(input.resumeAfter), LATEST);
+    for (let stepEnd = STEP_BYTES; ; stepEnd += STEP_BYTES) {
+      const { floor, targetBytes } = input;
+      let isStepOver = false;
+      const shouldStop = (): boolean => {
+        isStepOver = writer !== null && writer.builder.rawBytes >= stepEnd;
+        return isStepOver || isTold();
+      };
+      const merged = mergeInto(cursor, open, { floor, liveReplicas, olderRows, targetBytes, shouldStop });
+      const { resumeAfter } = merged;
+      if (resumeAfter === null || !isStepOver) {
+        const table = (writer as TableWriter | null)?.finish() ?? null;
+        return { table, resumeAfter };
+      }
+      yield;
+    }
+  } finally {
+    (writer as TableWriter | null)?.close();
+    source.close();
+  }
+}
+
+function openInputs(source: SyncBlockSource, input: CompactionSliceInput): Cursor {
+  const cursors: Cursor[] = [];
+  for (const { path, fileNumber } of input.overlapping) cursors.push(new TableCursor(source.open(path, fileNumber)));
+  for (const level of input.sorted) {
+    cursors.push(new LevelCursor(level.map(({ path, fileNumber }) => source.open(path, fileNumber))));
+  }
+  return new MergingCursor(cursors);
+}
+
+/** The smallest row key above `row`. */
+function rowBehind(row: Uint8Array): Uint8Array {
+  const next = new Uint8Array(row.length + 1);
+  next.set(row);
+  return next;
+}

@@ -1,0 +1,42 @@
+import type { SyncDisk } from '../../../ports/disk.js';
+import type { Random } from '../../../ports/random.js';
+import {
+  runBuildSnapshotTable,
+  type BuildSnapshotTableInput,
+  type BuildSnapshotTableOutput,
+} from './build-snapshot-table.js';
+import { compactionSliceSteps, type CompactionSliceInput, type CompactionSliceOutput } from './compaction-slice.js';
+import { flushSteps, type FlushInput, type FlushOutput } from './flush.js';
+import { prepareArena, type PrepareArenaInput } from './prepare-arena.js';
+import { runSteps } from './steps.js';
+
+/**
+ * The jobs that worker threads do for the engine. Inputs and outputs are structured-cloned; arenas
+ * are shared.
+ */
+export type EngineJobs = {
+  flush: { input: FlushInput; output: FlushOutput };
+  compactionSlice: { input: CompactionSliceInput; output: CompactionSliceOutput };
+  buildSnapshotTable: { input: BuildSnapshotTableInput; output: BuildSnapshotTableOutput };
+  prepareArena: { input: PrepareArenaInput; output: null };
+};
+
+export type EngineJobFunctions = {
+  readonly [Name in keyof EngineJobs]: (input: EngineJobs[Name]['input']) => EngineJobs[Name]['output'];
+};
+
+/**
+ * The long jobs, in steps. A worker lets its event loop turn after each step, because Node frees
+ * the memory of LZ4's blocks only there.
+ */
+export const engineJobSteps = { flush: flushSteps, compactionSlice: compactionSliceSteps };
+
+/** All jobs as functions over a disk. `random` gives the nonces of encrypted tables. The simulator calls them inline. */
+export function createEngineJobs(disk: SyncDisk, random: Random): EngineJobFunctions {
+  return {
+    flush: (input) => runSteps(flushSteps(disk, random, input)),
+    compactionSlice: (input) => runSteps(compactionSliceSteps(disk, random, input)),
+    buildSnapshotTable: (input) => runBuildSnapshotTable(disk, random, input),
+    prepareArena: (input) => prepareArena(input),
+  };
+}

@@ -1,0 +1,136 @@
+import { AssertionFailure } from '../../../base/assert.js';
+import { copyBytes } from '../../../base/bytes.js';
+import { CorruptionError } from '../../../base/errors.js';
+import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
+import { tableIdentity } from '../../lsm/table/block-codec.js';
+import type { SharedTable } from '../shared-scan.js';
+import { LATEST } from '../../lsm/row-key.js';
+import { Block } from '../../lsm/table/block.js';
+import type { BlockSource } from '../../lsm/table/block-source.js';
+import { TableIndex } from '../../lsm/table/table-index.js';
+import { parseTableMeta } from '../../lsm/table/table-meta.js';
+import { readBlock, TableReader } from '../../lsm/table/table-reader.js';
+import { DiskError, type SyncDisk, type SyncFile } from '../../../ports/disk.js';
+import { readExactlySync } from '../../../ports/file-io.js';
+
+/** Larger blocks get memory of their own. */
+const SCRATCH_BYTES = 64 * 1024;
+
+const ATTEMPTS = 5;
+
+/**
+ * A sector that can't be read is damage like any other: it must not end the process again at each
+ * start.
+ */
+function read(file: SyncFile, target: Uint8Array, offset: number): void {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      readExactlySync(file, target, offset);
+      return;
+    } catch (error) {
+      if (!(error instanceof DiskError) || error.code !== 'EIO') throw error;
+      // Damage ends compactions until the next start, and the error may pass.
+      if (attempt < ATTEMPTS) continue;
+      throw new CorruptionError(`${file.path} at ${offset}`, 'readable sectors', 'an I/O error');
+    }
+  }
+}
+
+/** Reads tables for a merge in a worker. It keeps no blocks: a merge reads each one once. */
+export class SyncBlockSource implements BlockSource {
+  readonly #disk: SyncDisk;
+  readonly #keyring: Keyring;
+  readonly #files = new Map<number, SyncFile>();
+  /** The paths of tables whose files are opened when they are needed. */
+  readonly #paths = new Map<number, string>();
+  /** The buffer for stored blocks. A new array for each block left megabytes of garbage. */
+  readonly #scratch = new Uint8Array(SCRATCH_BYTES);
+  readonly #room: Uint8Array;
+  #roomUsed = 0;
+  /** The stored blocks that were read ahead, as views of `#room`, by table and index. */
+  readonly #ahead = new Map<number, Map<number, Uint8Array>>();
+
+  /** `room` is memory for `readAhead`. */
+  constructor(disk: SyncDisk, keys: DirectoryKeys, room: Uint8Array = new Uint8Array(0)) {
+    this.#disk = disk;
+    this.#keyring = new Keyring(keys);
+    this.#room = room;
+  }
+
+  /** Opens the table without its filter: a merge looks up no single row. */
+  open(path: string, fileNumber: number): TableReader {
+    const file = this.#disk.open(path, 'read');
+    this.#files.set(fileNumber, file);
+    const readRange = (offset: number, length: number): Uint8Array => {
+      const bytes = new Uint8Array(length);
+      read(file, bytes, offset);
+      return bytes;
+    };
+    const meta = parseTableMeta(this.#keyring, fileNumber, file.size(), readRange, false);
+    return new TableReader(meta, this);
+  }
+
+  /** Takes a table that another thread has open, with its index. */
+  attach({ path, file: { fileNumber, sizeBytes }, keyId, properties, index }: SharedTable): TableReader {
+    this.#paths.set(fileNumber, path);
+    const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
+    const meta = { fileNumber, cipher, sizeBytes, properties, index: new TableIndex(index) };
+    return new TableReader({ ...meta, filter: new Uint8Array(0), filterError: undefined }, this);
+  }
+
+  /**
+   * Reads the blocks that may have rows in [lower, upper) at once, if they fit into the room. That
+   * saves a system call and an allocation for each block.
+   */
+  readAhead({ fileNumber, meta: { index } }: TableReader, lower: Uint8Array, upper: Uint8Array): void {
+    if (this.#room.length === 0) return;
+    const first = Math.max(0, index.find(lower, 0, lower.length, LATEST));
+    const last = index.find(upper, 0, upper.length, LATEST);
+    const { offsets } = index.arrays;
+    const start = offsets[first]!;
+    const bytes = offsets[last + 1]! - start;
+    if (last <= first || this.#roomUsed + bytes > this.#room.length) return;
+    const stored = this.#room.subarray(this.#roomUsed, (this.#roomUsed += bytes));
+    read(this.#files.get(fileNumber) ?? this.#openFile(fileNumber), stored, start);
+    const blocks = this.#ahead.get(fileNumber) ?? new Map<number, Uint8Array>();
+    this.#ahead.set(fileNumber, blocks);
+    for (let i = first; i <= last; i++) blocks.set(i, stored.subarray(offsets[i]! - start, offsets[i + 1]! - start));
+  }
+
+  /** Frees the room. No cursor that is open may be used any more. */
+  forgetAhead(): void {
+    this.#ahead.clear();
+    this.#roomUsed = 0;
+  }
+
+  getCached({ fileNumber, meta }: TableReader, index: number): Block {
+    const handle = meta.index.handle(index);
+    const ahead = this.#ahead.get(fileNumber)?.get(index);
+    if (ahead !== undefined) return readBlock(meta, handle, ahead);
+    const file = this.#files.get(fileNumber) ?? this.#openFile(fileNumber);
+    const { sizeBytes } = handle;
+    const bytes = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
+    read(file, bytes, handle.offset);
+    const block = readBlock(meta, handle, bytes);
+    // A block that was stored plain and uncompressed is a view of `#scratch`, and cursors keep
+    // views of blocks.
+    return block.bytes.buffer === this.#scratch.buffer ? new Block(copyBytes(block.bytes), block.where) : block;
+  }
+
+  #openFile(fileNumber: number): SyncFile {
+    const path = this.#paths.get(fileNumber);
+    if (path === undefined) throw new AssertionFailure(`reading table ${fileNumber}, which is not open`);
+    const file = this.#disk.open(path, 'read');
+    this.#files.set(fileNumber, file);
+    return file;
+  }
+
+  load(table: TableReader, index: number): Promise<Block> {
+    return Promise.resolve(this.getCached(table, index));
+  }
+
+  close(): void {
+    for (const file of this.#files.values()) file.close();
+    this.#files.clear();
+  }
+}

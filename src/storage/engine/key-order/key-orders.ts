@@ -1,0 +1,135 @@
+// Keys are hashed to partitions, and the tree is sorted by partition first. So a range of a hundred
+// keys has to seek in 64 partitions of every memtable and level. Scans therefore derive an order by
+// user key across the partitions that they read. It is only in memory, and writes do nothing for it.
+//
+// - A memtable gets a sorted list of its rows (`KeyOrder`), which scans bring up to date.
+// - Tables get a cache of *spans*: short runs of their merged rows. A span is a function of one
+//   version of the tree, which never changes. All spans are dropped with their version.
+//
+// Where neither applies, a scan merges the partitions (rule key-orders-hide-nothing).
+
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Revision } from '../../../base/times.js';
+import type { Cursor } from '../../lsm/cursor.js';
+import { KeyOrder } from '../../lsm/memtable/key-order.js';
+import { KeyOrderCursor } from '../../lsm/memtable/key-order-cursor.js';
+import type { Memtable } from '../../lsm/memtable/memtable.js';
+import type { BlockCache } from '../cache/block-cache.js';
+import { mergeSpaces, openTables, type ScanRange } from '../range-cursors.js';
+import type { TreeView } from '../tree/version-set.js';
+import { SpanCache, SpanList } from './span-cache.js';
+import { SpanCursor } from './span-cursor.js';
+
+/** Spans may take this share of the block cache's memory. */
+const SPAN_SHARE = 1 / 4;
+/** A node scans its own partitions, and those that each other node lacks. */
+const MAX_SPACE_SETS = 16;
+/** Placing so many rows takes about half a millisecond. */
+const MAX_CATCH_UP_ROWS = 512;
+
+/** What scans of the same spaces share. */
+interface SpaceSet {
+  readonly spaces: readonly number[];
+  readonly memtables: WeakMap<Memtable, MemtableOrder>;
+  /** Of the current `TableSpans`. */
+  spans: SpanList;
+}
+
+interface MemtableOrder {
+  readonly order: KeyOrder;
+  /** The seeks that the order has saved or would have saved, less the rows that were placed. */
+  credit: number;
+}
+
+interface TableSpans {
+  readonly view: TreeView;
+  /** The highest revision in its tables; -1 without tables. */
+  readonly newest: Revision;
+  readonly cache: SpanCache;
+}
+
+/** Opens the sources of a scan of several spaces, each as one cursor in the order of user keys. */
+export class KeyOrders {
+  readonly #blockCache: BlockCache;
+  /** The one that was used last comes first. */
+  readonly #sets: SpaceSet[] = [];
+  #tables: TableSpans | null = null;
+
+  constructor(blockCache: BlockCache) {
+    this.#blockCache = blockCache;
+  }
+
+  /** Adds a cursor unless the memtable is known to have no row of the spaces. */
+  openMemtable(memtable: Memtable, range: ScanRange, cursors: Cursor[]): void {
+    if (memtable.versionCount === 0) return;
+    const order = this.#completeOrder(memtable, range.spaces);
+    if (order === null) cursors.push(mergeSpaces(range, (_, children) => children.push(memtable.cursor())));
+    else if (order.rowCount > 0) cursors.push(new KeyOrderCursor(order, range.startKey, range.endKey, range.at));
+  }
+
+  /** Adds a cursor unless there are no tables. The caller has pinned `view`, the current one. */
+  openTables(view: TreeView, range: ScanRange, cursors: Cursor[]): void {
+    const { newest, cache } = this.#spansOf(view);
+    if (newest < 0) return;
+    const merge = (): Cursor => mergeSpaces(range, (bounds, children) => openTables(view.levels, bounds, children));
+    // Spans lack the older versions that a reader of the past may need.
+    if (range.at < newest && !bugPlanted('engine-spans-used-in-the-past')) cursors.push(merge());
+    else {
+      const { spaces, startKey, endKey } = range;
+      cursors.push(new SpanCursor({ cache, list: this.#setOf(spaces).spans, startKey, endKey, openTables: merge }));
+    }
+  }
+
+  /** Drops the spans unless they are of this view. */
+  keepOnly(view: TreeView): void {
+    if (this.#tables === null || this.#tables.view === view || bugPlanted('engine-spans-outlive-tables')) return;
+    this.#tables.cache.close();
+    this.#tables = null;
+    for (const set of this.#sets) set.spans = new SpanList();
+  }
+
+  #spansOf(view: TreeView): TableSpans {
+    this.keepOnly(view);
+    const blockCache = this.#blockCache;
+    return (this.#tables ??= {
+      view,
+      newest: view.levels.flat().reduce((newest, { file }) => Math.max(newest, file.largestRevision), -1),
+      cache: new SpanCache(blockCache.capacityBytes * SPAN_SHARE, (bytes) => blockCache.lend(bytes)),
+    });
+  }
+
+  /**
+   * The memtable's order, or null while it lacks rows. Placing a row costs about as much as a seek.
+   * Scans place rows only when they have already spent as much on seeks as all missing rows cost.
+   * So where writes outrun scans no order is built, and at worst the cost of the seeks doubles.
+   */
+  #completeOrder(memtable: Memtable, spaces: readonly number[]): KeyOrder | null {
+    const { memtables } = this.#setOf(spaces);
+    let kept = memtables.get(memtable);
+    if (kept === undefined) {
+      kept = { order: new KeyOrder(memtable.arena, spaces), credit: 0 };
+      memtables.set(memtable, kept);
+    }
+    const { order } = kept;
+    const { rowCount, versionCount } = memtable;
+    kept.credit += spaces.length;
+    if (kept.credit >= order.backlog(rowCount, versionCount)) kept.credit -= order.catchUp(MAX_CATCH_UP_ROWS);
+    return order.backlog(rowCount, versionCount) === 0 || bugPlanted('engine-key-order-lacks-rows') ? order : null;
+  }
+
+  #setOf(spaces: readonly number[]): SpaceSet {
+    const sets = this.#sets;
+    const index = sets.findIndex((set) => areEqual(set.spaces, spaces));
+    if (index === 0) return sets[0]!;
+    const set: SpaceSet =
+      index > 0 ? sets.splice(index, 1)[0]! : { spaces: [...spaces], memtables: new WeakMap(), spans: new SpanList() };
+    if (sets.unshift(set) > MAX_SPACE_SETS) sets.pop();
+    return set;
+  }
+}
+
+function areEqual(a: readonly number[], b: readonly number[]): boolean {
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
+}

@@ -1,0 +1,117 @@
+import { compareBytes, compareRanges, copyBytes } from '../../../base/bytes.js';
+import type { Revision } from '../../../base/times.js';
+import type { Cursor } from '../../lsm/cursor.js';
+import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
+
+/** A range reads fewer rows than this that it does not need. */
+export const MAX_SPAN_ROWS = 64;
+/** A span ends with the row that takes it beyond this. */
+export const FULL_SPAN_BYTES: number = 32 * 1024;
+/** About the size of the objects of a span. */
+const OVERHEAD_BYTES = 768;
+
+/** A copy of the newest version of each key in [low, high), from the tables of some spaces. */
+export class Span {
+  readonly low: Uint8Array;
+  /** Null: to the end. */
+  readonly high: Uint8Array | null;
+  readonly count: number;
+  readonly bytes: Uint8Array;
+  /** Row i has its key from `offsets[2i]` on, and its record from `offsets[2i + 1]` to the next. */
+  readonly offsets: Int32Array;
+  readonly revisions: Float64Array;
+  /** Set by a hit, cleared when an eviction spares the span. */
+  used = false;
+
+  constructor(low: Uint8Array, high: Uint8Array | null, count: number, rowBytes: number) {
+    const buffer = new ArrayBuffer(16 * count + 4 + rowBytes);
+    this.low = low;
+    this.high = high;
+    this.count = count;
+    this.revisions = new Float64Array(buffer, 0, count);
+    this.offsets = new Int32Array(buffer, 8 * count, 2 * count + 1);
+    this.bytes = new Uint8Array(buffer, 16 * count + 4, rowBytes);
+  }
+
+  get sizeBytes(): number {
+    return OVERHEAD_BYTES + this.low.length + (this.high?.length ?? 0) + 16 * this.count + this.bytes.length;
+  }
+
+  has(key: Uint8Array): boolean {
+    return compareBytes(this.low, key) <= 0 && (this.high === null || compareBytes(key, this.high) < 0);
+  }
+
+  /** The number of rows before (key, revision). */
+  countBefore(key: Uint8Array, revision: Revision): number {
+    const { bytes, offsets } = this;
+    let low = 0;
+    let high = this.count;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const start = offsets[2 * middle]!;
+      const order = compareRanges(bytes, start, offsets[2 * middle + 1]! - start, key, 0, key.length);
+      if (order < 0 || (order === 0 && this.revisions[middle]! > revision)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** Collects the rows of a span. Records stay in their blocks until `finish`, which copies them. */
+export class SpanBuilder {
+  #count = 0;
+  #rowBytes = 0;
+  readonly #keys = new Uint8Array(FULL_SPAN_BYTES + MAX_USER_KEY_BYTES);
+  /** Key i ends where key i + 1 begins. */
+  readonly #keyStarts = new Int32Array(MAX_SPAN_ROWS + 1);
+  readonly #revisions = new Float64Array(MAX_SPAN_ROWS);
+  readonly #records: Uint8Array[] = [];
+
+  clear(): void {
+    this.#count = 0;
+    this.#rowBytes = 0;
+    this.#records.length = 0;
+  }
+
+  isFull(maxRows: number): boolean {
+    return this.#count >= maxRows || this.#rowBytes >= FULL_SPAN_BYTES;
+  }
+
+  add({ key, keyStart, keyLength, revision, value, valueStart, valueLength }: Cursor): void {
+    const keys = this.#keys;
+    const at = this.#keyStarts[this.#count]!;
+    for (let i = 0; i < keyLength; i++) keys[at + i] = key[keyStart + i]!;
+    this.#revisions[this.#count] = revision;
+    this.#records.push(value.subarray(valueStart, valueStart + valueLength));
+    this.#keyStarts[++this.#count] = at + keyLength;
+    this.#rowBytes += keyLength + valueLength;
+  }
+
+  /** A copy of the key that was added last. */
+  lastKey(): Uint8Array {
+    const start = this.#keyStarts[this.#count - 1]!;
+    return copyBytes(this.#keys, start, this.#keyStarts[this.#count]! - start);
+  }
+
+  /** `isForward`: whether the rows were added in ascending order. */
+  finish(low: Uint8Array, high: Uint8Array | null, isForward: boolean): Span {
+    const count = this.#count;
+    const span = new Span(low, high, count, this.#rowBytes);
+    const { bytes, offsets, revisions } = span;
+    const keys = this.#keys;
+    let at = 0;
+    for (let row = 0; row < count; row++) {
+      const added = isForward ? row : count - 1 - row;
+      const keyEnd = this.#keyStarts[added + 1]!;
+      for (let i = this.#keyStarts[added]!; i < keyEnd; i++) bytes[at++] = keys[i]!;
+      offsets[2 * row + 1] = at;
+      const record = this.#records[added]!;
+      bytes.set(record, at);
+      at += record.length;
+      offsets[2 * row + 2] = at;
+      revisions[row] = this.#revisions[added]!;
+    }
+    this.clear();
+    return span;
+  }
+}

@@ -1,0 +1,316 @@
+import { AssertionFailure } from '../../../base/assert.js';
+import { CairnError, CorruptionError } from '../../../base/errors.js';
+import { PLAIN } from '../../../base/key-id.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { keyIdOfEnvelope } from '../../../encoding/codec/cipher.js';
+import { decodeEdit, encodeEdit } from '../../lsm/version/edit-codec.js';
+import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/version/version.js';
+import type { VersionEdit } from '../../lsm/version/version-edit.js';
+import type { Disk, DiskFile } from '../../../ports/disk.js';
+import { readExactly, writeFully, writeNewFile } from '../../../ports/file-io.js';
+import { isOutOfSpace, isPassing } from '../retry.js';
+import {
+  CURRENT_NAME,
+  CURRENT_TEMPORARY_NAME,
+  decodeCurrent,
+  decodeRecord,
+  decodeSlot,
+  decryptEdit,
+  encodeCurrent,
+  encodeRecord,
+  encodeSlot,
+  manifestName,
+  parseManifestName,
+  recordBytes,
+  RECORDS_START,
+  SLOT_STRIDE_BYTES,
+  type CommitSlot,
+  type RecordEncryption,
+} from './format.js';
+import { ManifestKeys } from './manifest-keys.js';
+
+/**
+ * A manifest above this size is rewritten as one record when it has grown fourfold since its last
+ * rewrite or the start.
+ */
+const REWRITE_BYTES = 4 * 1024 * 1024;
+
+/** The file that takes the edits. All its records are under one key. */
+interface OpenFile {
+  readonly number: number;
+  readonly file: DiskFile;
+  readonly encryption: RecordEncryption | null;
+  /** The newest slot. */
+  slot: CommitSlot;
+}
+
+/**
+ * The durable edits of the tree: they lead to the version that a start after a crash finds.
+ * `append` is the commit point of every change. Only one call of it may run at a time
+ * (version-set.ts). Format: FORMAT.md.
+ */
+export class Manifest {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #keys: ManifestKeys;
+  #open: OpenFile;
+  #rewriteAt: number;
+  #oldKeyBytes: number;
+
+  private constructor(disk: Disk, directory: string, keys: ManifestKeys, open: OpenFile) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#keys = keys;
+    this.#open = open;
+    this.#rewriteAt = Math.max(REWRITE_BYTES, 4 * open.slot.durableEnd);
+    const isOfFirstKey = (open.encryption?.cipher.keyId ?? PLAIN) === keys.writingId;
+    this.#oldKeyBytes = isOfFirstKey || bugPlanted('rotation-manifest-kept') ? 0 : open.slot.durableEnd;
+  }
+
+  /**
+   * Opens the directory's manifest, or creates one in an empty directory. A manifest that is not
+   * under the first key is rewritten. On a full disk it stays in use, and each `append` tries again.
+   */
+  static async open(
+    disk: Disk,
+    directory: string,
+    keys = new ManifestKeys(),
+  ): Promise<{ manifest: Manifest; version: Version }> {
+    const names = await disk.list(directory);
+    if (!names.includes(CURRENT_NAME)) {
+      await refuseTraces(disk, directory, names);
+      const version = EMPTY_VERSION;
+      const created = await createManifest(disk, directory, 1, version, keys);
+      await pointCurrentTo(disk, directory, 1);
+      return { manifest: new Manifest(disk, directory, keys, created), version };
+    }
+    const path = `${directory}/${CURRENT_NAME}`;
+    const number = decodeCurrent(await readWhole(disk, path), path);
+    // The rename of CURRENT may not be durable, if its process was killed.
+    await disk.syncDirectory(directory);
+    await removeOthers(disk, directory, names, number);
+    const { version, slot: found, end, unstated, encryption } = await replay(disk, directory, number, keys);
+    const file = await disk.open(`${directory}/${manifestName(number)}`, 'write');
+    const slot = { ...found, sequence: found.sequence + 1, durableEnd: end };
+    const manifest = new Manifest(disk, directory, keys, { number, file, encryption, slot });
+    try {
+      // After the end there may be a torn edit.
+      if ((await file.size()) > end) await file.truncate(end);
+      // Edits after the slot's durable end may be in memory only: their process was killed, or its
+      // sync failed, after which another sync proves nothing. They are written again before
+      // anything relies on them, above all the removal of orphans.
+      await writeFully(file, unstated, found.durableEnd);
+      await file.sync();
+      await writeFully(file, encodeSlot(number, slot), (slot.sequence % 2) * SLOT_STRIDE_BYTES);
+      await file.sync();
+      if (manifest.#oldKeyBytes > 0) await manifest.#tryRewrite(version);
+    } catch (error) {
+      await manifest.close();
+      throw error;
+    }
+    return { manifest, version };
+  }
+
+  get sizeBytes(): number {
+    return this.#open.slot.durableEnd;
+  }
+
+  /** The size of a manifest that is not under the first key. 0 once it is removed, which may not be durable. */
+  get oldKeyBytes(): number {
+    return this.#oldKeyBytes;
+  }
+
+  /**
+   * Makes `edit` durable; `after` is the version that it leads to. When this rejects, a crash may
+   * leave the edit or not, and the next append takes its place.
+   */
+  async append(edit: VersionEdit, after: Version): Promise<void> {
+    const bytes = encodeEdit(edit);
+    // The edit may be empty: two callers may have asked for the same change.
+    if (bytes.length > 0) {
+      const open = this.#open;
+      const { number, file, encryption, slot: last } = open;
+      const record = encodeRecord(number, last.durableEnd, bytes, encryption);
+      await writeFully(file, record, last.durableEnd);
+      await file.sync();
+      const slot = { ...last, sequence: last.sequence + 1, durableEnd: last.durableEnd + record.length };
+      await writeFully(file, encodeSlot(number, slot), (slot.sequence % 2) * SLOT_STRIDE_BYTES);
+      await file.sync();
+      open.slot = slot;
+    }
+    if (this.sizeBytes > this.#rewriteAt || this.#oldKeyBytes > 0) await this.#tryRewrite(after);
+  }
+
+  async close(): Promise<void> {
+    await this.#open.file.close();
+  }
+
+  /**
+   * All edits are durable already. So when a rewrite finds no space or no file descriptor, it is
+   * tried again later.
+   */
+  async #tryRewrite(version: Version): Promise<void> {
+    try {
+      await this.#rewrite(version);
+    } catch (error) {
+      if (!isOutOfSpace(error) && !isPassing(error)) throw error;
+      this.#rewriteAt = Math.max(REWRITE_BYTES, this.sizeBytes * 2);
+      // The log needs the space of half a manifest to start. If this fails too, the next attempt does it.
+      await this.#removeOthers().catch(() => undefined);
+    }
+  }
+
+  async #rewrite(version: Version): Promise<void> {
+    const old = this.#open;
+    await this.#removeOthers();
+    const next = await createManifest(this.#disk, this.#directory, old.number + 1, version, this.#keys);
+    try {
+      await pointCurrentTo(this.#disk, this.#directory, next.number);
+    } catch (error) {
+      await next.file.close();
+      throw error;
+    }
+    this.#open = next;
+    this.#rewriteAt = Math.max(REWRITE_BYTES, 4 * next.slot.durableEnd);
+    await old.file.close();
+    await this.#disk.remove(`${this.#directory}/${manifestName(old.number)}`);
+    this.#oldKeyBytes = 0;
+  }
+
+  async #removeOthers(): Promise<void> {
+    await removeOthers(this.#disk, this.#directory, await this.#disk.list(this.#directory), this.#open.number);
+  }
+}
+
+/** Removes what an interrupted rewrite has left: the old manifest, or a new one that CURRENT does not name yet. */
+async function removeOthers(disk: Disk, directory: string, names: readonly string[], number: number): Promise<void> {
+  for (const name of names) {
+    const other = parseManifestName(name);
+    if ((other !== null && other !== number) || name === CURRENT_TEMPORARY_NAME) {
+      await disk.remove(`${directory}/${name}`);
+    }
+  }
+}
+
+interface Replayed {
+  /** The version after all records. */
+  readonly version: Version;
+  /** The newest slot. */
+  readonly slot: CommitSlot;
+  /** Where the records end. */
+  readonly end: number;
+  /** The records between the slot's durable end and `end`. */
+  readonly unstated: Uint8Array;
+  readonly encryption: RecordEncryption | null;
+}
+
+async function replay(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Replayed> {
+  const path = `${directory}/${manifestName(number)}`;
+  if (!(await disk.exists(path))) throw new CorruptionError(path, 'the manifest that CURRENT names', 'no such file');
+  const bytes = await readWhole(disk, path);
+  const slots = [decodeSlot(bytes, 0, number, path), decodeSlot(bytes, SLOT_STRIDE_BYTES, number, path)].filter(
+    (slot) => slot !== null,
+  );
+  const newest = slots.sort((a, b) => b.sequence - a.sequence)[0];
+  if (newest === undefined) throw new CorruptionError(path, 'a valid commit slot at offset 0 or 4096', 'no valid one');
+  if (newest.durableEnd > bytes.length) {
+    throw new CorruptionError(path, `${newest.durableEnd} acknowledged bytes`, `${bytes.length}`);
+  }
+  let version = EMPTY_VERSION;
+  let at = RECORDS_START;
+  let encryption: RecordEncryption | null = null;
+  for (;;) {
+    const body = decodeRecord(bytes, at, number);
+    if (body === null) break;
+    const where = `${path} offset ${at}`;
+    // The first record names the key of the file.
+    if (newest.isEncrypted) encryption ??= keys.forKey(number, keyIdOfEnvelope(body, where));
+    const edit = encryption === null ? body : decryptEdit(number, at, body, encryption.cipher, where);
+    version = applyRead(version, decodeEdit(edit, where), where);
+    at += recordBytes(body.length);
+  }
+  if (at < newest.durableEnd) {
+    throw new CorruptionError(`${path} offset ${at}`, 'a valid record before the durable end', 'a damaged one');
+  }
+  return { version, slot: newest, end: at, unstated: bytes.subarray(newest.durableEnd, at), encryption };
+}
+
+function applyRead(version: Version, edit: VersionEdit, where: string): Version {
+  try {
+    return applyEdit(version, edit);
+  } catch (error) {
+    throw new CorruptionError(where, 'an edit that fits the version', error instanceof Error ? error.message : '?');
+  }
+}
+
+/**
+ * Without CURRENT the directory must be new, or its first start must have ended before it held
+ * data. CorruptionError otherwise.
+ */
+async function refuseTraces(disk: Disk, directory: string, names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    const number = parseManifestName(name);
+    if (number === null) continue;
+    if (number === 1 && !(await holdsEdits(disk, directory))) await disk.remove(`${directory}/${name}`);
+    else
+      throw new CorruptionError(`${directory}/${CURRENT_NAME}`, 'the name of a manifest', `no such file, but ${name}`);
+  }
+  if (names.includes(CURRENT_TEMPORARY_NAME)) await disk.remove(`${directory}/${CURRENT_TEMPORARY_NAME}`);
+}
+
+async function holdsEdits(disk: Disk, directory: string): Promise<boolean> {
+  const bytes = await readWhole(disk, `${directory}/${manifestName(1)}`);
+  const first = decodeRecord(bytes, RECORDS_START, 1);
+  return first !== null && decodeRecord(bytes, RECORDS_START + recordBytes(first.length), 1) !== null;
+}
+
+async function createManifest(
+  disk: Disk,
+  directory: string,
+  number: number,
+  version: Version,
+  keys: ManifestKeys,
+): Promise<OpenFile> {
+  const encryption = keys.writingId === PLAIN ? null : keys.forKey(number, keys.writingId);
+  const file = await disk.open(`${directory}/${manifestName(number)}`, 'create');
+  try {
+    const record = encodeRecord(number, RECORDS_START, encodeEdit(snapshotEdit(version)), encryption);
+    const slot = { sequence: 0, durableEnd: RECORDS_START + record.length, isEncrypted: encryption !== null };
+    await writeFully(file, record, RECORDS_START);
+    await writeFully(file, encodeSlot(number, slot), 0);
+    await file.sync();
+    await disk.syncDirectory(directory);
+    return { number, file, encryption, slot };
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}
+
+async function pointCurrentTo(disk: Disk, directory: string, number: number): Promise<void> {
+  const temporary = `${directory}/${CURRENT_TEMPORARY_NAME}`;
+  if (await disk.exists(temporary)) await disk.remove(temporary);
+  await writeNewFile(disk, temporary, encodeCurrent(number));
+  await disk.rename(temporary, `${directory}/${CURRENT_NAME}`);
+  try {
+    await disk.syncDirectory(directory);
+  } catch (cause) {
+    // From here on a crash may leave the old name or the new one, so neither manifest may be
+    // written to. The new error code keeps callers from treating this as a full disk.
+    throw new CairnError('disk_error', `${directory}: CURRENT may name the old manifest or the new one after a crash`, {
+      cause,
+    });
+  }
+}
+
+async function readWhole(disk: Disk, path: string): Promise<Uint8Array> {
+  const file = await disk.open(path, 'read');
+  try {
+    const bytes = new Uint8Array(await file.size());
+    if (!(bytes.length < 2 ** 32)) throw new AssertionFailure(`${path} is ${bytes.length} bytes`);
+    await readExactly(file, bytes, 0);
+    return bytes;
+  } finally {
+    await file.close();
+  }
+}

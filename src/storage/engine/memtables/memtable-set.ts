@@ -1,0 +1,157 @@
+import { assert } from '../../../base/assert.js';
+import { failpoint } from '../../../base/failpoints.js';
+import { Memtable } from '../../lsm/memtable/memtable.js';
+import { hasRoom, sizeFor } from './memtable-room.js';
+
+const MAX_SPARE_ARENAS = 2;
+
+/** A memtable and the number of its users. Its arena is used again when there are none. */
+export interface HeldMemtable {
+  readonly memtable: Memtable;
+  pins: number;
+}
+
+/**
+ * The active memtable, and the frozen ones that are not in tables yet. A spare arena is kept ready
+ * for the next rotation, so that the main thread has no page faults and no zeroing. There may be a
+ * second spare: the one that a flush gives back, for the rotation after that.
+ *
+ * Writes under an index read the values that they replace. After a flush each of them would load a
+ * block that is of no use once its keys are overwritten. So for them the flushed memtable stays
+ * readable until the next rotation, in place of the second spare.
+ */
+export class MemtableSet {
+  readonly #sizeBytes: number;
+  readonly #prepareArena: (buffer: SharedArrayBuffer, recycled: boolean) => Promise<void>;
+  #active: HeldMemtable;
+  readonly #frozen: HeldMemtable[] = [];
+  #flushed: HeldMemtable | null = null;
+  /** Somebody has asked for `flushed` since the last flush. */
+  #isFlushedWanted = false;
+  /** Zeroed arenas that nobody uses. */
+  readonly #spares: SharedArrayBuffer[] = [];
+  #preparing = 0;
+  #arenaBytes: number;
+  #rotationCount = 0;
+
+  constructor(sizeBytes: number, prepareArena: (buffer: SharedArrayBuffer, recycled: boolean) => Promise<void>) {
+    this.#sizeBytes = sizeBytes;
+    this.#prepareArena = prepareArena;
+    this.#active = { memtable: Memtable.create(sizeBytes), pins: 1 };
+    this.#arenaBytes = sizeBytes;
+  }
+
+  get active(): HeldMemtable {
+    return this.#active;
+  }
+
+  /** The memtables are numbered from 0, so this is also the number of the active one. */
+  get rotationCount(): number {
+    return this.#rotationCount;
+  }
+
+  /** Oldest first. */
+  get frozen(): readonly HeldMemtable[] {
+    return this.#frozen;
+  }
+
+  /**
+   * Returns the memtable before the active one, if it is flushed and was kept. A call has the next
+   * one kept.
+   */
+  wantFlushed(): Memtable | null {
+    this.#isFlushedWanted = true;
+    return this.#flushed === null ? null : this.#flushed.memtable;
+  }
+
+  /** The arenas of all memtables, including spare ones and those that only a reader still holds. */
+  get arenaBytes(): number {
+    return this.#arenaBytes;
+  }
+
+  /** How full the active memtable is, 0 to 1. */
+  get fill(): number {
+    const { memtable } = this.#active;
+    const free = memtable.arena.freeWords;
+    return 1 - free / (free + memtable.arena.usedWords);
+  }
+
+  /** Less than a tenth is left, so the next rotation is near. */
+  get nearlyFull(): boolean {
+    return !hasRoom(this.#active.memtable, this.#sizeBytes / 10, 1);
+  }
+
+  hasRoom(bytes: number, count: number): boolean {
+    return hasRoom(this.#active.memtable, bytes, count);
+  }
+
+  /** Freezes the active memtable and starts one that has room for the coming inserts. */
+  rotate(bytes: number, count: number): HeldMemtable {
+    const full = this.#active;
+    full.memtable.freeze();
+    this.#frozen.push(full);
+    this.#rotationCount++;
+    failpoint('engine-memtable-frozen');
+    this.#active = { memtable: this.#newMemtable(sizeFor(bytes, count)), pins: 1 };
+    const flushed = this.#flushed;
+    this.#flushed = null;
+    if (flushed !== null) this.unpin(flushed);
+    return full;
+  }
+
+  /** Call it when the oldest frozen memtable is in the tables. */
+  removeOldest(held: HeldMemtable): void {
+    assert(this.#frozen[0] === held, 'memtables are flushed in the order in which they were filled');
+    this.#frozen.shift();
+    const hasPlace = this.#frozen.length === 0 && this.#spares.length + this.#preparing < MAX_SPARE_ARENAS;
+    if (this.#isFlushedWanted && hasPlace && held.memtable.sizeBytes === this.#sizeBytes) this.#flushed = held;
+    else this.unpin(held);
+    this.#isFlushedWanted = false;
+  }
+
+  pin(held: HeldMemtable): void {
+    held.pins++;
+  }
+
+  unpin(held: HeldMemtable): void {
+    assert(held.pins > 0, 'a memtable is unpinned more often than pinned');
+    if (--held.pins === 0) this.#recycle(held.memtable.buffer);
+  }
+
+  /** Prepares an arena ahead of need. Called when the active memtable fills. */
+  prepareSpare(): void {
+    if (this.#spares.length + this.#preparing > 0) return;
+    this.#arenaBytes += this.#sizeBytes;
+    this.#prepare(new SharedArrayBuffer(this.#sizeBytes), false);
+  }
+
+  #newMemtable(leastBytes: number): Memtable {
+    const spare = leastBytes > this.#sizeBytes ? undefined : this.#spares.pop();
+    if (spare !== undefined) return Memtable.createIn(spare);
+    const sizeBytes = Math.max(leastBytes, this.#sizeBytes);
+    this.#arenaBytes += sizeBytes;
+    return Memtable.create(sizeBytes);
+  }
+
+  #recycle(buffer: SharedArrayBuffer): void {
+    const idle = this.#spares.length + this.#preparing + (this.#flushed === null ? 0 : 1);
+    const keep = buffer.byteLength === this.#sizeBytes && idle < MAX_SPARE_ARENAS;
+    if (keep) this.#prepare(buffer, true);
+    else this.#arenaBytes -= buffer.byteLength;
+  }
+
+  #prepare(buffer: SharedArrayBuffer, recycled: boolean): void {
+    this.#preparing++;
+    this.#prepareArena(buffer, recycled).then(
+      () => {
+        this.#preparing--;
+        this.#spares.push(buffer);
+      },
+      // The worker died or the pool is closed. The next rotation makes a new arena.
+      () => {
+        this.#preparing--;
+        this.#arenaBytes -= buffer.byteLength;
+      },
+    );
+  }
+}

@@ -1,0 +1,91 @@
+import { CorruptionError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { Version } from '../lsm/version/version.js';
+import type { Disk } from '../../ports/disk.js';
+import { makeDirectoryDurablySync } from '../../ports/file-io.js';
+import { CURRENT_NAME } from './manifest/format.js';
+import { Manifest } from './manifest/manifest.js';
+import type { ManifestKeys } from './manifest/manifest-keys.js';
+import { parseTableName, tableName } from './tree/table-name.js';
+import type { OpenTable, TableStore } from './tree/table-store.js';
+
+const TABLES_OPENED_AT_ONCE = 8;
+
+/** The folder of the tables, within the engine's directory. */
+export const TABLES_DIRECTORY = 'tables';
+
+/**
+ * Makes missing directories and reads the manifest. CorruptionError for tables without a CURRENT.
+ */
+export async function openManifest(
+  disk: Disk,
+  directory: string,
+  tablesDirectory: string,
+  keys: ManifestKeys,
+): Promise<{ manifest: Manifest; version: Version }> {
+  makeDirectoryDurablySync(disk.blocking, tablesDirectory);
+  const current = `${directory}/${CURRENT_NAME}`;
+  if (!(await disk.exists(current))) {
+    const tables = (await disk.list(tablesDirectory)).filter((name) => parseTableName(name) !== null);
+    if (tables.length > 0)
+      throw new CorruptionError(current, 'the name of a manifest', `no such file, but table ${tables[0]}`);
+  }
+  return Manifest.open(disk, directory, keys);
+}
+
+/**
+ * Removes table files that the manifest does not name: a crash may have left unfinished outputs or
+ * old inputs. CorruptionError when a table of the version is missing, or when a file has a number
+ * that this manifest never reserved. In that case the manifest is older than the tables, and the
+ * file may be the only copy of its data (rule orphans-need-sound-manifest).
+ */
+export async function collectOrphans(
+  disk: Disk,
+  tablesDirectory: string,
+  version: Version,
+  log: Logger,
+): Promise<void> {
+  const names = await disk.list(tablesDirectory);
+  const present = new Set(names);
+  const named = new Set<number>();
+  for (const table of version.levels.flat()) {
+    named.add(table.fileNumber);
+    if (present.has(tableName(table.fileNumber))) continue;
+    throw new CorruptionError(
+      `${tablesDirectory}/${tableName(table.fileNumber)}`,
+      'a table that the manifest names',
+      'no such file',
+    );
+  }
+  const orphans: string[] = [];
+  for (const name of names) {
+    const fileNumber = parseTableName(name);
+    if (fileNumber === null || named.has(fileNumber)) continue;
+    if (fileNumber >= version.nextFileNumber) {
+      const expected = `a manifest that has reserved table ${fileNumber}`;
+      throw new CorruptionError(
+        `${tablesDirectory}/${name}`,
+        expected,
+        `one that has reserved tables up to ${version.nextFileNumber - 1}`,
+      );
+    }
+    orphans.push(name);
+  }
+  for (const name of orphans) await disk.remove(`${tablesDirectory}/${name}`);
+  if (orphans.length === 0) return;
+  await disk.syncDirectory(tablesDirectory);
+  log.info({ count: orphans.length, tables: orphans.slice(0, 10) }, 'removed tables that the manifest does not name');
+}
+
+/** Opens every table of the version; its footer, index and filter are checked. */
+export async function openTables(store: TableStore, version: Version): Promise<Map<number, OpenTable>> {
+  const waiting = version.levels.flat();
+  const tables = new Map<number, OpenTable>();
+  const openNext = async (): Promise<void> => {
+    for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
+      tables.set(file.fileNumber, await store.open(file));
+    }
+  };
+  await Promise.all(Array.from({ length: TABLES_OPENED_AT_ONCE }, openNext));
+  return tables;
+}

@@ -1,0 +1,100 @@
+import { compareBytes } from '../../base/bytes.js';
+import type { Revision } from '../../base/times.js';
+import type { Cursor } from '../lsm/cursor.js';
+import { LevelCursor } from '../lsm/cursors/level-cursor.js';
+import { TableCursor } from '../lsm/cursors/table-cursor.js';
+import { UserKeyMerge } from '../lsm/cursors/user-key-merge.js';
+import { makeRowKey, writeSpace } from '../lsm/row-key.js';
+import type { OpenTable } from './tree/table-store.js';
+
+/** Rows in [lower, upper). Without a bound the range is open on that side. */
+export interface RowBounds {
+  readonly lower?: Uint8Array;
+  readonly upper?: Uint8Array;
+  /** Tables without a version above this revision may be left out. */
+  readonly above?: Revision;
+}
+
+export interface ScanRange {
+  /** The spaces to read (lsm/row-key.ts). No user key may be in two of them. */
+  readonly spaces: readonly number[];
+  /** User keys in [startKey, endKey); `endKey` null means to the end. */
+  readonly startKey: Uint8Array;
+  readonly endKey: Uint8Array | null;
+  readonly at: Revision;
+  /** The revision at which expiry is judged. Default: `at`. */
+  readonly expiryAt?: Revision;
+}
+
+const EMPTY = new Uint8Array(0);
+
+/**
+ * Adds a cursor for each table that may have rows in the bounds, newest first. The cursors may also
+ * show rows outside of them.
+ */
+export function openTables(levels: readonly (readonly OpenTable[])[], bounds: RowBounds, cursors: Cursor[]): void {
+  for (let level = 0; level < levels.length; level++) {
+    const tables = levels[level]!;
+    if (tables.length === 0) continue;
+    if (level === 0) {
+      for (const table of tables) {
+        if (touches(table, bounds) && isNewer(table, bounds.above)) cursors.push(new TableCursor(table.reader));
+      }
+      continue;
+    }
+    const first = firstBehind(tables, bounds.lower ?? EMPTY);
+    let end = first;
+    while (end < tables.length && touches(tables[end]!, bounds)) end++;
+    const { above } = bounds;
+    if (end === first + 1 && above === undefined) cursors.push(new TableCursor(tables[first]!.reader));
+    else if (end > first) {
+      const within = tables.slice(first, end).filter((table) => isNewer(table, above));
+      if (within.length > 0) cursors.push(new LevelCursor(within.map(({ reader }) => reader)));
+    }
+  }
+}
+
+/**
+ * Merges what `open` gives for each space of the range. The sources of all spaces share one heap,
+ * because a merge and a visible cursor for each partition would make short scans slower.
+ */
+export function mergeSpaces(
+  { spaces, startKey, endKey }: ScanRange,
+  open: (bounds: RowBounds, cursors: Cursor[]) => void,
+): UserKeyMerge {
+  const children: Cursor[] = [];
+  /** The space of each child. */
+  const owners: number[] = [];
+  // The row keys of the bounds, rewritten for each space.
+  const lower = makeRowKey(0, startKey);
+  const upper = makeRowKey(0, endKey ?? EMPTY);
+  const bounds = { lower, upper };
+  for (const space of spaces) {
+    writeSpace(lower, 0, space);
+    writeSpace(upper, 0, endKey === null ? space + 1 : space);
+    open(bounds, children);
+    while (owners.length < children.length) owners.push(space);
+  }
+  return new UserKeyMerge(children, owners, startKey, endKey);
+}
+
+/** The index of the first table whose last row is at or after `lower`. */
+function firstBehind(tables: readonly OpenTable[], lower: Uint8Array): number {
+  let low = 0;
+  let high = tables.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (compareBytes(tables[middle]!.file.largestRow, lower) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+function isNewer({ file }: OpenTable, above: Revision | undefined): boolean {
+  return above === undefined || file.largestRevision > above;
+}
+
+function touches({ file }: OpenTable, { lower, upper }: RowBounds): boolean {
+  if (lower !== undefined && compareBytes(file.largestRow, lower) < 0) return false;
+  return upper === undefined || compareBytes(file.smallestRow, upper) < 0;
+}

@@ -1,0 +1,145 @@
+import { CairnError } from '../../base/errors.js';
+import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
+import type { Clock } from '../../ports/clock.js';
+import { DiskError, type Disk } from '../../ports/disk.js';
+
+const FIRST_DELAY_MS = 50;
+const LONGEST_DELAY_MS = 5_000;
+const SPACE_CHECK_MS = 500;
+
+export function isOutOfSpace(error: unknown): boolean {
+  return error instanceof DiskError && error.code === 'ENOSPC';
+}
+
+/** A worker died, or no file descriptor was left: the same work may succeed later. */
+export function isPassing(error: unknown): boolean {
+  if (error instanceof DiskError) return error.code === 'EMFILE' || error.code === 'ENFILE';
+  return error instanceof CairnError && error.code === 'unavailable';
+}
+
+/** Rejects waiting work when the engine closes. */
+export class EngineClosing extends CairnError {
+  constructor() {
+    super('shutting_down', 'the engine is closing');
+  }
+}
+
+/**
+ * Whether work that found the disk full is worth another try: there must be an eighth more space.
+ * Each attempt writes until the disk is full, and other programs change the free space.
+ */
+export function isMoreSpace(freeBytes: number, tooFewBytes: number): boolean {
+  return freeBytes > tooFewBytes * (9 / 8);
+}
+
+export interface RetryOptions {
+  readonly clock: Clock;
+  readonly disk: Disk;
+  /** A directory on the disk whose free space counts. */
+  readonly directory: string;
+  readonly log?: Logger;
+  /** Frees disk space that is only reserved, and resolves with whether there was any. */
+  readonly giveSpaceBack?: () => Promise<boolean>;
+}
+
+/**
+ * Repeats background work until it succeeds. On a full disk it first asks for reserved space to be
+ * freed, then it waits. When a worker died, another one does the work. Any other failure, above all
+ * EIO, is passed on and ends the process (rule failed-sync-ends-process).
+ */
+export class Retry {
+  readonly #clock: Clock;
+  readonly #freeBytes: () => Promise<number>;
+  readonly #log: Logger;
+  readonly #giveSpaceBack: () => Promise<boolean>;
+  /** How many tasks met a full disk and have not succeeded since. */
+  #short = 0;
+  /** How many of them wait because there was no reserved space to free. */
+  #full = 0;
+  #closing = false;
+  readonly #wakers = new Set<() => void>();
+
+  constructor(options: RetryOptions) {
+    const { clock, disk, directory, log = SILENT_LOGGER, giveSpaceBack = () => Promise.resolve(false) } = options;
+    this.#clock = clock;
+    this.#freeBytes = () => disk.freeBytes(directory);
+    this.#log = log;
+    this.#giveSpaceBack = giveSpaceBack;
+  }
+
+  /** Some work found too little disk space. It may still get reserved space. */
+  get needsSpace(): boolean {
+    return this.#short > 0;
+  }
+
+  /** Some work waits for disk space, and there is no reserved space left to free. */
+  get diskFull(): boolean {
+    return this.#full > 0;
+  }
+
+  get closing(): boolean {
+    return this.#closing;
+  }
+
+  /**
+   * Rejects with EngineClosing when `close` comes before success. With `whenFull` 'fail' it rejects
+   * with the disk's error instead of waiting for free space.
+   */
+  async run<T>(what: string, work: () => Promise<T>, whenFull: 'wait' | 'fail' = 'wait'): Promise<T> {
+    let delayMs = FIRST_DELAY_MS;
+    let isShort = false;
+    let isWaiting = false;
+    try {
+      for (;;) {
+        if (this.#closing) throw new EngineClosing();
+        try {
+          return await work();
+        } catch (error) {
+          if (!isOutOfSpace(error) && !isPassing(error)) throw error;
+          if (isOutOfSpace(error)) {
+            if (!isShort) this.#short++;
+            isShort = true;
+            if (await this.#giveSpaceBack()) continue;
+            if (whenFull === 'fail') throw error;
+            if (!isWaiting) this.#full++;
+            isWaiting = true;
+          }
+          this.#log.warn({ work: what, delayMs, error: String(error) }, 'work failed and is repeated');
+        }
+        await (isWaiting ? this.#moreSpace(delayMs) : this.sleep(delayMs));
+        delayMs = Math.min(delayMs * 2, LONGEST_DELAY_MS);
+      }
+    } finally {
+      if (isShort) this.#short--;
+      if (isWaiting) this.#full--;
+    }
+  }
+
+  /** Waiting work is rejected; running work is not interrupted. */
+  close(): void {
+    this.#closing = true;
+    for (const wake of this.#wakers) wake();
+  }
+
+  async #moreSpace(longestMs: number): Promise<void> {
+    const tooFewBytes = await this.#freeBytes();
+    for (let leftMs = longestMs; leftMs > 0 && !this.#closing; leftMs -= SPACE_CHECK_MS) {
+      await this.sleep(Math.min(leftMs, SPACE_CHECK_MS));
+      if (isMoreSpace(await this.#freeBytes(), tooFewBytes)) return;
+    }
+  }
+
+  /** Ends early when the engine closes. */
+  sleep(delayMs: number): Promise<void> {
+    if (this.#closing) return Promise.resolve();
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        this.#wakers.delete(wake);
+        resolve();
+      };
+      const timer = this.#clock.setTimer(delayMs, wake);
+      this.#wakers.add(wake);
+    });
+  }
+}

@@ -1,0 +1,102 @@
+// A long scan goes to workers in pieces: ranges of keys that each take some milliseconds. The end of
+// a piece follows from the indexes of the tables and from the memtables, without reading a block. So
+// the next piece can begin before this one is read, and several workers share one scan.
+
+import { compareBytes, copyBytes } from '../../base/bytes.js';
+import { keyBehind } from '../../base/key-ranges.js';
+import type { Memtable } from '../lsm/memtable/memtable.js';
+import { RowLister, type RowList } from '../lsm/memtable/row-list.js';
+import { LATEST, makeRowKey, readSpace, SPACE_BYTES, writeSpace } from '../lsm/row-key.js';
+import type { ScanRange } from './range-cursors.js';
+import type { OpenTable } from './tree/table-store.js';
+
+export interface ScanPiece {
+  /** It begins with the range that was asked for, and may end before it. */
+  readonly range: ScanRange;
+  readonly memtables: readonly RowList[];
+  readonly levels: readonly (readonly OpenTable[])[];
+}
+
+/** Each piece reads the block at its start again, so it takes at least this many. */
+const MIN_BLOCKS = 3;
+/** The main thread lists so many rows of a memtable in one or two milliseconds. */
+const MAX_LISTED_ROWS = 16_384;
+
+/**
+ * The first piece of a range, and what has its rows. Each table and memtable gives each space at
+ * most its share of `maxBytes`. The memtables are newest first.
+ */
+export function firstPiece(
+  memtables: readonly Memtable[],
+  levels: readonly (readonly OpenTable[])[],
+  range: ScanRange,
+  maxBytes: number,
+): ScanPiece {
+  const { startKey, endKey, at } = range;
+  if (endKey !== null && compareBytes(startKey, endKey) >= 0) return { range, memtables: [], levels: [] };
+  const spaces = range.spaces.toSorted((a, b) => a - b);
+  const bytesEach = maxBytes / spaces.length;
+  const bounds = new PieceBounds(startKey, endKey);
+  for (const table of levels.flat()) {
+    const { index, properties } = table.reader.meta;
+    const blocks = Math.max(MIN_BLOCKS, Math.ceil((bytesEach * index.count) / properties.rawBytes));
+    for (const space of spacesIn(table, spaces)) {
+      if (!bounds.in(space).touches(table)) continue;
+      const block = index.find(bounds.lower, 0, bounds.lower.length, LATEST) + blocks;
+      if (block < index.count) bounds.endAt(index.separator(block));
+    }
+  }
+  const rowsEach = Math.ceil(MAX_LISTED_ROWS / spaces.length);
+  const lists = memtables.map((memtable) => {
+    const lister = new RowLister(memtable);
+    for (const space of spaces) {
+      bounds.in(space);
+      const left = lister.add(bounds.lower, bounds.upper, at, bytesEach, rowsEach);
+      if (left !== null) bounds.endAt(left);
+    }
+    return lister.finish();
+  });
+  const isNeeded = (table: OpenTable): boolean =>
+    spacesIn(table, spaces).some((space) => bounds.in(space).touches(table));
+  return {
+    range: { ...range, endKey: bounds.endKey },
+    memtables: lists.filter(({ handles }) => handles.length > 0),
+    levels: levels.map((level) => level.filter(isNeeded)),
+  };
+}
+
+function spacesIn({ file }: OpenTable, spaces: readonly number[]): number[] {
+  const first = readSpace(file.smallestRow, 0);
+  const last = readSpace(file.largestRow, 0);
+  return spaces.filter((space) => space >= first && space <= last);
+}
+
+/** The rows of a piece in one space after the other, while its end comes nearer. */
+class PieceBounds {
+  readonly lower: Uint8Array;
+  upper: Uint8Array;
+  endKey: Uint8Array | null;
+
+  constructor(startKey: Uint8Array, endKey: Uint8Array | null) {
+    this.lower = makeRowKey(0, startKey);
+    this.upper = makeRowKey(0, endKey ?? new Uint8Array(0));
+    this.endKey = endKey;
+  }
+
+  in(space: number): this {
+    writeSpace(this.lower, 0, space);
+    writeSpace(this.upper, 0, this.endKey === null ? space + 1 : space);
+    return this;
+  }
+
+  touches({ file }: OpenTable): boolean {
+    return compareBytes(file.largestRow, this.lower) >= 0 && compareBytes(file.smallestRow, this.upper) < 0;
+  }
+
+  /** Ends the piece at this row, if it is within the bounds. The first key always stays in it. */
+  endAt(rowKey: Uint8Array): void {
+    if (compareBytes(rowKey, this.upper) >= 0) return;
+    this.upper = compareBytes(rowKey, this.lower) > 0 ? copyBytes(rowKey) : keyBehind(this.lower);
+    this.endKey = copyBytes(this.upper.subarray(SPACE_BYTES));
+  }
+}

@@ -1,0 +1,97 @@
+import { compareBytes, copyBytes } from '../../base/bytes.js';
+import type { KeyId } from '../../base/key-id.js';
+import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
+import type { Cursor } from '../lsm/cursor.js';
+import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
+import { RowListCursor, type RowList } from '../lsm/memtable/row-list.js';
+import { readSpace, SPACE_BYTES } from '../lsm/row-key.js';
+import type { IndexArrays } from '../lsm/table/table-index.js';
+import type { TableProperties } from '../lsm/table/properties.js';
+import type { TableFile } from '../lsm/version/table-file.js';
+import type { SyncBlockSource } from './jobs/sync-block-source.js';
+import { mergeSpaces, openTables, type ScanRange } from './range-cursors.js';
+import type { OpenTable } from './tree/table-store.js';
+
+/** A scan for another thread. */
+export interface SharedScan {
+  /** It may end before the range that was asked for. */
+  readonly range: ScanRange;
+  /** The rows of each memtable, newest first. */
+  readonly memtables: readonly RowList[];
+  /** The tables of each level. */
+  readonly tables: readonly (readonly SharedTable[])[];
+  /** The keys that open these tables. */
+  readonly keys: DirectoryKeys;
+}
+
+/** An open table of the main thread. */
+export interface SharedTable {
+  readonly file: TableFile;
+  readonly path: string;
+  readonly keyId: KeyId;
+  readonly properties: TableProperties;
+  readonly index: IndexArrays;
+}
+
+/**
+ * The part of a range for which about `most` tables are enough, and these tables. Each table that
+ * goes to another thread costs the main thread some 10 us.
+ */
+export function nearTables(
+  levels: readonly (readonly OpenTable[])[],
+  range: ScanRange,
+  most: number,
+): { readonly range: ScanRange; readonly levels: readonly (readonly OpenTable[])[] } {
+  const { startKey } = range;
+  const spaces = new Set(range.spaces);
+  const ends: Uint8Array[] = [];
+  const isBehind = ({ file }: OpenTable): boolean => {
+    const first = firstKeyOf(file);
+    if (first === null) return true;
+    if (!spaces.has(readSpace(file.smallestRow, 0))) return false;
+    if (compareBytes(file.largestRow.subarray(SPACE_BYTES), startKey) < 0) return false;
+    if (compareBytes(first, startKey) > 0) ends.push(first);
+    return true;
+  };
+  const behind = levels.map((level) => level.filter(isBehind));
+  const end = ends.sort(compareBytes)[most];
+  if (end === undefined || (range.endKey !== null && compareBytes(end, range.endKey) >= 0)) {
+    return { range, levels: behind };
+  }
+  const isNear = ({ file }: OpenTable): boolean => {
+    const first = firstKeyOf(file);
+    return first === null || compareBytes(first, end) < 0;
+  };
+  return { range: { ...range, endKey: copyBytes(end) }, levels: behind.map((level) => level.filter(isNear)) };
+}
+
+/** The first user key of a table that has rows of one space only; null for others. */
+function firstKeyOf({ smallestRow, largestRow }: TableFile): Uint8Array | null {
+  return readSpace(smallestRow, 0) === readSpace(largestRow, 0) ? smallestRow.subarray(SPACE_BYTES) : null;
+}
+
+export function shareTable({ file, reader: { meta, keyId } }: OpenTable, path: string): SharedTable {
+  return { file, path, keyId, properties: meta.properties, index: meta.index.arrays };
+}
+
+/**
+ * Returns a function that opens a cursor for some of the scan's spaces. It shows their live keys in
+ * order, and has no position yet. It ends the cursor before it.
+ */
+export function attachSharedScan(
+  source: SyncBlockSource,
+  { range, memtables, tables }: SharedScan,
+): (spaces: readonly number[]) => Cursor {
+  const levels = tables.map((level) => level.map((table) => ({ file: table.file, reader: source.attach(table) })));
+  const { at, expiryAt = at } = range;
+  const readers = levels.flat().map(({ reader }) => reader);
+  return (spaces) => {
+    source.forgetAhead();
+    const merge = mergeSpaces({ ...range, spaces }, (bounds, cursors) => {
+      for (const rows of memtables) cursors.push(new RowListCursor(rows));
+      for (const reader of readers) source.readAhead(reader, bounds.lower!, bounds.upper!);
+      openTables(levels, bounds, cursors);
+    });
+    return new VisibleCursor(merge, { atRevision: at, expiryAt });
+  };
+}

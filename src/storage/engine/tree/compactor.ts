@@ -1,0 +1,452 @@
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
+import type { TableOptions } from '../../lsm/table/table-builder.js';
+import type { Compaction, CompactionLimits } from '../../lsm/compaction/picker.js';
+import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
+import { deadTables, pickCompaction, pickFromLevel, planRewrite } from '../../lsm/compaction/picker.js';
+import { rangesOf } from '../../lsm/compaction/older-rows.js';
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { failpoint } from '../../../base/failpoints.js';
+import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
+import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
+import type { Disk } from '../../../ports/disk.js';
+import type { Executor } from '../../../ports/executor.js';
+import type { CompactionSliceInput, CompactionSliceOutput, InputTable } from '../jobs/compaction-slice.js';
+import type { EngineJobs } from '../jobs/jobs.js';
+import { EngineClosing, isMoreSpace, isOutOfSpace, type Retry } from '../retry.js';
+import { makeTablesDurable } from './durable-tables.js';
+import type { History } from './history.js';
+import type { OpenTable, TableStore } from './table-store.js';
+import type { TreeView, VersionSet } from './version-set.js';
+
+/**
+ * A table is written again when a quarter of it is garbage, which is more than levels waste anyway,
+ * or when something in it has been garbage for a day. The day also bounds the copying: a table is
+ * written again at most once a day for this.
+ */
+const GARBAGE: GarbageLimits = { share: 0.25, age: 86_400_000 * REVISIONS_PER_MS };
+/** How often the compactor looks for space when a compaction found too little. */
+const SPACE_CHECK_MS = 1000;
+
+/** What one compaction has cost. */
+export interface CompactionWork {
+  readonly readBytes: number;
+  readonly writtenBytes: number;
+}
+
+/** What compactions and imports of replicas share. */
+export interface TreeContext {
+  readonly versions: VersionSet;
+  readonly store: TableStore;
+  readonly history: History;
+  readonly disk: Disk;
+  readonly executor: Executor<EngineJobs>;
+  readonly retry: Retry;
+  readonly tablesDirectory: string;
+  readonly limits: CompactionLimits;
+  readonly targetTableBytes: number;
+  readonly table: Partial<TableOptions>;
+  /** An Int32: above 0 when the engine closes. */
+  readonly closing: SharedArrayBuffer;
+  /** Called for a failure that must end the node. */
+  readonly onError: (error: unknown) => void;
+}
+
+export interface CompactorContext extends TreeContext {
+  /** With this many tables in level 0 writes are slowed down, and compaction is urgent. */
+  readonly urgentLevel0Tables: number;
+  /**
+   * Disk space that compactions leave to flushes, so that they never make the node refuse writes.
+   */
+  readonly flushSpaceBytes: number;
+  /** An Int32: above 0 while a flush waits for the worker of urgent jobs. */
+  readonly flushesWaiting: SharedArrayBuffer;
+  /** False: only `compactAll` compacts. */
+  readonly automatic: boolean;
+  /** Called when an input is damaged. Compaction has stopped then. */
+  readonly onCorruption: (error: CairnError) => void;
+}
+
+/**
+ * Keeps the levels within their limits, one compaction at a time. A compaction makes the history
+ * floor durable, merges its inputs in slices, syncs the new tables and their directory, and writes
+ * the manifest edit. The inputs are removed when nobody reads them any more. A crash in between
+ * leaves the old tables or the new ones, and files that the next start removes.
+ */
+export class Compactor {
+  readonly #context: CompactorContext;
+  #running: Promise<void> | null = null;
+  #wanted = false;
+  #fullWanted: ((shortage: CairnError | null) => void)[] = [];
+  #garbageWanted = false;
+  #garbageWork: CompactionWork | null = null;
+  /** Free bytes that were too few for a compaction of garbage; -1 when not known. */
+  #tooFewBytesForGarbage = -1;
+  /** Work that must not run during a compaction. */
+  readonly #others: (() => Promise<void>)[] = [];
+  #isShortOfSpace = false;
+  /** Free bytes that were too few for the most urgent compaction; -1 when not known. */
+  #tooFewBytes = -1;
+  #isWaiting = false;
+  /** Never cleared: there are no compactions after a failure. */
+  #failure: Error | null = null;
+  compactions = 0;
+  readBytes = 0;
+  writtenBytes = 0;
+
+  constructor(context: CompactorContext) {
+    this.#context = context;
+  }
+
+  /** Why there are no more compactions; null while there are. */
+  get failure(): Error | null {
+    return this.#failure;
+  }
+
+  /** There is not enough disk space for the whole of the most urgent compaction. */
+  get isShortOfSpace(): boolean {
+    return this.#isShortOfSpace;
+  }
+
+  get running(): boolean {
+    return this.#running !== null;
+  }
+
+  /** Runs the compactions that the levels need. Call it when the tree has changed. */
+  wake(): void {
+    if (this.#failure !== null) return;
+    this.#wanted = true;
+    this.#start();
+  }
+
+  /**
+   * Runs `work` while no compaction is planned or running, because a plan relies on nobody else
+   * adding tables below level 0. It waits for the running compaction, but not for those that are
+   * due. It also runs when compaction has stopped after a failure.
+   */
+  between(work: () => Promise<void>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#others.push(() => work().then(resolve, reject));
+      this.#start();
+    });
+  }
+
+  /**
+   * Runs the compaction that `plan` returns, between two others. False if it returns none. A failure
+   * goes to the caller alone, and does not stop the other compactions.
+   */
+  async runPlanned(plan: () => Promise<Compaction | null>): Promise<boolean> {
+    let hasRun = false;
+    await this.between(async () => {
+      const compaction = await plan();
+      if (compaction === null) return;
+      await this.#compact(compaction);
+      hasRun = true;
+      this.wake();
+    });
+    return hasRun;
+  }
+
+  /**
+   * Moves all data into the lowest level that has any, and drops everything that may be dropped.
+   * Rejects with `disk_full` when there is too little space. Resolves also when compaction has
+   * stopped after a failure.
+   */
+  compactAll(): Promise<void> {
+    if (this.#failure !== null) return Promise.resolve();
+    const done = new Promise<void>((resolve, reject) => {
+      this.#fullWanted.push((shortage) => (shortage === null ? resolve() : reject(shortage)));
+    });
+    this.wake();
+    return done;
+  }
+
+  /** Whether `collectGarbage` would have work if the history floor could go to `floor`. */
+  async hasGarbage(floor: Revision): Promise<boolean> {
+    const { automatic, disk, tablesDirectory } = this.#context;
+    if (!automatic || this.running || this.#failure !== null || this.#garbageAt(floor) === null) return false;
+    if (this.#tooFewBytesForGarbage === -1) return true;
+    // Each attempt would fill the disk again.
+    return isMoreSpace(await disk.freeBytes(tablesDirectory).catch(() => 0), this.#tooFewBytesForGarbage);
+  }
+
+  /**
+   * Runs one compaction only to remove garbage. Null if there is too little of it, or other work,
+   * or no space.
+   */
+  async collectGarbage(): Promise<CompactionWork | null> {
+    if (!this.#context.automatic || this.running) return null;
+    this.#garbageWanted = true;
+    this.#garbageWork = null;
+    this.wake();
+    await this.idle();
+    return this.#garbageWork;
+  }
+
+  async idle(): Promise<void> {
+    while (this.#running !== null) await this.#running;
+  }
+
+  #start(): void {
+    // Not synchronously: `#run` sets `#running` to null at its end, which must come after this
+    // line.
+    this.#running ??= Promise.resolve().then(() => this.#run());
+  }
+
+  async #run(): Promise<void> {
+    try {
+      for (;;) {
+        await this.#letOthers();
+        if (!this.#wanted || this.#failure !== null || this.#context.retry.closing) break;
+        this.#wanted = false;
+        const waiters = this.#fullWanted.splice(0);
+        let shortage: CairnError | null = null;
+        try {
+          if (waiters.length > 0) await this.#compactAll();
+        } catch (cause) {
+          if (!isOutOfSpace(cause)) throw cause;
+          shortage = new CairnError('disk_full', 'no space left to write all tables again', { cause });
+        } finally {
+          for (const done of waiters) done(shortage);
+        }
+        if (this.#context.automatic) await this.#compactWhereNeeded();
+      }
+    } catch (error) {
+      if (!(error instanceof EngineClosing)) this.#fail(error);
+    } finally {
+      this.#running = null;
+      for (const done of this.#fullWanted.splice(0)) done(null);
+      if (this.#others.length > 0) this.#start();
+    }
+  }
+
+  async #letOthers(): Promise<void> {
+    for (let work = this.#others.shift(); work !== undefined; work = this.#others.shift()) await work();
+  }
+
+  /**
+   * A damaged table ends compaction, not the process: all other keys can still be read and written,
+   * and a process that ended would meet the table again at every start. The levels grow until
+   * writes are refused.
+   */
+  #fail(error: unknown): void {
+    this.#failure = error instanceof Error ? error : new Error(String(error));
+    // Compares the code, because an error from a worker has lost its class.
+    if (error instanceof CairnError && error.code === 'corruption') this.#context.onCorruption(error);
+    else this.#context.onError(error);
+  }
+
+  async #compactWhereNeeded(): Promise<void> {
+    const { retry, disk, tablesDirectory } = this.#context;
+    while (!retry.closing && this.#fullWanted.length === 0) {
+      await this.#letOthers();
+      await this.#dropDeadTables();
+      const needed = await this.#pick();
+      const compaction = needed ?? this.#pickGarbage();
+      if (compaction === null) return;
+      try {
+        const work = await this.#compact(compaction);
+        if (needed === null) this.#garbageWork = work;
+        this.#tooFewBytesForGarbage = -1;
+      } catch (error) {
+        if (!isOutOfSpace(error)) throw error;
+        this.#tooFewBytes = await disk.freeBytes(tablesDirectory);
+        if (needed === null) this.#tooFewBytesForGarbage = this.#tooFewBytes;
+        // Not at once: this process may not be allowed to use the free bytes, for example because
+        // of a quota.
+        this.#lookAgain();
+        return;
+      }
+    }
+  }
+
+  /**
+   * The most urgent compaction that there is space for. When none is sure to fit, it picks the most
+   * urgent one anyway, because much of its inputs may be garbage.
+   */
+  async #pick(): Promise<Compaction | null> {
+    const { versions, limits, flushSpaceBytes, disk, tablesDirectory } = this.#context;
+    const freeBytes = await disk.freeBytes(tablesDirectory);
+    const { version } = versions.current;
+    const urgent = pickCompaction(version, limits);
+    const fitting = pickCompaction(version, limits, Math.max(0, freeBytes - flushSpaceBytes));
+    this.#isShortOfSpace = fitting?.level !== urgent?.level || fitting?.inputs.length !== urgent?.inputs.length;
+    if (!this.#isShortOfSpace) this.#tooFewBytes = -1;
+    if (fitting !== null || urgent === null) return fitting;
+    if (isMoreSpace(freeBytes, this.#tooFewBytes)) return urgent;
+    this.#lookAgain();
+    return null;
+  }
+
+  #lookAgain(): void {
+    if (this.#isWaiting) return;
+    this.#isWaiting = true;
+    void this.#context.retry.sleep(SPACE_CHECK_MS).then(() => {
+      this.#isWaiting = false;
+      this.wake();
+    });
+  }
+
+  #pickGarbage(): Compaction | null {
+    const { history, flushesWaiting } = this.#context;
+    if (!this.#garbageWanted) return null;
+    this.#garbageWanted = false;
+    if (Atomics.load(new Int32Array(flushesWaiting), 0) > 0) return null;
+    return this.#garbageAt(history.attainable);
+  }
+
+  #garbageAt(floor: Revision): Compaction | null {
+    const { version, levels } = this.#context.versions.current;
+    const readers = new Map(levels.flat().map(({ file, reader }) => [file.fileNumber, reader]));
+    return pickGarbage(version, (table) => readers.get(table.fileNumber)!.meta.properties, floor, GARBAGE);
+  }
+
+  async #compactAll(): Promise<void> {
+    const { versions } = this.#context;
+    await this.#dropDeadTables();
+    const deepest = versions.current.version.levels.findLastIndex((tables) => tables.length > 0);
+    // Tables of level 0 overlap each other, so they move down even when no other level has tables.
+    const bottom = Math.max(1, deepest);
+    const untouched = new Set(versions.current.version.levels[bottom]!.map((table) => table.fileNumber));
+    for (let level = 0; level < bottom; level++) {
+      for (;;) {
+        await this.#letOthers();
+        const step = pickFromLevel(versions.current.version, level);
+        if (step === null) break;
+        await this.#compact(step);
+      }
+    }
+    for (const table of versions.current.version.levels[bottom]!) {
+      await this.#letOthers();
+      if (untouched.has(table.fileNumber)) await this.#compact(planRewrite(bottom, table));
+    }
+  }
+
+  async #dropDeadTables(): Promise<void> {
+    const { versions } = this.#context;
+    if (deadTables(versions.current.version).length === 0) return;
+    await versions.commit((version) => ({
+      removed: deadTables(version).map(({ level, table }) => ({ level, fileNumber: table.fileNumber })),
+    }));
+  }
+
+  async #compact(compaction: Compaction): Promise<CompactionWork> {
+    this.compactions++;
+    if (compaction.trivialMove) {
+      await this.#install(compaction, compaction.inputs, []);
+      return { readBytes: 0, writtenBytes: 0 };
+    }
+    const { history, retry } = this.#context;
+    await history.advance();
+    // The whole compaction is repeated, because a sync that finds no space has lost the data that
+    // it should have made durable.
+    const { written, opened } = await retry.run('compaction', () => this.#writeOutputs(compaction), 'fail');
+    const readBytes = totalBytes(compaction.inputs) + totalBytes(compaction.outputInputs);
+    const writtenBytes = totalBytes(written);
+    this.readBytes += readBytes;
+    this.writtenBytes += writtenBytes;
+    await this.#install(compaction, written, opened);
+    return { readBytes, writtenBytes };
+  }
+
+  async #writeOutputs(compaction: Compaction): Promise<{ written: TableFile[]; opened: OpenTable[] }> {
+    const { versions } = this.#context;
+    // Pinned, so that no input is removed while workers read it.
+    const view = versions.pin();
+    const written: TableFile[] = [];
+    const opened: OpenTable[] = [];
+    try {
+      await this.#merge(view, compaction, written);
+      await makeTablesDurable(this.#context, written);
+      for (const table of written) opened.push(await this.#open(table));
+      return { written, opened };
+    } catch (error) {
+      await this.#discard(written, opened);
+      throw error;
+    } finally {
+      versions.unpin(view);
+    }
+  }
+
+  async #merge(view: TreeView, compaction: Compaction, written: TableFile[]): Promise<void> {
+    const base = this.#sliceBase(view, compaction);
+    let resumeAfter: Uint8Array | null = null;
+    do {
+      const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter);
+      if (output.table !== null) written.push(output.table);
+      resumeAfter = output.resumeAfter;
+    } while (resumeAfter !== null);
+  }
+
+  #runSlice(base: SliceBase, resumeAfter: Uint8Array | null): Promise<CompactionSliceOutput> {
+    const { executor, retry, store, versions, urgentLevel0Tables, flushesWaiting, closing } = this.#context;
+    const slice = async (): Promise<CompactionSliceOutput> => {
+      const fileNumber = await versions.allocateFileNumber();
+      const urgent = versions.current.version.levels[0]!.length >= urgentLevel0Tables;
+      const stopFlags = urgent ? [closing, flushesWaiting] : [closing];
+      const input = { ...base, resumeAfter, fileNumber, path: store.path(fileNumber), stopFlags };
+      try {
+        return await executor.run('compactionSlice', input, urgent ? 'urgent' : 'background');
+      } catch (error) {
+        await store.remove(fileNumber).catch(() => {});
+        throw error;
+      }
+    };
+    // 'fail': the slices before this one hold space that a flush may need, so this one must not
+    // wait for more.
+    return retry.run('compaction slice', slice, 'fail');
+  }
+
+  #sliceBase(view: TreeView, compaction: Compaction): SliceBase {
+    const { store, table, targetTableBytes } = this.#context;
+    const { version } = view;
+    const inputs = [...compaction.inputs, ...compaction.outputInputs];
+    const smallest = inputs.map((table) => table.smallestRow).reduce((a, b) => (compareBytes(a, b) <= 0 ? a : b));
+    const largest = inputs.map((table) => table.largestRow).reduce((a, b) => (compareBytes(a, b) >= 0 ? a : b));
+    const name = ({ fileNumber }: TableFile): InputTable => ({ fileNumber, path: store.path(fileNumber) });
+    const levels = compaction.level === 0 ? [compaction.outputInputs] : [compaction.inputs, compaction.outputInputs];
+    const olderRows = [];
+    for (let level = compaction.outputLevel + 1; level < MAX_LEVELS; level++) {
+      olderRows.push(rangesOf(overlapping(version.levels[level]!, smallest, largest)));
+    }
+    return {
+      overlapping: compaction.level === 0 ? compaction.inputs.map(name) : [],
+      sorted: levels.filter((tables) => tables.length > 0).map((tables) => tables.map(name)),
+      targetBytes: compaction.targetBytes ?? targetTableBytes,
+      table,
+      keys: store.keys,
+      floor: version.historyFloor,
+      liveReplicas: [...version.liveReplicas],
+      olderRows,
+    };
+  }
+
+  #open(table: TableFile): Promise<OpenTable> {
+    return this.#context.retry.run('table open', () => this.#context.store.open(table));
+  }
+
+  async #discard(written: readonly TableFile[], opened: readonly OpenTable[]): Promise<void> {
+    const { store } = this.#context;
+    for (const { file } of opened) await store.close(file.fileNumber);
+    for (const { fileNumber } of written) await store.remove(fileNumber).catch(() => {});
+  }
+
+  async #install(compaction: Compaction, tables: readonly TableFile[], opened: readonly OpenTable[]): Promise<void> {
+    const { level, outputLevel, inputs, outputInputs } = compaction;
+    const largest = inputs.map((table) => table.largestRow).reduce((a, b) => (compareBytes(a, b) >= 0 ? a : b));
+    failpoint('engine-tables-compacted');
+    await this.#context.versions.commit(
+      () => ({
+        removed: [
+          ...inputs.map(({ fileNumber }) => ({ level, fileNumber })),
+          ...outputInputs.map(({ fileNumber }) => ({ level: outputLevel, fileNumber })),
+        ],
+        added: tables.map((table) => ({ level: outputLevel, table })),
+        pointers: level === 0 || level === outputLevel ? [] : [{ level, row: largest }],
+      }),
+      opened,
+    );
+  }
+}
+
+type SliceBase = Omit<CompactionSliceInput, 'resumeAfter' | 'fileNumber' | 'path' | 'stopFlags'>;

@@ -1,0 +1,28 @@
+import type { TableFile } from '../../lsm/version/table-file.js';
+import type { Disk } from '../../../ports/disk.js';
+import type { Retry } from '../retry.js';
+import type { TableStore } from './table-store.js';
+
+export interface DurableTablesContext {
+  readonly disk: Disk;
+  readonly retry: Retry;
+  readonly store: TableStore;
+  readonly tablesDirectory: string;
+}
+
+/**
+ * Syncs tables that background workers wrote, then their directory (rule sync-file-then-directory).
+ * The workers don't do it, because a flush would have to wait for them.
+ */
+export async function makeTablesDurable(context: DurableTablesContext, tables: readonly TableFile[]): Promise<void> {
+  const { disk, retry, store, tablesDirectory } = context;
+  for (const { fileNumber } of tables) {
+    const file = await retry.run('table open', () => disk.open(store.path(fileNumber), 'write'));
+    try {
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+  if (tables.length > 0) await disk.syncDirectory(tablesDirectory);
+}

@@ -1,0 +1,141 @@
+/**
+ * Rewrites the tables that are not under the first key. Ordinary compactions would never finish this:
+ * they leave ranges alone that nobody writes to, and move tables down without reading them.
+ *
+ * Each step is a compaction of its own, and takes turns with the ordinary ones. It waits while level 0
+ * is so full that writes are slowed down, and never takes the disk space that flushes need. All new
+ * tables are under the first key, so the set of old ones only shrinks.
+ */
+import { CairnError } from '../../../base/errors.js';
+import type { KeyId } from '../../../base/key-id.js';
+import type { Logger } from '../../../base/logger.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { pickForLevel0, planRewrite, type Compaction } from '../../lsm/compaction/picker.js';
+import type { TableFile } from '../../lsm/version/table-file.js';
+import type { Manifest } from '../manifest/manifest.js';
+import { EngineClosing, isOutOfSpace } from '../retry.js';
+import type { Compactor, CompactorContext } from './compactor.js';
+
+export interface KeyRewriteContext extends Pick<
+  CompactorContext,
+  'versions' | 'store' | 'disk' | 'retry' | 'tablesDirectory' | 'urgentLevel0Tables' | 'flushSpaceBytes'
+> {
+  readonly writingId: KeyId;
+  readonly manifest: Pick<Manifest, 'oldKeyBytes'>;
+  readonly compactor: Pick<Compactor, 'runPlanned'>;
+  readonly logger: Logger;
+}
+
+export class KeyRewrite {
+  readonly #context: KeyRewriteContext;
+  /** The sizes of the old tables whose files exist, by number. Some are only pinned by readers. */
+  readonly #old = new Map<number, number>();
+  /** The inputs of steps that have met damage. */
+  readonly #skipped = new Set<number>();
+  #isShortOfSpace = false;
+
+  constructor(context: KeyRewriteContext) {
+    this.#context = context;
+    for (const { file, reader } of context.versions.current.levels.flat()) {
+      if (reader.keyId !== context.writingId) this.#old.set(file.fileNumber, file.sizeBytes);
+    }
+  }
+
+  /** The size of the tables and manifests that are not under the first key. Removals may not be durable. */
+  get bytesLeft(): number {
+    let bytes = this.#context.manifest.oldKeyBytes;
+    for (const sizeBytes of this.#old.values()) bytes += sizeBytes;
+    return bytes;
+  }
+
+  /**
+   * Rewrites until all is done, or the rest has to wait: call it again while `bytesLeft` is above 0.
+   * Only one call may run at a time. Rejects with the errors of the disk.
+   */
+  async run(): Promise<void> {
+    const { manifest, versions } = this.#context;
+    try {
+      // The start has found no space for a new manifest. Each commit tries again.
+      if (manifest.oldKeyBytes > 0 && (await this.#spaceBytes()) > 0) await versions.commit(() => ({}));
+      do await this.#forgetRemoved();
+      while (await this.#step());
+    } catch (error) {
+      if (!(error instanceof EngineClosing)) throw error;
+    }
+  }
+
+  async #forgetRemoved(): Promise<void> {
+    const { versions, disk, store } = this.#context;
+    const current = new Set(versions.current.version.levels.flat().map(({ fileNumber }) => fileNumber));
+    for (const fileNumber of [...this.#old.keys()].filter((number) => !current.has(number))) {
+      const isThere = await disk.exists(store.path(fileNumber));
+      if (!isThere || bugPlanted('rotation-ignores-pinned-tables')) this.#old.delete(fileNumber);
+    }
+  }
+
+  /** False if there is nothing to do for now. */
+  async #step(): Promise<boolean> {
+    const { compactor, retry, versions, logger } = this.#context;
+    if (retry.closing || !versions.current.version.levels.flat().some((table) => this.#isDue(table))) return false;
+    let inputs: readonly TableFile[] = [];
+    try {
+      const hasRun = await compactor.runPlanned(async () => {
+        const compaction = await this.#plan();
+        inputs = compaction?.inputs ?? [];
+        return compaction;
+      });
+      if (hasRun) this.#isShortOfSpace = false;
+      return hasRun;
+    } catch (error) {
+      // The free bytes may not be for this process, for example because of a quota.
+      if (isOutOfSpace(error)) {
+        this.#waitForSpace();
+        return false;
+      }
+      // Compares the code, because an error from a worker has lost its class.
+      if (!(error instanceof CairnError && error.code === 'corruption') || inputs.length === 0) throw error;
+      // Ordinary compactions go on. They may never need this table, and without them writes would stop.
+      for (const { fileNumber } of inputs) this.#skipped.add(fileNumber);
+      logger.error({ error: error.message }, 'a table is damaged and keeps its old key: replace this node');
+      return true;
+    }
+  }
+
+  async #plan(): Promise<Compaction | null> {
+    const { versions, urgentLevel0Tables } = this.#context;
+    const spaceBytes = await this.#spaceBytes();
+    if (versions.current.version.levels[0]!.length >= urgentLevel0Tables) return null;
+    const compaction = this.#pick(spaceBytes);
+    if (compaction === null && this.#pick(Infinity) !== null) this.#waitForSpace();
+    return compaction;
+  }
+
+  #waitForSpace(): void {
+    if (this.#isShortOfSpace) return;
+    this.#isShortOfSpace = true;
+    const text = 'the rewrite under the first key waits for free disk space';
+    this.#context.logger.warn({ bytesLeft: this.bytesLeft }, text);
+  }
+
+  #pick(spaceBytes: number): Compaction | null {
+    const { version } = this.#context.versions.current;
+    // Level 0 is ordered by file number, so its tables can't be written again in their place.
+    const down = version.levels[0]!.some((table) => this.#isDue(table)) ? pickForLevel0(version, spaceBytes) : null;
+    if (down !== null && !down.inputs.some(({ fileNumber }) => this.#skipped.has(fileNumber))) return down;
+    for (let level = 1; level < version.levels.length; level++) {
+      const table = version.levels[level]!.find((each) => this.#isDue(each) && each.sizeBytes <= spaceBytes);
+      // One table gives one. Envelopes make it larger, so at the usual size each would leave a tiny second one.
+      if (table !== undefined) return { ...planRewrite(level, table), targetBytes: Infinity };
+    }
+    return null;
+  }
+
+  #isDue({ fileNumber }: TableFile): boolean {
+    return this.#old.has(fileNumber) && !this.#skipped.has(fileNumber);
+  }
+
+  async #spaceBytes(): Promise<number> {
+    const { disk, tablesDirectory, flushSpaceBytes } = this.#context;
+    return Math.max(0, (await disk.freeBytes(tablesDirectory)) - flushSpaceBytes);
+  }
+}

@@ -1,0 +1,156 @@
+import { assert, AssertionFailure } from '../../../base/assert.js';
+import { failpoint } from '../../../base/failpoints.js';
+import { applyEdit, type Version } from '../../lsm/version/version.js';
+import type { VersionEdit } from '../../lsm/version/version-edit.js';
+import type { Manifest } from '../manifest/manifest.js';
+import type { Retry } from '../retry.js';
+import type { OpenTable, TableStore } from './table-store.js';
+
+/**
+ * The manifest reserves this many file numbers at a time, so that none is used again after a crash.
+ */
+const RESERVED_FILE_NUMBERS = 1000;
+
+/** A version with its open tables, level by level in the version's order. */
+export interface TreeView {
+  readonly version: Version;
+  readonly levels: readonly (readonly OpenTable[])[];
+}
+
+interface CountedView extends TreeView {
+  pins: number;
+}
+
+/**
+ * The current version, and older ones that somebody still reads. A table stays open while one of
+ * them has it. After that its file is removed (rules install-by-manifest and readers-pin-files).
+ * Commits run one after the other.
+ */
+export class VersionSet {
+  readonly #manifest: Manifest;
+  readonly #store: TableStore;
+  readonly #retry: Retry;
+  readonly #onError: (error: unknown) => void;
+  #current: CountedView;
+  /** How many views hold a table. */
+  readonly #holders = new Map<number, number>();
+  #nextFileNumber: number;
+  #commits: Promise<void> = Promise.resolve();
+  readonly #removals = new Set<Promise<void>>();
+
+  /** `tables`: the open tables of `version`. */
+  constructor(
+    manifest: Manifest,
+    store: TableStore,
+    retry: Retry,
+    version: Version,
+    tables: ReadonlyMap<number, OpenTable>,
+    onError: (error: unknown) => void,
+  ) {
+    this.#manifest = manifest;
+    this.#store = store;
+    this.#retry = retry;
+    this.#onError = onError;
+    this.#nextFileNumber = version.nextFileNumber;
+    this.#current = this.#makeView(version, tables);
+  }
+
+  get current(): TreeView {
+    return this.#current;
+  }
+
+  /** The current view, to be kept until `unpin`. */
+  pin(): TreeView {
+    this.#current.pins++;
+    return this.#current;
+  }
+
+  unpin(view: TreeView): void {
+    const counted = view as CountedView;
+    assert(counted.pins > 0, 'a view is unpinned more often than pinned');
+    if (--counted.pins === 0) this.#dropView(counted);
+  }
+
+  async allocateFileNumber(): Promise<number> {
+    while (this.#nextFileNumber >= this.#current.version.nextFileNumber) await this.commit(() => ({}));
+    return this.#nextFileNumber++;
+  }
+
+  /**
+   * Makes an edit of the current version durable, then makes the new version current. `tables` are
+   * the open tables that the edit adds. `installed` runs in the turn in which the new version
+   * becomes current. Waits while the disk is full.
+   */
+  commit(
+    makeEdit: (version: Version) => VersionEdit,
+    tables: readonly OpenTable[] = [],
+    installed: () => void = () => {},
+  ): Promise<void> {
+    const commit = this.#commits.then(async () => {
+      const version = this.#current.version;
+      const edit = this.#withReservation(version, makeEdit(version));
+      const next = applyEdit(version, edit);
+      await this.#retry.run('manifest append', () => this.#manifest.append(edit, next));
+      failpoint('engine-manifest-written');
+      this.#install(next, tables);
+      installed();
+    });
+    this.#commits = commit.catch(() => {});
+    return commit;
+  }
+
+  /** Resolves when all running commits and removals have ended. */
+  async idle(): Promise<void> {
+    await this.#commits;
+    while (this.#removals.size > 0) await Promise.all(this.#removals);
+  }
+
+  #withReservation(version: Version, edit: VersionEdit): VersionEdit {
+    const left = version.nextFileNumber - this.#nextFileNumber;
+    if (left > RESERVED_FILE_NUMBERS / 2) return edit;
+    return { ...edit, nextFileNumber: this.#nextFileNumber + RESERVED_FILE_NUMBERS };
+  }
+
+  #install(version: Version, added: readonly OpenTable[]): void {
+    const tables = new Map(added.map((table) => [table.file.fileNumber, table]));
+    for (const level of this.#current.levels) for (const table of level) tables.set(table.file.fileNumber, table);
+    const old = this.#current;
+    this.#current = this.#makeView(version, tables);
+    this.unpin(old);
+  }
+
+  #makeView(version: Version, tables: ReadonlyMap<number, OpenTable>): CountedView {
+    const levels = version.levels.map((files) =>
+      files.map((file) => {
+        const table = tables.get(file.fileNumber);
+        if (table === undefined) throw new AssertionFailure(`table ${file.fileNumber} is not open`);
+        this.#holders.set(file.fileNumber, (this.#holders.get(file.fileNumber) ?? 0) + 1);
+        return { file, reader: table.reader };
+      }),
+    );
+    return { version, levels, pins: 1 };
+  }
+
+  #dropView(view: CountedView): void {
+    for (const level of view.levels) {
+      for (const { file } of level) {
+        const holders = this.#holders.get(file.fileNumber)! - 1;
+        if (holders > 0) {
+          this.#holders.set(file.fileNumber, holders);
+          continue;
+        }
+        this.#holders.delete(file.fileNumber);
+        this.#removeTable(file.fileNumber);
+      }
+    }
+  }
+
+  #removeTable(fileNumber: number): void {
+    const removal = this.#store
+      .close(fileNumber)
+      .then(() => this.#store.remove(fileNumber))
+      .catch((error: unknown) => this.#onError(error))
+      .finally(() => void this.#removals.delete(removal));
+    this.#removals.add(removal);
+  }
+}

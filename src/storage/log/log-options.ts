@@ -1,0 +1,130 @@
+import { AssertionFailure } from '../../base/assert.js';
+import { ENVELOPE_BYTES } from '../../encoding/codec/cipher.js';
+import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Disk } from '../../ports/disk.js';
+import type { LogWriter } from '../../ports/log-writer.js';
+import type { Random } from '../../ports/random.js';
+import {
+  alignUp,
+  FIRST_RECORD_OFFSET,
+  ITEM_HEADER_BYTES,
+  RECORD_ALIGNMENT_BYTES,
+  RECORD_HEADER_BYTES,
+} from './format.js';
+import type { ReplicaRange } from './segment.js';
+
+export interface LogOptions {
+  readonly directory: string;
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly writer: LogWriter;
+  /**
+   * The id of the log that belongs to this data directory. A start refuses another log, or none.
+   * Null on the first start.
+   */
+  readonly expectedLogId?: Uint8Array | null;
+  /**
+   * Absent means no encryption. A start without any key does not look into the spares, so the caller
+   * refuses one until `Log.bytesByKey` has had nothing but PLAIN.
+   */
+  readonly keys?: DirectoryKeys;
+  /** Largest payload of an entry. */
+  readonly maxEntryBytes?: number;
+  readonly segmentBytes?: number;
+  readonly ringBytes?: number;
+  /** How many spares are made ahead. */
+  readonly spareCount?: number;
+  /** How many released segments are kept as spares; more are removed. */
+  readonly maxSpareCount?: number;
+  /**
+   * Other nodes have the entries too. So a start continues after damaged records, as long as no
+   * vote was lost with them, and tells the sink. Otherwise it refuses damage.
+   */
+  readonly isRepairable?: boolean;
+  /**
+   * A log that is idle for this long writes an empty record, which states that the last one is
+   * durable. Infinity: never.
+   */
+  readonly confirmAfterMs?: number;
+  /** `onWarning` is called when the segments together are larger. */
+  readonly sizeBoundBytes?: number;
+  /** Tables need disk space that they did not find. The log then keeps only its reserve. */
+  readonly isSpaceNeeded?: () => boolean;
+  /** Called by the event loop when everything up to the sequence is on disk. The numbers rise. */
+  readonly onDurable: (sequence: number) => void;
+  /** Called once: nothing more becomes durable, and the process must end. */
+  readonly onFatal: (error: Error) => void;
+  /** Called when `admission` may have changed. */
+  readonly onAdmission?: () => void;
+  /** Called each second while the next segment finds no space. A flush may release old ones. */
+  readonly onNoSpace?: () => void;
+  /** The log calls it once for each synced write, for the metrics. */
+  readonly onWrite?: (durationMs: number, bytes: number, records: number) => void;
+  readonly onWarning?: (message: string) => void;
+  /** Called when a segment with these entries is released. No older one is left. */
+  readonly onGivenBack?: (ranges: Iterable<ReplicaRange>) => void;
+}
+
+/** The sizes after defaults, checked against each other. */
+export interface LogSizes {
+  readonly maxEntryBytes: number;
+  readonly segmentBytes: number;
+  readonly ringBytes: number;
+  /** While there is no spare: kept in the last segment for hard states and clock bounds. */
+  readonly urgentSegmentBytes: number;
+  readonly urgentRingBytes: number;
+  readonly reserveBytes: number;
+  readonly spareCount: number;
+  readonly maxSpareCount: number;
+  readonly sizeBoundBytes: number;
+  readonly confirmAfterMs: number;
+  /** Every record repeats the essentials of the one before: see `RecordContents`. */
+  readonly isRepairable: boolean;
+  /** The limit for these essentials. */
+  readonly maxContentsBytes: number;
+}
+
+const MIB = 1024 * 1024;
+const MAX_URGENT_BYTES = 64 * 1024;
+/** Enough for an entry and a vote of each of 256 groups. */
+const MAX_CONTENTS_BYTES = 16 * 1024;
+/** Everything in a segment with one entry, except the payload. */
+const OVERHEAD_BYTES =
+  FIRST_RECORD_OFFSET + alignUp(RECORD_HEADER_BYTES + ENVELOPE_BYTES + 2 * ITEM_HEADER_BYTES) + RECORD_ALIGNMENT_BYTES;
+/** The sizes of ring and segments are multiples of this, so that an eighth of them is aligned. */
+const UNIT_BYTES = 8 * RECORD_ALIGNMENT_BYTES;
+
+export function logSizes(options: LogOptions): LogSizes {
+  const maxEntryBytes = options.maxEntryBytes ?? 8 * MIB;
+  const ringBytes = options.ringBytes ?? Math.max(32 * MIB, Math.ceil((2 * maxEntryBytes) / MIB + 1) * MIB);
+  const segmentBytes = options.segmentBytes ?? Math.max(64 * MIB, ringBytes);
+  const urgentSegmentBytes = Math.min(MAX_URGENT_BYTES, segmentBytes / 8);
+  const urgentRingBytes = Math.min(MAX_URGENT_BYTES, ringBytes / 8);
+  const maxContentsBytes = Math.min(MAX_CONTENTS_BYTES, ringBytes / 16, segmentBytes / 16);
+  const leastRing = 2 * (maxEntryBytes + maxContentsBytes + OVERHEAD_BYTES) + urgentRingBytes;
+  const leastSegment = maxEntryBytes + maxContentsBytes + OVERHEAD_BYTES + urgentSegmentBytes;
+  if (!(ringBytes % UNIT_BYTES === 0 && ringBytes < 2 ** 31))
+    throw new AssertionFailure(`log ring of ${ringBytes} bytes: expected a multiple of 4 KiB below 2 GiB`);
+  if (segmentBytes % UNIT_BYTES !== 0)
+    throw new AssertionFailure(`log segments of ${segmentBytes} bytes: expected a multiple of 4 KiB`);
+  if (!(ringBytes >= leastRing))
+    throw new AssertionFailure(`log ring of ${ringBytes} bytes: expected at least ${leastRing}`);
+  if (!(segmentBytes >= leastSegment))
+    throw new AssertionFailure(`log segments of ${segmentBytes} bytes: expected at least ${leastSegment}`);
+  return {
+    maxEntryBytes,
+    segmentBytes,
+    ringBytes,
+    urgentSegmentBytes,
+    urgentRingBytes,
+    reserveBytes: Math.min(MIB, segmentBytes),
+    spareCount: options.spareCount ?? 1,
+    maxSpareCount: options.maxSpareCount ?? 3,
+    sizeBoundBytes: options.sizeBoundBytes ?? Infinity,
+    confirmAfterMs: options.confirmAfterMs ?? 100,
+    isRepairable: options.isRepairable ?? false,
+    maxContentsBytes,
+  };
+}

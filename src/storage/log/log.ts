@@ -1,0 +1,671 @@
+// A write may be acknowledged only when it is on disk, and a sync costs far more than a write. So
+// all Raft groups of a node share one write-ahead log (WAL) with group commit: whatever a loop turn
+// appends becomes one checksummed record, which another thread syncs. A segment is released when
+// all its entries are in the tables of the LSM tree.
+
+import { assert, AssertionFailure } from '../../base/assert.js';
+import { CairnError } from '../../base/errors.js';
+import type { KeyId } from '../../base/key-id.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { failpoint } from '../../base/failpoints.js';
+import { Keyring } from '../../encoding/codec/keyring.js';
+import type { Timer } from '../../ports/clock.js';
+import type { LogWriter } from '../../ports/log-writer.js';
+import { EntryReader, type EntryRequest, type LoggedEntry } from './entry-reader.js';
+import {
+  alignUp,
+  CHANGED_VOTE,
+  FIRST_RECORD_OFFSET,
+  ITEM_ENTRY,
+  ITEM_HARD_STATE,
+  ITEM_HEADER_BYTES,
+  RECORD_HEADER_BYTES,
+  RECORD_MAGIC,
+  RECORD_COUNTS,
+  SEGMENT_HEADER_BYTES,
+  writeItemHeader,
+  writePrevious,
+  writeRecordHeader,
+  writeSegmentHeader,
+} from './format.js';
+import { type LogOptions, type LogSizes, logSizes } from './log-options.js';
+import { recordOverheadBytes } from './record-cipher.js';
+import { RecordContents } from './record-contents.js';
+import type { LogRecoverySink } from './recovery.js';
+import { LogRing } from './ring.js';
+import { type HardState, isSameVote, type ReplicaRange, type Segment } from './segment.js';
+import { Segments } from './segments.js';
+import {
+  CONTROL_BYTES,
+  ControlArea,
+  NO_SPARE,
+  WORD_STALLED,
+  WORD_TOLD,
+  WORD_WRITES,
+  WRITE_FIGURES,
+} from './shared-area.js';
+import { startLog, type StartedLog } from './start.js';
+
+/** A record of this size is closed, so that the writer begins before a large loop turn ends. */
+const RECORD_FULL_BYTES = 1024 * 1024;
+const ADMISSION_BYTES = 1024;
+
+/** 'failed' also after `close`. */
+export type LogAdmission = 'open' | 'overloaded' | 'disk_full' | 'failed';
+
+export interface LogStatistics {
+  readonly records: number;
+  readonly entries: number;
+  readonly writtenBytes: number;
+  readonly spareCount: number;
+}
+
+/** The highest flushed index of a replica; Infinity for one that is no longer alive. */
+export type FlushedIndexOf = (group: number, replicaId: number) => number;
+
+interface DurableWaiter {
+  readonly sequence: number;
+  readonly resolve: () => void;
+  readonly reject: (error: Error) => void;
+}
+
+/**
+ * The node-wide write-ahead log. It encodes the entries of all groups directly into a shared ring.
+ * `seal` closes everything that a loop turn appended into one checksummed record, which the log's
+ * writer makes durable. FORMAT.md describes the bytes and the recovery.
+ */
+export class Log {
+  /** The ring. An entry's room from `reserveEntry` is valid until its record is released. */
+  readonly bytes: Uint8Array;
+  readonly logId: Uint8Array;
+  readonly recovered: StartedLog;
+  readonly #options: LogOptions;
+  readonly #sizes: LogSizes;
+  readonly #writer: LogWriter;
+  readonly #control: ControlArea;
+  readonly #ring: LogRing;
+  readonly #reader: EntryReader;
+  readonly #segments: Segments;
+  /**
+   * From the beginning of a record to its first item. With a key this includes room for the envelope,
+   * so a record is as long in the ring as in its file. The ring is never encrypted.
+   */
+  readonly #itemsAt: number;
+  readonly #hardStates: Map<number, HardState>;
+  #clockBound: number;
+  /** Changes of a term or vote so far. */
+  #voteCount: number;
+  /** Records with entries or hard states so far. */
+  #recordCount: number;
+  /** The essentials of the last of them, for the next record to repeat; and of the open record. */
+  #lastContents: RecordContents;
+  #contents: RecordContents;
+  /** Position of the open record in the ring, or -1. */
+  #recordAt = -1;
+  #recordEnd = 0;
+  #itemCount = 0;
+  #boundChanged = false;
+  /** Runs while the last record is not confirmed. */
+  #confirmation: Timer | null = null;
+  /** The newest sequence when `#confirmation` fired last. */
+  #seenAt = 0;
+  #woken = 0;
+  #waiters: DurableWaiter[] = [];
+  #failure: Error | null = null;
+  #isEnding = false;
+  #closing = false;
+  #closed: Promise<void> | null = null;
+  #isStalled = false;
+  #releasing = false;
+  #refusal: LogAdmission = 'open';
+  #entries = 0;
+  #writes = 0;
+  #writtenBytes = 0;
+
+  /**
+   * Recovers the log and blocks meanwhile. When it returns, the sink has received everything and a
+   * new segment is durable. Throws a `CorruptionError` for anything that a crash can't explain,
+   * `configuration` for a missing key, and the disk's errors.
+   */
+  static open(options: LogOptions, sink: LogRecoverySink): Log {
+    const sizes = logSizes(options);
+    const { directory, random } = options;
+    const expectedLogId = options.expectedLogId ?? null;
+    const disk = options.disk.blocking;
+    const { segmentBytes, reserveBytes, isRepairable, maxContentsBytes } = sizes;
+    const keyring = new Keyring(options.keys);
+    const started = startLog(
+      { disk, directory, random, keyring, expectedLogId, segmentBytes, reserveBytes, isRepairable, maxContentsBytes },
+      sink,
+    );
+    return new Log(options, sizes, keyring, started);
+  }
+
+  private constructor(options: LogOptions, sizes: LogSizes, keyring: Keyring, started: StartedLog) {
+    const ring = new SharedArrayBuffer(sizes.ringBytes);
+    const control = new SharedArrayBuffer(CONTROL_BYTES);
+    this.#options = options;
+    this.#sizes = sizes;
+    this.#control = new ControlArea(control);
+    this.#ring = new LogRing(ring, this.#control, sizes.urgentRingBytes);
+    this.bytes = this.#ring.bytes;
+    this.logId = started.logId;
+    this.recovered = started;
+    const onFatal = (error: Error): void => this.#fail(error);
+    this.#segments = new Segments(options, sizes, started, () => this.#isStalled, onFatal);
+    this.#itemsAt = recordOverheadBytes(keyring.keys.writingId);
+    this.#hardStates = started.hardStates;
+    this.#clockBound = started.clockBound;
+    this.#voteCount = started.voteCount;
+    this.#recordCount = started.recordCount;
+    this.#lastContents = started.lastContents;
+    this.#contents = new RecordContents(sizes.maxContentsBytes);
+    const maxRecordBytes = RECORD_FULL_BYTES + ITEM_HEADER_BYTES + sizes.maxEntryBytes;
+    const { disk, clock, directory } = options;
+    const kept = (): readonly Segment[] => this.#segments.kept;
+    this.#reader = new EntryReader(disk, clock, directory, this.logId, keyring, maxRecordBytes, kept);
+    this.#writer = options.writer;
+    this.#writer.onProgress = () => this.#progress();
+    this.#writer.onFailure = onFatal;
+    this.#writer.start({ directory, ring, control, logId: started.logId, keys: keyring.keys });
+    this.#segments.spares.run();
+  }
+
+  /** Whether an entry of ordinary size would be taken now. */
+  get admission(): LogAdmission {
+    if (this.#failure !== null || this.#closing) return 'failed';
+    if (this.#isStalled) return 'disk_full';
+    const bytes = this.#openRecordBytes() + ADMISSION_BYTES;
+    if (!this.#segments.takes(bytes)) return this.#segments.noSpare;
+    return this.#ring.find(bytes, false) < 0 ? 'overloaded' : 'open';
+  }
+
+  /** Whether `admission` is 'disk_full'. Each write asks, so this does not search the ring. */
+  get isDiskFull(): boolean {
+    return (this.#isStalled || this.#segments.spares.isDiskFull) && this.admission === 'disk_full';
+  }
+
+  /**
+   * Whether `count` entries with `bytes` of payloads in all, `lastBytes` of them in the last entry,
+   * would be taken now. It may err, because it does not know yet where records will end. When
+   * false, `refusal` says why.
+   */
+  wouldTake(count: number, bytes: number, lastBytes: number): boolean {
+    if (this.#failure !== null || this.#closing) return this.#refuse('failed') > 0;
+    if (this.#isStalled) return this.#refuse('disk_full') > 0;
+    const needed = this.#openRecordBytes() + bytes + count * ITEM_HEADER_BYTES;
+    if (!this.#segments.takes(needed)) return this.#refuseForSpare() > 0;
+    if (this.#ring.find(needed, false) >= 0) return true;
+    // At the ring's end room for at most the last item is lost.
+    const spread = needed + lastBytes + ADMISSION_BYTES;
+    return spread <= this.#ring.freeBytes || this.#refuse('overloaded') > 0;
+  }
+
+  /** Why the last `reserveEntry`, `wouldTake` or `appendHardState` found no room. */
+  get refusal(): LogAdmission {
+    return this.#refusal;
+  }
+
+  /** The newest sequence that is on disk. */
+  get durableSequence(): number {
+    return this.#ring.durable;
+  }
+
+  /** Whether something that was sealed is not durable yet. */
+  get isWriting(): boolean {
+    return this.#ring.published !== this.#ring.durable;
+  }
+
+  get clockBound(): number {
+    return this.#clockBound;
+  }
+
+  /** Size of all segments, oldest to newest, without spares. */
+  get sizeBytes(): number {
+    return this.#segments.sizeBytes;
+  }
+
+  /** See `LogOptions.sizeBoundBytes`. The node flushes when the segments are larger. */
+  get sizeBoundBytes(): number {
+    return this.#sizes.sizeBoundBytes;
+  }
+
+  get segmentCount(): number {
+    return this.#segments.count;
+  }
+
+  /**
+   * The ids of all keys under which a file of the log may have bytes, PLAIN included, and the size of
+   * those segments. An id leaves when the removal of its last file is durable.
+   */
+  get bytesByKey(): ReadonlyMap<KeyId, number> {
+    return this.#segments.bytesByKey;
+  }
+
+  /** The size of the segments that are not under the key of new ones. */
+  get oldKeyBytes(): number {
+    return this.sizeBytes - this.bytesByKey.get(this.#segments.current.keyId)!;
+  }
+
+  /** Whether one of those segments is not given back yet. */
+  get keepsOldKeys(): boolean {
+    const { kept, current } = this.#segments;
+    return kept.some(({ keyId }) => keyId !== current.keyId);
+  }
+
+  get statistics(): LogStatistics {
+    return {
+      records: this.#ring.published,
+      entries: this.#entries,
+      writtenBytes: this.#writtenBytes,
+      spareCount: this.#segments.spares.readyCount,
+    };
+  }
+
+  /**
+   * Takes room for an entry and returns the offset in `bytes` where its payload goes. The caller
+   * writes all of it before it calls anything else here. -1 when there is no room now; `refusal`
+   * says why. An urgent entry, which the node needs to serve, may take the room that is kept for
+   * hard states.
+   */
+  reserveEntry(
+    group: number,
+    replicaId: number,
+    term: number,
+    index: number,
+    revision: number,
+    kind: number,
+    payloadLength: number,
+    urgent = false,
+  ): number {
+    if (!(payloadLength <= this.#sizes.maxEntryBytes))
+      throw new AssertionFailure(`log entry of ${payloadLength} bytes is larger than the limit`);
+    const at = this.#reserve(ITEM_HEADER_BYTES + payloadLength, urgent);
+    if (at < 0) return -1;
+    writeItemHeader(this.bytes, at, ITEM_ENTRY, kind, group, replicaId, term, index, revision, payloadLength);
+    this.#segments.current.noteEntry(group, replicaId, index);
+    if (this.#sizes.isRepairable) this.#contents.addEntry(group, replicaId, term, index, kind);
+    this.#entries++;
+    return at + ITEM_HEADER_BYTES;
+  }
+
+  /**
+   * False when there is no room, not even in the part that is kept for hard states. Then no answer
+   * may be sent that depends on this one.
+   */
+  appendHardState(group: number, replicaId: number, term: number, vote: number, commit: number): boolean {
+    const before = this.#hardStates.get(group);
+    const state = { group, replicaId, term, vote };
+    return this.#writeHardState(state, commit, isSameVote(before, state) ? before.segment : 0);
+  }
+
+  /** `votedIn`: the segment that tells its term and vote; 0: this one does from now on. */
+  #writeHardState(state: Omit<HardState, 'segment'>, commit: number, votedIn: number): boolean {
+    const { group, replicaId, term, vote } = state;
+    const at = this.#reserve(ITEM_HEADER_BYTES, true);
+    if (at < 0) return false;
+    if (votedIn === 0) {
+      this.#voteCount++;
+      this.#contents.addVote(group, replicaId, term, vote);
+    }
+    const kind = votedIn === 0 ? CHANGED_VOTE : 0;
+    writeItemHeader(this.bytes, at, ITEM_HARD_STATE, kind, group, replicaId, term, vote, commit, 0);
+    const segment = votedIn === 0 ? this.#segments.current.number : votedIn;
+    this.#hardStates.set(group, { group, replicaId, term, vote, segment });
+    return true;
+  }
+
+  /**
+   * All later records carry the bound. It holds when `boundSequence` after the next `seal` is
+   * durable.
+   */
+  appendClockBound(revision: number): void {
+    if (!(revision >= this.#clockBound))
+      throw new AssertionFailure(`clock bound ${revision} below the one given, ${this.#clockBound}`);
+    if (revision === this.#clockBound) return;
+    this.#clockBound = revision;
+    this.#boundChanged = true;
+  }
+
+  /**
+   * Closes the open record and wakes the writer. Returns the newest sequence: when it is durable,
+   * all entries and hard states appended so far are.
+   */
+  seal(): number {
+    if (this.#boundChanged && this.#recordAt < 0 && !this.#segments.savesSpace) this.#open(0, true);
+    this.#closeRecord();
+    if (this.#ring.published !== this.#woken && this.#failure === null) {
+      this.#woken = this.#ring.published;
+      this.#writer.wake();
+    }
+    return this.#ring.published;
+  }
+
+  /**
+   * After `seal`: the sequence of the record with the newest clock bound. A bound that found no
+   * room goes into the next record.
+   */
+  get boundSequence(): number {
+    return this.#boundChanged ? this.#ring.published + 1 : this.#ring.published;
+  }
+
+  /** Resolves when everything up to the sequence is on disk; rejects when it never will be. */
+  whenDurable(sequence: number): Promise<void> {
+    if (sequence <= this.#ring.durable) return Promise.resolve();
+    if (this.#failure !== null) return Promise.reject(this.#failure);
+    const durable = new Promise<void>((resolve, reject) => this.#waiters.push({ sequence, resolve, reject }));
+    this.#rejectStalled();
+    return durable;
+  }
+
+  /** Frees the ring's space of everything up to the sequence, which must be durable. */
+  release(sequence: number): void {
+    this.#ring.release(sequence);
+    // `boundSequence` promised a record for a bound that found no room, and nobody else may call
+    // `seal`.
+    if (this.#boundChanged && this.#recordAt < 0) this.seal();
+  }
+
+  /** Reads entries back. Resolves to null when the first of them is gone or can't be read. */
+  readEntries(request: EntryRequest): Promise<readonly LoggedEntry[] | null> {
+    return this.#reader.read(request);
+  }
+
+  /**
+   * Gives back the oldest segments that hold nothing above what was flushed. The caller made the
+   * flush durable before. Terms and votes that are only there are written again first. Resolves to
+   * the number of segments that were given back.
+   */
+  async releaseBefore(flushedIndexOf: FlushedIndexOf): Promise<number> {
+    if (this.#releasing || this.#failure !== null || this.#closing) return 0;
+    const released = this.#segments.flushed(flushedIndexOf);
+    if (released.length === 0) return 0;
+    const last = released.at(-1)!.number;
+    for (const state of this.#hardStates.values()) {
+      if (state.segment > last || bugPlanted('log-hard-state-not-copied')) continue;
+      // Without a commit index: a start may have lost the entries that the last one speaks of.
+      // Nobody misses it: it stands further on too, or what it covers is flushed.
+      if (!this.#writeHardState(state, 0, 0)) return 0;
+    }
+    this.#releasing = true;
+    try {
+      await this.#sealedDurable();
+    } finally {
+      this.#releasing = false;
+    }
+    failpoint('log-segments-released');
+    this.#segments.giveBack(released);
+    return released.length;
+  }
+
+  /** The number of the segment that is being written. */
+  get newestSegment(): number {
+    return this.#segments.current.number;
+  }
+
+  /**
+   * Call it when the replica's entries in the segments before this one were written again and that
+   * is durable, so that the old ones are not needed any more.
+   */
+  forgetBefore(segmentNumber: number, replicaId: number): void {
+    this.#segments.forgetBefore(segmentNumber, replicaId);
+  }
+
+  /**
+   * Removes the spares, and segments that are becoming spares, when others need the space
+   * (`isSpaceNeeded`). Resolves to whether there was anything to remove.
+   */
+  giveSpaceBack(): Promise<boolean> {
+    return this.#segments.spares.giveBack();
+  }
+
+  /** The replicas that keep the oldest segment. Empty when only the newest one is left. */
+  pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
+    return this.#segments.pinning(flushedIndexOf);
+  }
+
+  /** The replicas that keep any segment before the newest one, once for each segment. */
+  pinningAny(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
+    return this.#segments.pinningAny(flushedIndexOf);
+  }
+
+  /**
+   * Makes everything durable and stops. The last record is empty: it states that all before it is
+   * durable, so that recovery takes no later damage for a torn tail. Its clock bound is what
+   * `lastInstant` returns, which may be lower than the bound before. The log calls that when it
+   * takes nothing more. Rejects when the disk is full or has failed.
+   */
+  close(lastInstant: () => number = () => this.#clockBound): Promise<void> {
+    this.#closed ??= this.#close(lastInstant);
+    return this.#closed;
+  }
+
+  async #close(lastInstant: () => number): Promise<void> {
+    try {
+      this.#isEnding = true;
+      this.#confirmation?.cancel();
+      this.#rejectStalled();
+      if (this.#failure !== null) return;
+      // The empty record waits until the others are durable. In one write with them it could not
+      // state that.
+      await this.#sealedDurable();
+      if (this.#recordAt < 0 && this.#open(0, true)) this.#clockBound = lastInstant();
+      const last = this.#sealedDurable();
+      this.#closing = true;
+      await last;
+    } finally {
+      this.#closing = true;
+      await this.#reader.close();
+      await this.#segments.spares.close();
+      await this.#writer.stop();
+    }
+  }
+
+  /**
+   * Seals, and resolves when all records are durable. It does not wait for a clock bound that found
+   * no room: space may only come after this has resolved.
+   */
+  #sealedDurable(): Promise<void> {
+    return this.whenDurable(this.seal());
+  }
+
+  #reserve(bytes: number, urgent: boolean): number {
+    if (this.#failure !== null || this.#closing) return this.#refuse('failed');
+    if (this.#isStalled && !urgent) return this.#refuse('disk_full');
+    if (this.#recordAt >= 0) {
+      const size = this.#recordEnd - this.#recordAt;
+      const isFull =
+        size >= RECORD_FULL_BYTES ||
+        this.#recordEnd + bytes > this.#ring.reach(this.#recordAt, urgent) ||
+        !this.#segments.hasRoom(size + bytes, urgent);
+      if (isFull) this.#closeRecord();
+    }
+    if (this.#recordAt < 0 && !this.#open(bytes, urgent)) return -1;
+    const at = this.#recordEnd;
+    this.#recordEnd += bytes;
+    this.#itemCount++;
+    return this.#ring.offset(at);
+  }
+
+  #refuse(reason: LogAdmission): -1 {
+    this.#refusal = reason;
+    return -1;
+  }
+
+  /**
+   * Begins a record with room for `itemBytes` of items. False when there is none, see `#refusal`.
+   */
+  #open(itemBytes: number, urgent: boolean): boolean {
+    // Urgent items, which the node needs to step down and to recover, come before the essentials of
+    // the last record.
+    if (urgent && !this.#hasRoom(this.#emptyRecordBytes() + itemBytes)) this.#lastContents.leaveOut();
+    const bytes = this.#emptyRecordBytes() + itemBytes;
+    if (!this.#segments.hasRoom(bytes, urgent)) {
+      if (!this.#segments.hasSpareFor(bytes)) return this.#refuseForSpare() > 0;
+      if (this.#ring.find(FIRST_RECORD_OFFSET + bytes, urgent) < 0) return this.#refuse('overloaded') > 0;
+      this.#rotate(urgent);
+    }
+    const at = this.#ring.find(bytes, urgent);
+    if (at < 0 || !this.#segments.hasRoom(bytes, urgent)) return this.#refuse('overloaded') > 0;
+    this.#recordAt = at;
+    this.#recordEnd = at + this.#itemsAt;
+    this.#itemCount = 0;
+    if (this.#sizes.isRepairable) this.#appendPrevious();
+    return true;
+  }
+
+  /** Whether there is room for a record of this size besides the room for urgent ones. */
+  #hasRoom(recordBytes: number): boolean {
+    return this.#segments.takes(recordBytes) && this.#ring.find(FIRST_RECORD_OFFSET + recordBytes, false) >= 0;
+  }
+
+  /** The size of the open record, or of a new one if none is open. */
+  #openRecordBytes(): number {
+    return this.#recordAt < 0 ? this.#emptyRecordBytes() : this.#recordEnd - this.#recordAt;
+  }
+
+  /** The size of a new record without items of its own. */
+  #emptyRecordBytes(): number {
+    return this.#itemsAt + (this.#sizes.isRepairable ? ITEM_HEADER_BYTES + this.#lastContents.byteLength : 0);
+  }
+
+  /** Writes the item about previous records. */
+  #appendPrevious(): void {
+    const contents = this.#lastContents;
+    const at = this.#ring.offset(this.#recordEnd);
+    const previous = {
+      recordCount: this.#recordCount,
+      voteCount: this.#voteCount,
+      hasContents: contents.isComplete,
+    };
+    writePrevious(this.bytes, at, previous, contents.byteLength);
+    contents.writeTo(this.bytes, at + ITEM_HEADER_BYTES);
+    this.#recordEnd += ITEM_HEADER_BYTES + contents.byteLength;
+    this.#itemCount++;
+  }
+
+  #closeRecord(): void {
+    if (this.#recordAt < 0) return;
+    const bytes = this.#recordEnd - this.#recordAt;
+    const segment = this.#segments.current;
+    writeRecordHeader(
+      this.bytes,
+      this.#ring.offset(this.#recordAt),
+      RECORD_MAGIC,
+      bytes - RECORD_HEADER_BYTES,
+      this.#itemCount,
+      segment.number,
+      segment.end,
+      this.#clockBound,
+    );
+    this.#ring.publish(this.#recordAt, bytes, NO_SPARE);
+    segment.end += alignUp(bytes);
+    if (this.#itemCount > (this.#sizes.isRepairable ? 1 : 0)) {
+      this.#recordCount = (this.#recordCount + 1) % RECORD_COUNTS;
+      const before = this.#lastContents;
+      this.#lastContents = this.#contents;
+      this.#contents = before;
+      before.clear();
+      this.#confirmLater();
+    }
+    this.#segments.grown();
+    this.#recordAt = -1;
+    this.#boundChanged = false;
+  }
+
+  /**
+   * Only a later record states that this one is durable. Until then a start would take damage to it
+   * for a torn tail and lose its contents. So an empty record follows when the log is idle.
+   */
+  #confirmLater(): void {
+    const { confirmAfterMs } = this.#sizes;
+    if (this.#isEnding || confirmAfterMs === Infinity) return;
+    this.#confirmation ??= this.#options.clock.setTimer(confirmAfterMs, () => {
+      this.#confirmation = null;
+      const { published, durable } = this.#ring;
+      const isIdle = published === this.#seenAt && published === durable && this.#recordAt < 0;
+      this.#seenAt = published;
+      if (this.#failure !== null) return;
+      if (!isIdle) this.#confirmLater();
+      else if (!this.#segments.savesSpace && this.#open(0, false)) this.seal();
+    });
+  }
+
+  /** Begins a new segment. There must be a spare, and room in the ring. */
+  #rotate(urgent: boolean): void {
+    const at = this.#ring.find(SEGMENT_HEADER_BYTES, urgent);
+    const spare = this.#segments.spares.take();
+    assert(at >= 0 && spare !== null, 'a new log segment needs a spare and room in the ring');
+    const previous = this.#segments.current;
+    const header = {
+      logId: this.logId,
+      previousSegment: previous.number,
+      previousEnd: previous.end,
+      clockBound: this.#clockBound,
+    };
+    writeSegmentHeader(this.bytes, this.#ring.offset(at), previous.number + 1, header, previous.keyId);
+    this.#ring.publish(at, SEGMENT_HEADER_BYTES, spare.number);
+    this.#boundChanged = false;
+    this.#segments.begin(spare);
+  }
+
+  #refuseForSpare(): -1 {
+    this.#segments.makeMissingSpare();
+    return this.#refuse(this.#segments.noSpare);
+  }
+
+  #progress(): void {
+    if (this.#failure !== null) return;
+    const words = this.#control.words;
+    Atomics.store(words, WORD_TOLD, 0);
+    const isStalled = Atomics.load(words, WORD_STALLED) !== 0;
+    if (isStalled !== this.#isStalled) {
+      this.#isStalled = isStalled;
+      this.#rejectStalled();
+      // A copy-on-write file system needs free space even to write into a file that is allocated.
+      if (isStalled) void this.#segments.spares.giveBack();
+      this.#options.onAdmission?.();
+    }
+    this.#takeFigures();
+    if (!this.#ring.refresh()) return;
+    const durable = this.#ring.durable;
+    if (this.#waiters.length > 0) {
+      for (const waiter of this.#waiters) if (waiter.sequence <= durable) waiter.resolve();
+      this.#waiters = this.#waiters.filter((waiter) => waiter.sequence > durable);
+    }
+    this.#options.onDurable(durable);
+  }
+
+  #takeFigures(): void {
+    const count = Atomics.load(this.#control.words, WORD_WRITES);
+    const fresh = (count - (this.#writes | 0)) | 0;
+    this.#writes += fresh;
+    // When the main thread looks seldom, the figures of older writes are overwritten. Only the
+    // metrics miss them.
+    for (let i = Math.min(fresh, WRITE_FIGURES - 1); i > 0; i--) {
+      const write = (count - i) | 0;
+      const bytes = this.#control.writtenBytes(write);
+      this.#writtenBytes += bytes;
+      this.#options.onWrite?.(this.#control.durationMs(write), bytes, this.#control.writtenRecords(write));
+    }
+  }
+
+  /** When the log ends on a full disk, rejects those who wait for writes. */
+  #rejectStalled(): void {
+    if (!this.#isEnding || !this.#isStalled) return;
+    this.#rejectWaiters(new CairnError('disk_full', 'the log could not be written to the end: the disk is full'));
+  }
+
+  #rejectWaiters(error: Error): void {
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const waiter of waiters) waiter.reject(error);
+  }
+
+  #fail(error: Error): void {
+    if (this.#failure !== null) return;
+    this.#failure = error;
+    this.#rejectWaiters(error);
+    this.#options.onFatal(error);
+  }
+}

@@ -1,0 +1,571 @@
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError, CorruptionError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { formatsText, readsFormat } from '../../base/versions.js';
+import type { FileCipher } from '../../encoding/codec/cipher.js';
+import { Keyring } from '../../encoding/codec/keyring.js';
+import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
+import { readFullySync } from '../../ports/file-io.js';
+import { segmentPath } from './file-names.js';
+import {
+  alignUp,
+  CHANGED_VOTE,
+  checksumSeed,
+  FIRST_RECORD_OFFSET,
+  isEmptyRecord,
+  isValidRecord,
+  ITEM_ENTRY,
+  ITEM_HARD_STATE,
+  ITEM_HEADER_BYTES,
+  ITEM_PREVIOUS,
+  itemEntryKind,
+  itemGroup,
+  itemIndex,
+  itemPayloadBytes,
+  itemReplicaId,
+  itemRevision,
+  itemTerm,
+  itemType,
+  type Previous,
+  readPrevious,
+  readSegmentHeader,
+  RECORD_ALIGNMENT_BYTES,
+  RECORD_HEADER_BYTES,
+  RECORD_MAGIC,
+  RECORD_COUNTS,
+  recordBodyBytes,
+  recordClockBound,
+  recordDurableOffset,
+  recordItemCount,
+  recordMagic,
+  recordOffset,
+  recordSegment,
+  SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
+} from './format.js';
+import { recordItems, segmentCipher } from './record-cipher.js';
+import { readContents, type RecordContent, RecordContents } from './record-contents.js';
+import { type HardState, isSameVote, Segment } from './segment.js';
+
+/**
+ * Receives the contents of the log, in the order in which they were written. An entry replaces all
+ * earlier entries of its replica with the same or a higher index, as Raft truncates its log. The
+ * receiver has to do that. `bytes` is only valid during the call.
+ */
+export interface LogRecoverySink {
+  entry(
+    group: number,
+    replicaId: number,
+    term: number,
+    index: number,
+    revision: number,
+    kind: number,
+    bytes: Uint8Array,
+    payloadStart: number,
+    payloadLength: number,
+  ): void;
+  /** A later one of the same group replaces an earlier one. */
+  hardState(group: number, replicaId: number, term: number, vote: number, commit: number): void;
+  /**
+   * Entries of this replica were lost here. The last one of this kind had this term and index. Only
+   * called when damage may be repaired.
+   */
+  lost?(replicaId: number, term: number, index: number, kind: number): void;
+  /**
+   * At most this many items of any replicas were lost here: entries and commit indexes, but no new
+   * term or vote. Only called when damage may be repaired. Calls of `lost` follow for what is known
+   * of the last ones.
+   */
+  damaged?(items: number): void;
+}
+
+export interface RecoveredLog {
+  /** Null when there is no segment. */
+  readonly logId: Uint8Array | null;
+  /** Oldest first. The last one's `end` is where its torn tail begins. */
+  readonly segments: Segment[];
+  /** The newest hard state of each group. */
+  readonly hardStates: Map<number, HardState>;
+  /** No revision above it was given. */
+  readonly clockBound: number;
+  /**
+   * The last run ended cleanly and left a lower clock bound than before. The earlier, higher bounds
+   * no longer hold.
+   */
+  readonly endedCleanly: boolean;
+  readonly entryCount: number;
+  /**
+   * The last records of the last segment, from `unstatedStart` to its end, which no record states
+   * to be durable. Another sync can't prove that they are: after a failed sync, the next one
+   * succeeds without writing anything, because the kernel takes the pages for clean.
+   */
+  readonly unstated: Uint8Array;
+  readonly unstatedStart: number;
+  /** Damaged records stand right before those, and only the first of them tells what was lost. */
+  readonly unstatedTellsLoss: boolean;
+  /** Bytes of records that were being written at the crash and are cut off. */
+  readonly tornBytes: number;
+  /**
+   * How many changes of a term or vote the log has had, how many records with entries or hard
+   * states, and the essentials of the last of those records.
+   */
+  readonly voteCount: number;
+  readonly recordCount: number;
+  readonly lastContents: RecordContents;
+}
+
+export interface RecoveryOptions {
+  /** Other nodes have the entries too, so reading continues behind damage. */
+  readonly isRepairable?: boolean;
+  readonly maxContentsBytes?: number;
+  readonly keyring?: Keyring;
+  /**
+   * By default any format that this release reads. 1 is for the upgrade: its records are the same,
+   * but they can't be repaired.
+   */
+  readonly formatVersion?: number;
+}
+
+/**
+ * Reads all segments. `numbers` are those in the directory, ascending. Changes nothing. Throws a
+ * `CorruptionError` for everything that a crash can't explain. Throws `configuration` for a missing
+ * key.
+ */
+export function recoverSegments(
+  disk: SyncDisk,
+  directory: string,
+  numbers: readonly number[],
+  expectedLogId: Uint8Array | null,
+  sink: LogRecoverySink,
+  options: RecoveryOptions = {},
+): RecoveredLog {
+  const recovery = new Recovery(disk, directory, sink, expectedLogId, options);
+  for (let i = 0; i < numbers.length; i++) {
+    if (i > 0 && numbers[i] !== numbers[i - 1]! + 1) {
+      const missing = segmentPath(directory, numbers[i - 1]! + 1);
+      throw new CorruptionError(missing, `a log segment between ${numbers[i - 1]} and ${numbers[i]}`, 'no file');
+    }
+  }
+  for (let i = 0; i < numbers.length; i++) {
+    const next = i + 1 < numbers.length ? recovery.readHeader(numbers[i + 1]!) : null;
+    recovery.readSegment(numbers[i]!, next);
+  }
+  return recovery.result();
+}
+
+const SECTOR_BYTES = 4096;
+
+interface ReadFailure {
+  readonly offset: number;
+  readonly error: DiskError;
+}
+
+function isUnreadable(error: unknown): error is DiskError {
+  return error instanceof DiskError && error.code === 'EIO';
+}
+
+class Recovery {
+  readonly #disk: SyncDisk;
+  readonly #directory: string;
+  readonly #sink: LogRecoverySink;
+  readonly #isRepairable: boolean;
+  readonly #keyring: Keyring;
+  /** Undefined: any format that this release reads. */
+  readonly #formatVersion: number | undefined;
+  readonly #segments: Segment[] = [];
+  readonly #hardStates = new Map<number, HardState>();
+  #logId: Uint8Array | null;
+  #seed = 0;
+  /** Of the segment that is being read; null if it is plain. */
+  #cipher: FileCipher | null = null;
+  #clockBound = 0;
+  #endedCleanly = false;
+  #entryCount = 0;
+  #tornBytes = 0;
+  #unstated = new Uint8Array(0);
+  #unstatedStart = 0;
+  #unstatedTellsLoss = false;
+  #buffer = new Uint8Array(0);
+  /** Changes of a term or vote so far; -1 before the log says how many there were. */
+  #voteCount = -1;
+  /** How many records with entries or hard states the log has had so far, modulo 2^32. */
+  #recordCount = 0;
+  readonly #lastContents: RecordContents;
+  /**
+   * Set when damaged records were skipped, with `#lostItems` items at most, and no later record has
+   * told yet what they held.
+   */
+  #damage: CorruptionError | null = null;
+  #damagedSegment = 0;
+  #lostItems = 0;
+  /** The item that could not be parsed, for the error. */
+  #badItem = '';
+
+  constructor(
+    disk: SyncDisk,
+    directory: string,
+    sink: LogRecoverySink,
+    expectedLogId: Uint8Array | null,
+    { isRepairable = false, maxContentsBytes = 0, keyring = new Keyring(), formatVersion }: RecoveryOptions,
+  ) {
+    this.#keyring = keyring;
+    this.#formatVersion = formatVersion;
+    this.#lastContents = new RecordContents(maxContentsBytes);
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#sink = sink;
+    this.#isRepairable = isRepairable;
+    this.#logId = expectedLogId;
+    if (expectedLogId !== null) this.#seed = checksumSeed(expectedLogId);
+  }
+
+  result(): RecoveredLog {
+    if (this.#damage !== null) throw this.#damage;
+    return {
+      logId: this.#segments.length === 0 ? null : this.#logId,
+      segments: this.#segments,
+      hardStates: this.#hardStates,
+      clockBound: this.#clockBound,
+      endedCleanly: this.#endedCleanly,
+      entryCount: this.#entryCount,
+      unstated: this.#unstated,
+      unstatedStart: this.#unstatedStart,
+      unstatedTellsLoss: this.#unstatedTellsLoss,
+      tornBytes: this.#tornBytes,
+      voteCount: Math.max(0, this.#voteCount),
+      recordCount: this.#recordCount,
+      lastContents: this.#lastContents,
+    };
+  }
+
+  readHeader(number: number): SegmentHeader {
+    const path = segmentPath(this.#directory, number);
+    const file = this.#disk.open(path, 'read');
+    try {
+      const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
+      return this.#checkHeader(path, number, bytes, readFullySync(file, bytes, 0));
+    } finally {
+      file.close();
+    }
+  }
+
+  /**
+   * `next`: the following segment's header, which states where this one ends; null for the last.
+   */
+  readSegment(number: number, next: SegmentHeader | null): void {
+    const path = segmentPath(this.#directory, number);
+    // The last writes of a killed process may be only in the page cache. After this start has
+    // served them, a power failure must not lose them.
+    const file = this.#disk.open(path, next === null ? 'write' : 'read');
+    try {
+      if (next === null) file.sync();
+      const size = file.size();
+      if (this.#buffer.length < size) this.#buffer = new Uint8Array(size);
+      const bytes = this.#buffer;
+      const { length, failure } = this.#read(file, bytes.subarray(0, size));
+      const header = this.#checkHeader(path, number, bytes, length);
+      this.#cipher = segmentCipher(this.#keyring, number, header.keyId);
+      this.#takeBound(header.clockBound, true);
+      const segment = new Segment(number, header.keyId, size, FIRST_RECORD_OFFSET);
+      let statedDurable = FIRST_RECORD_OFFSET;
+      // Where the last record stands that told what damaged ones before it held.
+      let lossToldAt = 0;
+      const end = next === null ? length : next.previousEnd;
+      if (next !== null && next.previousSegment !== number) {
+        const where = segmentPath(this.#directory, number + 1);
+        throw new CorruptionError(where, `previous segment ${number}`, `${next.previousSegment}`);
+      }
+      while (segment.end < end) {
+        const at = segment.end;
+        if (!isValidRecord(bytes, at, length, number, RECORD_MAGIC, this.#seed)) {
+          const damage =
+            next === null
+              ? this.#checkTail(path, bytes, segment, length)
+              : this.#badRecord(path, bytes, at, length, number, `offset ${end}, which segment ${number + 1} states`);
+          // What can't be read may be acknowledged entries.
+          if (damage === null && failure !== null && failure.offset + SECTOR_BYTES > at) throw failure.error;
+          if (damage === null) break;
+          segment.end = this.#skip(bytes, segment, end, damage);
+          statedDurable = Math.max(statedDurable, segment.end);
+          continue;
+        }
+        if (bugPlanted('log-bad-tag-is-torn') && next === null && !this.#decrypts(path, bytes, at)) break;
+        statedDurable = Math.max(statedDurable, recordDurableOffset(bytes, at));
+        if (this.#damage !== null) lossToldAt = at;
+        this.#takeRecord(path, bytes, at, segment);
+        segment.end = alignUp(at + RECORD_HEADER_BYTES + recordBodyBytes(bytes, at));
+      }
+      if (next === null) {
+        this.#unstatedStart = statedDurable;
+        this.#unstatedTellsLoss = lossToldAt >= statedDurable;
+        this.#unstated = bytes.slice(statedDurable, segment.end);
+      } else if (segment.end !== end) {
+        const found = `a record that ends at ${segment.end}`;
+        throw new CorruptionError(path, `the last record to end at ${end}, as segment ${number + 1} states`, found);
+      }
+      this.#segments.push(segment);
+    } finally {
+      file.close();
+    }
+  }
+
+  /**
+   * Returns how many bytes there are. If other nodes may have them, sectors that can't be read
+   * count as damaged: they become zero. `failure` is the last one.
+   */
+  #read(file: SyncFile, bytes: Uint8Array): { readonly length: number; readonly failure: ReadFailure | null } {
+    try {
+      return { length: readFullySync(file, bytes, 0), failure: null };
+    } catch (error) {
+      if (!this.#isRepairable || !isUnreadable(error)) throw error;
+    }
+    let failure: ReadFailure | null = null;
+    for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
+      const sector = bytes.subarray(offset, offset + SECTOR_BYTES);
+      try {
+        readFullySync(file, sector, offset);
+      } catch (error) {
+        if (!isUnreadable(error)) throw error;
+        sector.fill(0);
+        failure = { offset, error };
+      }
+    }
+    return { length: bytes.length, failure };
+  }
+
+  #checkHeader(path: string, number: number, bytes: Uint8Array, length: number): SegmentHeader {
+    const header = readSegmentHeader(bytes, length, number);
+    if (header === null) {
+      throw new CorruptionError(`${path} at offset 0`, `a valid header of log segment ${number}`, 'none');
+    }
+    const only = this.#formatVersion;
+    if (only === undefined ? !readsFormat('log', header.formatVersion) : header.formatVersion !== only) {
+      const message = `${path}: expected log format ${only ?? formatsText('log')}, found ${header.formatVersion}`;
+      throw new CairnError('configuration', message);
+    }
+    if (this.#logId === null) {
+      this.#logId = header.logId;
+      this.#seed = checksumSeed(header.logId);
+    } else if (compareBytes(this.#logId, header.logId) !== 0) {
+      throw new CorruptionError(path, `a segment of log ${hex(this.#logId)}`, `one of log ${hex(header.logId)}`);
+    }
+    return header;
+  }
+
+  /**
+   * Skips damaged records. Returns where the next valid one begins, or `end`. Throws when the
+   * damage can't be repaired.
+   */
+  #skip(bytes: Uint8Array, segment: Segment, end: number, damage: CorruptionError): number {
+    if (!this.#isRepairable || this.#voteCount < 0) throw damage;
+    const { number, end: at } = segment;
+    if (segment.isEmpty) this.#noteDamagedBeginning(segment);
+    let next = at + RECORD_ALIGNMENT_BYTES;
+    while (next < end && !isValidRecord(bytes, next, end, number, RECORD_MAGIC, this.#seed))
+      next += RECORD_ALIGNMENT_BYTES;
+    next = Math.min(next, end);
+    this.#damage ??= damage;
+    this.#damagedSegment = number;
+    this.#lostItems += Math.floor((next - at) / ITEM_HEADER_BYTES);
+    return next;
+  }
+
+  /** Starts that wrote nothing have left segments without a record. */
+  #noteDamagedBeginning(segment: Segment): void {
+    segment.beginsDamaged = true;
+    for (const before of this.#segments.toReversed()) {
+      if (!before.isEmpty) return;
+      before.beginsDamaged = true;
+    }
+  }
+
+  /** A record tells what stands before it. Behind damage that is more than what was read. */
+  #takePrevious(path: string, bytes: Uint8Array, at: number, segment: Segment): void {
+    const previous = readPrevious(bytes, at);
+    if (this.#damage !== null) {
+      const start = at + ITEM_HEADER_BYTES;
+      const contents = previous.hasContents ? readContents(bytes, start, itemPayloadBytes(bytes, at)) : null;
+      this.#takeLost(`the record at offset ${segment.end} of ${path}`, previous, contents);
+      this.#damage = null;
+      this.#lostItems = 0;
+    }
+    this.#voteCount = previous.voteCount;
+    this.#recordCount = previous.recordCount;
+  }
+
+  /**
+   * `contents`: the rows of the last lost record, if the next one repeats them. Throws when a lost
+   * vote can't be known, because the node might vote twice.
+   */
+  #takeLost(where: string, { recordCount, voteCount }: Previous, contents: readonly RecordContent[] | null): void {
+    const lostRecords = (recordCount - this.#recordCount + RECORD_COUNTS) % RECORD_COUNTS;
+    if (lostRecords === 0) return;
+    const isAllTold = lostRecords === 1 && contents !== null;
+    if (!isAllTold) {
+      if (voteCount !== this.#voteCount && !bugPlanted('log-lost-vote-ignored')) {
+        const found = `${voteCount} before ${where}; a vote is lost (${this.#damage!.message})`;
+        throw new CorruptionError(this.#directory, `${this.#voteCount} changes of a term or vote`, found);
+      }
+      this.#sink.damaged?.(this.#lostItems);
+    }
+    for (const { type, kind, group, replicaId, term, index } of contents ?? []) {
+      if (type === ITEM_ENTRY) this.#sink.lost?.(replicaId, term, index, kind);
+      else {
+        const state = { group, replicaId, term, vote: index };
+        // As if it stood in the lost record: it is written again before that one's segment goes.
+        this.#takeHardState(state, true, this.#damagedSegment);
+        this.#sink.hardState(group, replicaId, term, index, 0);
+      }
+    }
+  }
+
+  /**
+   * Null when everything after the last valid record is a torn tail. It is corruption when a later
+   * valid record states that bytes after that point were durable, because acknowledged entries may
+   * be gone (rule torn-tail-or-corruption).
+   */
+  #checkTail(path: string, bytes: Uint8Array, segment: Segment, length: number): CorruptionError | null {
+    let lastSeen = 0;
+    for (let at = segment.end; at + RECORD_HEADER_BYTES <= length; at += RECORD_ALIGNMENT_BYTES) {
+      if (bytes[at + 4] !== (RECORD_MAGIC & 0xff)) continue;
+      if (!isValidRecord(bytes, at, length, segment.number, RECORD_MAGIC, this.#seed)) continue;
+      // A wrong tag is corruption also in a record that would be cut.
+      recordItems(bytes, at, this.#cipher, path);
+      const durable = recordDurableOffset(bytes, at);
+      if (durable > segment.end) {
+        const stated = `offset ${durable}, which the record at ${at} states`;
+        return this.#badRecord(path, bytes, segment.end, length, segment.number, stated);
+      }
+      lastSeen = at + RECORD_HEADER_BYTES + recordBodyBytes(bytes, at);
+    }
+    if (lastSeen > 0) this.#tornBytes = lastSeen - segment.end;
+    else if (segment.end + RECORD_HEADER_BYTES <= length && this.#looksBegun(bytes, segment)) {
+      this.#tornBytes = Math.min(RECORD_HEADER_BYTES + recordBodyBytes(bytes, segment.end), length - segment.end);
+    }
+    return null;
+  }
+
+  #looksBegun(bytes: Uint8Array, segment: Segment): boolean {
+    return recordMagic(bytes, segment.end) === RECORD_MAGIC && recordSegment(bytes, segment.end) === segment.number;
+  }
+
+  #decrypts(path: string, bytes: Uint8Array, at: number): boolean {
+    try {
+      recordItems(bytes, at, this.#cipher, path);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  #takeRecord(path: string, file: Uint8Array, recordAt: number, segment: Segment): void {
+    const itemCount = recordItemCount(file, recordAt);
+    const bytes = recordItems(file, recordAt, this.#cipher, path);
+    const isEmpty = isEmptyRecord(itemCount, bytes);
+    this.#takeBound(recordClockBound(file, recordAt), isEmpty);
+    const end = bytes.length;
+    let at = 0;
+    // Only an ITEM_PREVIOUS tells what was lost.
+    if (this.#damage !== null && (itemCount === 0 || itemType(bytes, at) !== ITEM_PREVIOUS)) throw this.#damage;
+    if (!isEmpty) this.#lastContents.clear();
+    // What the last record with items held is known from this one only.
+    else if (this.#damage !== null) this.#lastContents.readFrom(bytes, at);
+    for (let i = 0; i < itemCount; i++) {
+      const next = this.#takeItem(path, bytes, at, end, segment);
+      if (next < 0) {
+        const where = `${path} at offset ${recordAt + RECORD_HEADER_BYTES + at}`;
+        throw new CorruptionError(where, 'a whole item of a known type', this.#badItem);
+      }
+      at = next;
+    }
+    if (at !== end) throw new CorruptionError(`${path} at offset ${recordAt}`, `items of ${end} bytes`, `${at}`);
+    if (!isEmpty) this.#recordCount = (this.#recordCount + 1) % RECORD_COUNTS;
+  }
+
+  /**
+   * Bounds only rise, except in the empty record that ends a run and in the header that the next
+   * start makes of it. After a header there may be copies of records with older bounds, so records
+   * with items never lower the bound.
+   */
+  #takeBound(bound: number, mayLower: boolean): void {
+    this.#endedCleanly = mayLower && bound < this.#clockBound;
+    if (mayLower || bound > this.#clockBound) this.#clockBound = bound;
+  }
+
+  /** Returns where the next item begins, or -1. */
+  #takeItem(path: string, bytes: Uint8Array, at: number, end: number, segment: Segment): number {
+    const payloadStart = at + ITEM_HEADER_BYTES;
+    if (payloadStart > end || payloadStart + itemPayloadBytes(bytes, at) > end) {
+      this.#badItem = 'one that ends beyond its record';
+      return -1;
+    }
+    const payloadLength = itemPayloadBytes(bytes, at);
+    const group = itemGroup(bytes, at);
+    const replicaId = itemReplicaId(bytes, at);
+    const term = itemTerm(bytes, at);
+    const index = itemIndex(bytes, at);
+    const revision = itemRevision(bytes, at);
+    switch (itemType(bytes, at)) {
+      case ITEM_ENTRY:
+        segment.noteEntry(group, replicaId, index);
+        this.#lastContents.addEntry(group, replicaId, term, index, itemEntryKind(bytes, at));
+        this.#entryCount++;
+        this.#sink.entry(
+          group,
+          replicaId,
+          term,
+          index,
+          revision,
+          itemEntryKind(bytes, at),
+          bytes,
+          payloadStart,
+          payloadLength,
+        );
+        break;
+      case ITEM_HARD_STATE:
+        this.#takeHardState(
+          { group, replicaId, term, vote: index },
+          itemEntryKind(bytes, at) === CHANGED_VOTE,
+          segment.number,
+        );
+        if (itemEntryKind(bytes, at) === CHANGED_VOTE) this.#lastContents.addVote(group, replicaId, term, index);
+        this.#sink.hardState(group, replicaId, term, index, revision);
+        break;
+      case ITEM_PREVIOUS:
+        this.#takePrevious(path, bytes, at, segment);
+        break;
+      default:
+        this.#badItem = `type ${itemType(bytes, at)}`;
+        return -1;
+    }
+    return payloadStart + payloadLength;
+  }
+
+  #takeHardState(state: Omit<HardState, 'segment'>, isVote: boolean, segment: number): void {
+    if (isVote && this.#voteCount >= 0) this.#voteCount++;
+    const before = this.#hardStates.get(state.group);
+    const votedIn = !isVote && isSameVote(before, state) ? before.segment : segment;
+    this.#hardStates.set(state.group, { ...state, segment: votedIn });
+  }
+
+  #badRecord(
+    path: string,
+    bytes: Uint8Array,
+    at: number,
+    length: number,
+    segment: number,
+    durableBelow: string,
+  ): CorruptionError {
+    let found = 'a record with a wrong checksum';
+    if (at + RECORD_HEADER_BYTES > length) found = `the end of the file at ${length}`;
+    else if (recordMagic(bytes, at) !== RECORD_MAGIC) found = `bytes 0x${recordMagic(bytes, at).toString(16)} as magic`;
+    else if (recordSegment(bytes, at) !== segment) found = `a record of segment ${recordSegment(bytes, at)}`;
+    else if (recordOffset(bytes, at) !== at) found = `a record of offset ${recordOffset(bytes, at)}`;
+    const expected = `a valid record of segment ${segment} (durable below ${durableBelow})`;
+    return new CorruptionError(`${path} at offset ${at}`, expected, found);
+  }
+}
+
+function hex(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('hex');
+}

@@ -1,0 +1,209 @@
+import { assert } from '../../base/assert.js';
+import type { KeyId } from '../../base/key-id.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { FIRST_RECORD_OFFSET } from './format.js';
+import type { FlushedIndexOf } from './log.js';
+import type { LogOptions, LogSizes } from './log-options.js';
+import { type ReplicaRange, Segment } from './segment.js';
+import { type Spare, Spares } from './spares.js';
+import type { StartedLog } from './start.js';
+
+/**
+ * The files of the log: which of them has room for the next record, and which of them are no longer
+ * needed.
+ */
+export class Segments {
+  /** The segment that is being written. */
+  current: Segment;
+  readonly spares: Spares;
+  /** Oldest first, up to the current one. */
+  readonly #all: Segment[];
+  readonly #options: LogOptions;
+  readonly #sizes: LogSizes;
+  /** The segment that was begun on a full disk and takes only urgent items, if there is one. */
+  readonly #small: Segment | null;
+  /** How many of the oldest segments are being removed or made spares. */
+  #givenBack = 0;
+  /** A record found no room in the current segment, which may be nearly empty. */
+  #lacksSpare = false;
+
+  /** `isStalled`: a write to the current segment waits for disk space. */
+  constructor(
+    options: LogOptions,
+    sizes: LogSizes,
+    started: StartedLog,
+    isStalled: () => boolean,
+    onFatal: (error: Error) => void,
+  ) {
+    this.#options = options;
+    this.#sizes = sizes;
+    this.#all = started.segments;
+    this.current = started.segments.at(-1)!;
+    this.#small = started.isShortOfSpace ? this.current : null;
+    this.spares = new Spares({
+      ...options,
+      ...sizes,
+      keyId: this.current.keyId,
+      ready: started.spares,
+      hasReserve: started.hasReserve,
+      isDiskFull: started.isShortOfSpace,
+      nextNumber: started.nextSpareNumber,
+      isSpareDue: () => this.#isSpareDue,
+      isSpaceNeeded: () => isStalled() || options.isSpaceNeeded?.() === true,
+      onChange: () => options.onAdmission?.(),
+      onNoSpace: () => options.onNoSpace?.(),
+      onReleased: (segment) => this.#released(segment),
+      onFatal,
+    });
+  }
+
+  get count(): number {
+    return this.#all.length;
+  }
+
+  /** Size of all segments, without spares. */
+  get sizeBytes(): number {
+    let bytes = 0;
+    for (const segment of this.#all) bytes += segment.fileBytes;
+    return bytes;
+  }
+
+  /** A segment counts until its removal is durable. Spares have only the current one's key. */
+  get bytesByKey(): Map<KeyId, number> {
+    const bytes = new Map<KeyId, number>();
+    for (const { keyId, fileBytes } of this.#all) bytes.set(keyId, (bytes.get(keyId) ?? 0) + fileBytes);
+    return bytes;
+  }
+
+  /** Oldest first, without those that are given back. */
+  get kept(): readonly Segment[] {
+    return this.#all.slice(this.#givenBack);
+  }
+
+  // --- Room.
+
+  /**
+   * Whether the current segment has room. While there is no spare, its last bytes are kept for what
+   * the node needs to step down and to recover.
+   */
+  hasRoom(recordBytes: number, urgent: boolean): boolean {
+    const segment = this.current;
+    const isKept = !urgent && this.spares.readyCount === 0;
+    if (isKept && segment === this.#small) return false;
+    return segment.end + recordBytes <= segment.fileBytes - (isKept ? this.#sizes.urgentSegmentBytes : 0);
+  }
+
+  /** On a full disk the next segment may be too small for the record. */
+  hasSpareFor(recordBytes: number): boolean {
+    const { segmentBytes, urgentSegmentBytes } = this.#sizes;
+    const { nextBytes } = this.spares;
+    return nextBytes === segmentBytes || FIRST_RECORD_OFFSET + recordBytes + urgentSegmentBytes <= nextBytes;
+  }
+
+  /** Whether there is room in this segment or the next one, besides the room for urgent records. */
+  takes(recordBytes: number): boolean {
+    return this.hasRoom(recordBytes, false) || this.hasSpareFor(recordBytes);
+  }
+
+  /** Why there is no spare. */
+  get noSpare(): 'disk_full' | 'overloaded' {
+    return this.spares.isDiskFull ? 'disk_full' : 'overloaded';
+  }
+
+  /** True when the next start needs the space that records with only a clock bound would take. */
+  get savesSpace(): boolean {
+    const segment = this.current;
+    return segment === this.#small && this.spares.readyCount === 0 && segment.end > segment.fileBytes / 2;
+  }
+
+  /** Makes a spare, because a record found no room. */
+  makeMissingSpare(): void {
+    this.#lacksSpare = true;
+    this.spares.run();
+  }
+
+  /** Call it when a record was added to the current segment. */
+  grown(): void {
+    if (this.spares.readyCount === 0 && this.#isWellUsed) this.spares.run();
+  }
+
+  /** Goes on to the next segment, which the log's writer makes from the spare. */
+  begin(spare: Spare): void {
+    this.#lacksSpare = false;
+    const { number, keyId } = this.current;
+    this.current = new Segment(number + 1, keyId, spare.sizeBytes, FIRST_RECORD_OFFSET);
+    this.#all.push(this.current);
+    this.spares.run();
+    const { sizeBytes } = this;
+    const { sizeBoundBytes } = this.#sizes;
+    if (sizeBytes <= sizeBoundBytes) return;
+    this.#options.onWarning?.(`the log's segments have ${sizeBytes} bytes, expected at most ${sizeBoundBytes}`);
+  }
+
+  /**
+   * Whether to make a spare now. With small memtables a segment is released soon after the next one
+   * has begun. Waiting for it saves writing a file of zeros, and the disk space of one segment.
+   */
+  get #isSpareDue(): boolean {
+    const isReleasedSoon = this.#all.at(-2)?.fileBytes === this.#sizes.segmentBytes;
+    return this.#isWellUsed || this.#lacksSpare || !isReleasedSoon;
+  }
+
+  /** The current segment is past its first quarter, so the next one is needed before long. */
+  get #isWellUsed(): boolean {
+    const segment = this.current;
+    return segment === this.#small || segment.end >= segment.fileBytes / 4;
+  }
+
+  // --- Release.
+
+  /** The oldest segments that hold nothing above what was flushed. */
+  flushed(flushedIndexOf: FlushedIndexOf): readonly Segment[] {
+    const first = this.#givenBack;
+    let end = first;
+    const isFree = (segment: Segment): boolean =>
+      bugPlanted('log-released-early') || pinning(segment, flushedIndexOf).length === 0;
+    while (end < this.#all.length - 1 && isFree(this.#all[end]!)) end++;
+    while (end > first && this.#all[end]!.beginsDamaged) end--;
+    return this.#all.slice(first, end);
+  }
+
+  /** Removes what `flushed` has returned, or makes spares of it. */
+  giveBack(segments: readonly Segment[]): void {
+    this.#givenBack += segments.length;
+    for (const segment of segments) {
+      this.#options.onGivenBack?.(segment.ranges);
+      this.spares.release(segment);
+    }
+  }
+
+  /**
+   * The replica's entries in earlier segments were written again, and no longer keep those
+   * segments.
+   */
+  forgetBefore(segmentNumber: number, replicaId: number): void {
+    for (const segment of this.#all) if (segment.number < segmentNumber) segment.forget(replicaId);
+  }
+
+  /** Returns the replicas that keep the oldest segment; none when only the newest one is left. */
+  pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
+    const oldest = this.#all[this.#givenBack]!;
+    return oldest === this.current ? [] : pinning(oldest, flushedIndexOf);
+  }
+
+  /** Like `pinning`, for all segments before the current one. A replica may be there several times. */
+  pinningAny(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
+    return this.kept.slice(0, -1).flatMap((segment) => pinning(segment, flushedIndexOf));
+  }
+
+  #released(segment: Segment): void {
+    assert(this.#all[0] === segment, 'log segments are released oldest first');
+    this.#all.shift();
+    this.#givenBack--;
+  }
+}
+
+/** The replicas with entries in the segment that were not flushed. */
+function pinning(segment: Segment, flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
+  return [...segment.ranges].filter((range) => flushedIndexOf(range.group, range.replicaId) < range.maxIndex);
+}

@@ -1,0 +1,40 @@
+/**
+ * A spare still has the records of the segment that it was, and a new segment overwrites them only
+ * as it grows. So a file may become a segment only if it has nothing under another key. Then the
+ * key id in a header speaks for all bytes of its file (rule one-key-for-each-segment).
+ */
+import type { KeyId } from '../../base/key-id.js';
+import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
+import { readFullySync } from '../../ports/file-io.js';
+import { readSegmentHeader, recordSegment, SEGMENT_HEADER_BYTES } from './format.js';
+
+const SLICE_BYTES = 256 * 1024;
+
+/** Whether a spare or the reserve has nothing but zeros and bytes under this key. */
+export function hasOnlyKey(disk: SyncDisk, path: string, keyId: KeyId): boolean {
+  const file = disk.open(path, 'read');
+  try {
+    const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
+    const length = readFullySync(file, bytes, 0);
+    const header = readSegmentHeader(bytes, length, recordSegment(bytes, 0));
+    // A start writes header and copies at once, and a crash may keep only the copies.
+    return header === null ? hasOnlyZeros(file) : header.keyId === keyId;
+  } catch (error) {
+    if (error instanceof DiskError && error.code === 'EIO') return false;
+    throw error;
+  } finally {
+    file.close();
+  }
+}
+
+function hasOnlyZeros(file: SyncFile): boolean {
+  const size = file.size();
+  const zeros = new Uint8Array(Math.min(SLICE_BYTES, size));
+  const slice = new Uint8Array(zeros.length);
+  for (let at = 0; at < size; at += slice.length) {
+    // After a short last read the rest of the slice still has the zeros of the one before.
+    readFullySync(file, slice, at);
+    if (Buffer.compare(slice, zeros) !== 0) return false;
+  }
+  return true;
+}

@@ -1,0 +1,304 @@
+import type { KeyId } from '../../base/key-id.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Clock, Timer } from '../../ports/clock.js';
+import { type Disk, DiskError, type SyncDisk } from '../../ports/disk.js';
+import { writeFully, writeFullySync } from '../../ports/file-io.js';
+import { reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
+import type { Segment } from './segment.js';
+
+/** Zeros are written in slices, so that the log's own writes find the disk free in between. */
+const FILL_SLICE_BYTES = 1024 * 1024;
+const FILL_SYNC_BYTES = 8 * 1024 * 1024;
+const RETRY_DELAY_MS = 1000;
+
+export interface Spare {
+  readonly number: number;
+  readonly sizeBytes: number;
+}
+
+export interface SparesOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly directory: string;
+  readonly segmentBytes: number;
+  readonly reserveBytes: number;
+  /** How many spares are made ahead. */
+  readonly spareCount: number;
+  /** How many released segments are kept as spares; more are removed. */
+  readonly maxSpareCount: number;
+  /** The key of new segments. A released one with another key is removed. */
+  readonly keyId: KeyId;
+  readonly ready: number[];
+  readonly hasReserve: boolean;
+  readonly isDiskFull: boolean;
+  /** No spare and no reserve has this number or a higher one. */
+  readonly nextNumber: number;
+  /** False while a released segment may still come in time to become the next spare. */
+  readonly isSpareDue: () => boolean;
+  /** Others need disk space: only the reserve is kept. */
+  readonly isSpaceNeeded: () => boolean;
+  /** Called when a spare was removed or made, or the disk became full or has space again. */
+  readonly onChange: () => void;
+  /** Called once for each attempt that finds no space for a spare. */
+  readonly onNoSpace: () => void;
+  readonly onReleased: (segment: Segment) => void;
+  readonly onFatal: (error: Error) => void;
+}
+
+/**
+ * Keeps files ready that the log's writer turns into segments, so that a synced write never has to
+ * grow a file. It also takes released segments back, oldest first. Its steps run one after the
+ * other, and no write waits for them.
+ */
+export class Spares {
+  readonly #options: SparesOptions;
+  /** The spares that have the size of a segment come first. */
+  readonly #ready: Spare[];
+  #hasReserve: boolean;
+  #nextNumber: number;
+  #released: Segment[] = [];
+  #running: Promise<void> | null = null;
+  #givingBack: Promise<boolean> | null = null;
+  #retry: Timer | null = null;
+  #closed = false;
+  #diskFull: boolean;
+  /** Stays true when the sync fails: it is then unknown which names a crash would leave. */
+  #isSyncingDirectory = false;
+
+  constructor(options: SparesOptions) {
+    this.#options = options;
+    this.#ready = options.ready.map((number) => ({ number, sizeBytes: options.segmentBytes }));
+    this.#hasReserve = options.hasReserve;
+    this.#diskFull = options.isDiskFull;
+    this.#nextNumber = options.nextNumber;
+  }
+
+  get readyCount(): number {
+    return this.#ready.length;
+  }
+
+  /** Size of the spare that `take` would return; 0 when there is none. */
+  get nextBytes(): number {
+    return this.#ready[0]?.sizeBytes ?? 0;
+  }
+
+  /** True while a spare could not be made for lack of space. */
+  get isDiskFull(): boolean {
+    return this.#diskFull;
+  }
+
+  /** Takes one of the ready spares; null when there is none. */
+  take(): Spare | null {
+    return this.#ready.shift() ?? null;
+  }
+
+  /** Takes a released segment back. All older ones must be released before. */
+  release(segment: Segment): void {
+    this.#released.push(segment);
+    // It may free the space that a retry waits for.
+    this.#runNow();
+  }
+
+  /**
+   * Removes all spares but not the reserve. Called when others have begun to need space
+   * (`isSpaceNeeded`). Resolves to whether there was anything to remove.
+   */
+  giveBack(): Promise<boolean> {
+    this.#givingBack ??= this.#giveBack().finally(() => {
+      this.#givingBack = null;
+    });
+    return this.#givingBack;
+  }
+
+  /** Makes missing spares, if they are due. */
+  run(): void {
+    if (this.#running !== null || this.#closed || this.#retry !== null) return;
+    this.#running = this.#work().finally(() => {
+      this.#running = null;
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#retry?.cancel();
+    this.#retry = null;
+    await this.#running;
+  }
+
+  async #giveBack(): Promise<boolean> {
+    if (this.#running === null && this.#ready.length === 0) return false;
+    // A spare that is being made is given up at its next slice.
+    await this.#running;
+    this.#runNow();
+    await this.#running;
+    return true;
+  }
+
+  #runNow(): void {
+    this.#retry?.cancel();
+    this.#retry = null;
+    this.run();
+  }
+
+  /** Spares of a segment's size. */
+  get #wholeCount(): number {
+    return this.#ready.filter(({ sizeBytes }) => sizeBytes === this.#options.segmentBytes).length;
+  }
+
+  async #work(): Promise<void> {
+    const { spareCount, isSpareDue, isSpaceNeeded } = this.#options;
+    try {
+      for (;;) {
+        if (this.#closed) return;
+        if (this.#released.length > 0) await this.#takeBack(this.#released[0]!);
+        else if (this.#ready.length > 0 && isSpaceNeeded()) await this.#removeSpare();
+        else if (this.#wholeCount > 0 && this.#wholeCount < this.#ready.length) await this.#removeSpare();
+        else if (!this.#hasReserve) await this.#makeReserve();
+        else if (this.#wholeCount < spareCount && isSpareDue()) await this.#makeSpare();
+        else break;
+      }
+      this.#setDiskFull(false);
+    } catch (error) {
+      this.#failed(error instanceof Error ? error : new Error(String(error)));
+    }
+  }
+
+  #failed(error: Error): void {
+    if (!(error instanceof DiskError) || error.code === 'EIO' || this.#isSyncingDirectory) {
+      this.#options.onFatal(error);
+      return;
+    }
+    if (this.#closed) return;
+    this.#retry = this.#options.clock.setTimer(RETRY_DELAY_MS, () => {
+      this.#retry = null;
+      this.run();
+    });
+    if (error.code !== 'ENOSPC') return;
+    this.#setDiskFull(true);
+    this.#options.onNoSpace();
+  }
+
+  #setDiskFull(full: boolean): void {
+    if (this.#diskFull === full) return;
+    this.#diskFull = full;
+    this.#options.onChange();
+  }
+
+  /**
+   * When there is too little space for a whole spare, a small one takes half of the space. With
+   * another segment after it the current one can be released, and that gives the log a whole spare.
+   */
+  async #makeSpare(): Promise<void> {
+    const number = this.#nextNumber++;
+    const { disk, directory, segmentBytes, reserveBytes } = this.#options;
+    const freeBytes = await disk.freeBytes(directory);
+    const smallBytes = Math.floor(freeBytes / 2 / reserveBytes) * reserveBytes;
+    const isSmall = freeBytes < segmentBytes && smallBytes > 0 && this.#ready.length === 0;
+    const sizeBytes = isSmall ? smallBytes : segmentBytes;
+    await this.#fill(number, sizeBytes, sparePath(directory, number));
+    this.#addReady({ number, sizeBytes });
+    this.#diskFull = false;
+    this.#options.onChange();
+  }
+
+  #addReady(spare: Spare): void {
+    if (spare.sizeBytes === this.#options.segmentBytes) this.#ready.unshift(spare);
+    else this.#ready.push(spare);
+  }
+
+  async #removeSpare(): Promise<void> {
+    const { disk, directory, onChange } = this.#options;
+    await disk.remove(sparePath(directory, this.#ready.pop()!.number));
+    await this.#syncDirectory();
+    onChange();
+  }
+
+  async #makeReserve(): Promise<void> {
+    const number = this.#nextNumber++;
+    const { directory, reserveBytes } = this.#options;
+    await this.#fill(number, reserveBytes, reservePath(directory, number));
+    this.#hasReserve = true;
+  }
+
+  /** Writes a file of zeros. They are durable before the file gets its name. */
+  async #fill(number: number, sizeBytes: number, to: string): Promise<void> {
+    const { disk, directory, isSpaceNeeded } = this.#options;
+    const path = unfinishedPath(directory, number);
+    const full = new DiskError('ENOSPC', 'write', path);
+    if ((await disk.freeBytes(directory)) < sizeBytes) throw full;
+    const file = await disk.open(path, 'create');
+    try {
+      try {
+        const zeros = new Uint8Array(Math.min(FILL_SLICE_BYTES, sizeBytes));
+        for (let at = 0; at < sizeBytes; at += zeros.length) {
+          if (isSpaceNeeded()) throw full;
+          await writeFully(file, zeros.subarray(0, Math.min(zeros.length, sizeBytes - at)), at);
+          if ((at + zeros.length) % FILL_SYNC_BYTES === 0) await file.sync();
+        }
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+      await disk.rename(path, to);
+    } catch (error) {
+      // Half a spare would take space that others need. When the removal fails too, the next start
+      // does it.
+      await disk.remove(path).catch(() => undefined);
+      throw error;
+    }
+    await this.#syncDirectory();
+  }
+
+  async #syncDirectory(): Promise<void> {
+    this.#isSyncingDirectory = true;
+    await this.#options.disk.syncDirectory(this.#options.directory);
+    this.#isSyncingDirectory = false;
+  }
+
+  /**
+   * Turns a released segment into a spare, or removes it. The directory is synced after each one.
+   * If two names changed at once, a crash could keep only the later change and leave a gap.
+   */
+  async #takeBack(segment: Segment): Promise<void> {
+    const { disk, directory, segmentBytes, maxSpareCount, keyId, isSpaceNeeded } = this.#options;
+    const path = segmentPath(directory, segment.number);
+    const isWanted = this.#wholeCount < maxSpareCount && !isSpaceNeeded();
+    const hasSameKey = segment.keyId === keyId || bugPlanted('log-old-segment-recycled');
+    if (isWanted && hasSameKey && segment.fileBytes === segmentBytes) {
+      const number = this.#nextNumber++;
+      await disk.rename(path, sparePath(directory, number));
+      this.#released.shift();
+      await this.#syncDirectory();
+      this.#addReady({ number, sizeBytes: segmentBytes });
+    } else {
+      await disk.remove(path);
+      this.#released.shift();
+      await this.#syncDirectory();
+    }
+    this.#options.onReleased(segment);
+    this.#options.onChange();
+  }
+}
+
+/** Makes a spare or a reserve like `Spares`, but blocks: for a start that finds none. */
+export function makeZerosSync(disk: SyncDisk, directory: string, number: number, sizeBytes: number, to: string): void {
+  const path = unfinishedPath(directory, number);
+  if (disk.freeBytes(directory) < sizeBytes) throw new DiskError('ENOSPC', 'write', path);
+  const file = disk.open(path, 'create');
+  try {
+    try {
+      const zeros = new Uint8Array(Math.min(FILL_SLICE_BYTES, sizeBytes));
+      for (let at = 0; at < sizeBytes; at += zeros.length) {
+        writeFullySync(file, zeros.subarray(0, Math.min(zeros.length, sizeBytes - at)), at);
+      }
+      file.sync();
+    } finally {
+      file.close();
+    }
+    disk.rename(path, to);
+  } catch (error) {
+    if (disk.exists(path)) disk.remove(path);
+    throw error;
+  }
+  disk.syncDirectory(directory);
+}

@@ -1,0 +1,240 @@
+import { CorruptionError } from '../../base/errors.js';
+import { failpoint } from '../../base/failpoints.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Keyring } from '../../encoding/codec/keyring.js';
+import { DiskError, type SyncDisk } from '../../ports/disk.js';
+import type { Random } from '../../ports/random.js';
+import { makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.js';
+import { copyRecords, fitsCopies } from './copy-records.js';
+import { parseLogFileName, reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
+import { checksumSeed, finishRecord, FIRST_RECORD_OFFSET, LOG_ID_BYTES, writeSegmentHeader } from './format.js';
+import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
+import { Segment } from './segment.js';
+import { hasOnlyKey } from './spare-keys.js';
+import { makeZerosSync } from './spares.js';
+
+/** The smallest new segment on a full disk: enough for first entries and votes of 256 groups. */
+const MIN_SEGMENT_BYTES = 32 * 1024;
+const PAGE_BYTES = 4096;
+
+export interface StartedLog extends Omit<RecoveredLog, 'unstated' | 'unstatedStart' | 'unstatedTellsLoss'> {
+  readonly logId: Uint8Array;
+  /** The recovered segments and a new last one. */
+  readonly segments: Segment[];
+  readonly spares: number[];
+  readonly hasReserve: boolean;
+  readonly nextSpareNumber: number;
+  /** The disk is full. The new segment is the reserve or smaller, and kept for recovery. */
+  readonly isShortOfSpace: boolean;
+}
+
+interface LogFiles {
+  readonly segments: number[];
+  readonly spares: number[];
+  readonly reserves: number[];
+  /** The paths of spares and reserves that can't become a segment. */
+  readonly unusable: string[];
+  nextSpareNumber: number;
+}
+
+export interface StartOptions {
+  readonly disk: SyncDisk;
+  readonly directory: string;
+  readonly random: Random;
+  readonly keyring: Keyring;
+  readonly expectedLogId: Uint8Array | null;
+  readonly segmentBytes: number;
+  readonly reserveBytes: number;
+  readonly isRepairable: boolean;
+  readonly maxContentsBytes: number;
+}
+
+/**
+ * Recovers the log and begins a new segment. Its header states where the last one ends, which cuts
+ * that one's torn tail before the first append. A crash at any point leaves a log that recovers to
+ * the same entries.
+ */
+export function startLog(options: StartOptions, sink: LogRecoverySink): StartedLog {
+  const { disk, directory, expectedLogId } = options;
+  makeDirectoryDurablySync(disk, directory);
+  const files = listFiles(options);
+  if (files.segments.length === 0 && expectedLogId !== null) {
+    throw new CorruptionError(directory, 'the segments of the log of this data directory', 'none');
+  }
+  const recovered = recoverSegments(disk, directory, files.segments, expectedLogId, sink, options);
+  // Nothing changes before this line, so a start without the right keys leaves the log as it is.
+  for (const path of files.unusable) disk.remove(path);
+  // Names that were changed before a crash may not be durable either.
+  disk.syncDirectory(directory);
+  let logId = recovered.logId;
+  if (logId === null) {
+    logId = new Uint8Array(LOG_ID_BYTES);
+    options.random.fill(logId);
+  }
+  const { path, isShortOfSpace } = takeFile(options, files, recovered.segments);
+  const current = beginSegment(options, path, recovered, logId);
+  const previous = recovered.segments.at(-1) ?? null;
+  if (previous !== null && previous.fileBytes > previous.end) cutFile(disk, directory, previous);
+  return {
+    logId,
+    hardStates: recovered.hardStates,
+    clockBound: recovered.clockBound,
+    endedCleanly: recovered.endedCleanly,
+    entryCount: recovered.entryCount,
+    tornBytes: recovered.tornBytes,
+    voteCount: recovered.voteCount,
+    recordCount: recovered.recordCount,
+    lastContents: recovered.lastContents,
+    segments: [...recovered.segments, current],
+    spares: files.spares,
+    hasReserve: files.reserves.length > 0,
+    nextSpareNumber: files.nextSpareNumber,
+    isShortOfSpace,
+  };
+}
+
+function listFiles(options: StartOptions): LogFiles {
+  const { disk, directory, segmentBytes, reserveBytes } = options;
+  const files: LogFiles = { segments: [], spares: [], reserves: [], unusable: [], nextSpareNumber: 1 };
+  const sort = (path: string, sizeBytes: number, number: number, usable: number[]): void => {
+    if (isUsable(options, path, sizeBytes)) usable.push(number);
+    else files.unusable.push(path);
+  };
+  for (const name of disk.list(directory)) {
+    const parsed = parseLogFileName(name);
+    if (parsed === null) continue;
+    const { kind, number } = parsed;
+    if (kind === 'segment') {
+      files.segments.push(number);
+      continue;
+    }
+    files.nextSpareNumber = Math.max(files.nextSpareNumber, number + 1);
+    if (kind === 'unfinished') files.unusable.push(unfinishedPath(directory, number));
+    else if (kind === 'reserve') sort(reservePath(directory, number), reserveBytes, number, files.reserves);
+    else sort(sparePath(directory, number), segmentBytes, number, files.spares);
+  }
+  files.segments.sort((a, b) => a - b);
+  return files;
+}
+
+function isUsable({ disk, keyring }: StartOptions, path: string, sizeBytes: number): boolean {
+  if (fileSize(disk, path) !== sizeBytes) return false;
+  const { keys, writingId } = keyring.keys;
+  return keys.length === 0 || bugPlanted('log-old-spare-kept') || hasOnlyKey(disk, path, writingId);
+}
+
+function fileSize(disk: SyncDisk, path: string): number {
+  const file = disk.open(path, 'read');
+  try {
+    return file.size();
+  } finally {
+    file.close();
+  }
+}
+
+/**
+ * Begins the new segment with copies of the records that no record states to be durable. The
+ * previous segment then ends before them. They can't be written again in place, because a crash
+ * during the write could damage bytes that an earlier process acknowledged. The file gets its name
+ * when all of that is durable.
+ */
+function beginSegment(options: StartOptions, path: string, recovered: RecoveredLog, logId: Uint8Array): Segment {
+  const { disk, directory } = options;
+  const { writingId } = options.keyring.keys;
+  const previous = recovered.segments.at(-1) ?? null;
+  const number = previous === null ? 1 : previous.number + 1;
+  const segment = new Segment(number, writingId, fileSize(disk, path), FIRST_RECORD_OFFSET);
+  let bytes = new Uint8Array(FIRST_RECORD_OFFSET);
+  if (previous !== null && fitsCopies(recovered.unstated, previous, segment)) {
+    bytes = copyRecords(options, recovered, previous, segment, checksumSeed(logId));
+    previous.end = recovered.unstatedStart;
+  }
+  const header = {
+    logId,
+    previousSegment: previous?.number ?? 0,
+    previousEnd: previous?.end ?? 0,
+    clockBound: recovered.clockBound,
+  };
+  writeSegmentHeader(bytes, 0, number, header, writingId);
+  finishRecord(bytes, 0, 0, 0);
+  const file = disk.open(path, 'dsync');
+  try {
+    writeFullySync(file, bytes, 0);
+  } finally {
+    file.close();
+  }
+  failpoint('log-start-copied');
+  disk.rename(path, segmentPath(directory, number));
+  disk.syncDirectory(directory);
+  return segment;
+}
+
+/** The file that becomes the new segment: a spare or a new one, on a full disk a smaller one. */
+function takeFile(
+  options: StartOptions,
+  files: LogFiles,
+  segments: readonly Segment[],
+): { path: string; isShortOfSpace: boolean } {
+  const { disk, directory, segmentBytes } = options;
+  const spare = files.spares.shift();
+  if (spare !== undefined) return { path: sparePath(directory, spare), isShortOfSpace: false };
+  const path = sparePath(directory, files.nextSpareNumber);
+  try {
+    makeZerosSync(disk, directory, files.nextSpareNumber++, segmentBytes, path);
+    return { path, isShortOfSpace: false };
+  } catch (error) {
+    if (!isDiskFull(error) || segments.length === 0) throw error;
+    const reserve = files.reserves.shift();
+    if (reserve !== undefined) return { path: reservePath(directory, reserve), isShortOfSpace: true };
+    return { path: makeSmallFile(options, files, segments, error), isShortOfSpace: true };
+  }
+}
+
+/**
+ * Makes a file on a full disk whose reserve an earlier start has taken: it cuts all segments to
+ * their ends and takes the free space. A crash after the cuts loses no record (FORMAT.md, "What
+ * recovery concludes", 6). The new segment takes only urgent items, to leave room for the next
+ * start.
+ */
+function makeSmallFile(
+  options: StartOptions,
+  files: LogFiles,
+  segments: readonly Segment[],
+  fullDisk: DiskError,
+): string {
+  const { disk, directory, segmentBytes, reserveBytes } = options;
+  for (const segment of segments) if (segment.fileBytes > segment.end) cutFile(disk, directory, segment);
+  const least = Math.max(PAGE_BYTES, Math.min(MIN_SEGMENT_BYTES, segmentBytes / 16));
+  let sizeBytes = Math.min(reserveBytes, disk.freeBytes(directory));
+  for (; sizeBytes >= least; sizeBytes /= 2) {
+    sizeBytes -= sizeBytes % PAGE_BYTES;
+    const path = reservePath(directory, files.nextSpareNumber);
+    try {
+      makeZerosSync(disk, directory, files.nextSpareNumber++, sizeBytes, path);
+      return path;
+    } catch (error) {
+      // The free bytes may include some that the file system needs for itself.
+      if (!isDiskFull(error)) throw error;
+    }
+  }
+  throw fullDisk;
+}
+
+function isDiskFull(error: unknown): error is DiskError {
+  return error instanceof DiskError && error.code === 'ENOSPC';
+}
+
+/**
+ * Frees the space after a segment's end. It syncs the file, so that the space is there when this
+ * returns.
+ */
+function cutFile(disk: SyncDisk, directory: string, segment: Segment): void {
+  const file = disk.open(segmentPath(directory, segment.number), 'write');
+  try {
+    file.truncate(segment.end);
+    file.sync();
+  } finally {
+    file.close();
+  }
+  segment.fileBytes = segment.end;
+}

@@ -1,0 +1,211 @@
+import { AssertionFailure } from '../../base/assert.js';
+import { failpoint } from '../../base/failpoints.js';
+import { ENVELOPE_BYTES, type FileCipher } from '../../encoding/codec/cipher.js';
+import { Keyring } from '../../encoding/codec/keyring.js';
+import type { SyncDisk, SyncFile } from '../../ports/disk.js';
+import { DiskError } from '../../ports/disk.js';
+import type { LogWriterJob } from '../../ports/log-writer.js';
+import { writeFullySync } from '../../ports/file-io.js';
+import type { Random } from '../../ports/random.js';
+import { segmentPath, sparePath } from './file-names.js';
+import {
+  alignUp,
+  checksumSeed,
+  finishRecord,
+  RECORD_HEADER_BYTES,
+  recordBodyBytes,
+  recordOffset,
+  recordSegment,
+} from './format.js';
+import { finishEncryptedRecord } from './record-cipher.js';
+import {
+  ControlArea,
+  NO_SPARE,
+  WORD_DURABLE,
+  WORD_PUBLISHED,
+  WORD_STALLED,
+  WORD_TOLD,
+  WORD_WRITES,
+} from './shared-area.js';
+
+/** One write takes at most this much, so that the first of many records does not wait for all. */
+const MAX_WRITE_BYTES = 4 * 1024 * 1024;
+/** The buffer for encrypted records. A larger write gets one of its own, which is not kept. */
+const ENCRYPTED_BYTES = 256 * 1024;
+
+/** 'idle': nothing is waiting. 'written': one write was made. 'stalled': the disk is full. */
+export type WriteStep = 'idle' | 'written' | 'stalled';
+
+/**
+ * The work of the log's writer, without the waiting: it takes published records from the ring,
+ * completes them and writes them to their segment. Segments are open with O_DSYNC, so a record is
+ * durable when `write` returns. Any error but ENOSPC is thrown and final, because nobody knows what
+ * the disk has after a failed synced write (rule failed-sync-ends-process).
+ */
+export class WriteLoop {
+  readonly #directory: string;
+  readonly #ring: Uint8Array;
+  readonly #control: ControlArea;
+  readonly #seed: number;
+  readonly #disk: SyncDisk;
+  readonly #keyring: Keyring;
+  readonly #random: Random;
+  readonly #nowMs: () => number;
+  readonly #tell: () => void;
+  #file: SyncFile | null = null;
+  #segment = 0;
+  /** Null in a plain segment. */
+  #cipher: FileCipher | null = null;
+  #encrypted: Uint8Array | null = null;
+  /** Stays true when the sync fails: a failed sync is never tried again, whatever its reason. */
+  #isSyncingDirectory = false;
+  /** The last durable sequence, modulo 2^32. */
+  #durable = 0;
+
+  /**
+   * `tell` makes the main thread look at the control area. It is not called again before the main
+   * thread has looked. `random` gives the nonces.
+   */
+  constructor(job: LogWriterJob, disk: SyncDisk, random: Random, nowMs: () => number, tell: () => void) {
+    this.#directory = job.directory;
+    this.#ring = new Uint8Array(job.ring);
+    this.#control = new ControlArea(job.control);
+    this.#seed = checksumSeed(job.logId);
+    this.#disk = disk;
+    this.#keyring = new Keyring(job.keys);
+    this.#random = random;
+    this.#nowMs = nowMs;
+    this.#tell = tell;
+  }
+
+  step(): WriteStep {
+    const words = this.#control.words;
+    const published = Atomics.load(words, WORD_PUBLISHED);
+    if (published === this.#durable) return 'idle';
+    try {
+      this.#writeNext(published);
+    } catch (error) {
+      if (!(error instanceof DiskError) || error.code !== 'ENOSPC' || this.#isSyncingDirectory) throw error;
+      if (Atomics.exchange(words, WORD_STALLED, 1) === 0) this.#tellOnce();
+      return 'stalled';
+    }
+    failpoint('log-record-written');
+    Atomics.store(words, WORD_STALLED, 0);
+    Atomics.store(words, WORD_DURABLE, this.#durable);
+    this.#tellOnce();
+    return 'written';
+  }
+
+  close(): void {
+    this.#file?.close();
+    this.#file = null;
+  }
+
+  #tellOnce(): void {
+    if (Atomics.exchange(this.#control.words, WORD_TOLD, 1) === 0) this.#tell();
+  }
+
+  /**
+   * One write: a segment header alone, or all waiting records that are contiguous in the ring and
+   * in the file.
+   */
+  #writeNext(published: number): void {
+    const control = this.#control;
+    const first = (this.#durable + 1) | 0;
+    const ringOffset = control.ringOffset(first);
+    const startedMs = this.#nowMs();
+    let last = first;
+    let bytes = control.recordBytes(first);
+    if (control.spare(first) !== NO_SPARE) {
+      this.#startSegment(ringOffset, bytes, control.spare(first));
+    } else {
+      while (last !== published && bytes < MAX_WRITE_BYTES) {
+        const next = (last + 1) | 0;
+        if (control.spare(next) !== NO_SPARE || control.ringOffset(next) !== ringOffset + bytes) break;
+        bytes += control.recordBytes(next);
+        last = next;
+      }
+      this.#writeRecords(ringOffset, bytes);
+    }
+    this.#durable = last;
+    const writes = Atomics.load(control.words, WORD_WRITES);
+    control.setFigures(writes, this.#nowMs() - startedMs, bytes, ((last - first) | 0) + 1);
+    Atomics.store(control.words, WORD_WRITES, (writes + 1) | 0);
+  }
+
+  #writeRecords(ringOffset: number, bytes: number): void {
+    const ring = this.#ring;
+    const segment = recordSegment(ring, ringOffset);
+    const offset = recordOffset(ring, ringOffset);
+    const file = this.#file ?? this.#use(this.#disk.open(segmentPath(this.#directory, segment), 'dsync'), segment);
+    if (segment !== this.#segment)
+      throw new AssertionFailure(`log record of segment ${segment} while ${this.#segment} is written`);
+    // Everything before this write is durable by now, also records that were in flight when these
+    // were sealed. With a lower offset recovery would take a damaged record that was acknowledged
+    // for a torn tail.
+    const records = ring.subarray(ringOffset, ringOffset + bytes);
+    const finished =
+      this.#cipher === null ? this.#finish(records, offset) : this.#encrypt(records, offset, this.#cipher);
+    writeFullySync(file, finished, offset);
+  }
+
+  #finish(records: Uint8Array, durableOffset: number): Uint8Array {
+    for (let at = 0; at < records.length; at += alignUp(RECORD_HEADER_BYTES + recordBodyBytes(records, at))) {
+      finishRecord(records, at, durableOffset, this.#seed);
+    }
+    return records;
+  }
+
+  /**
+   * Returns finished, encrypted copies. The ring stays plain: the main thread reads entries there,
+   * and after ENOSPC the same records come again, and get new nonces.
+   */
+  #encrypt(records: Uint8Array, durableOffset: number, cipher: FileCipher): Uint8Array {
+    this.#encrypted ??= new Uint8Array(ENCRYPTED_BYTES);
+    const { length } = records;
+    const target = length <= ENCRYPTED_BYTES ? this.#encrypted.subarray(0, length) : new Uint8Array(length);
+    for (let at = 0; at < length;) {
+      const bodyAt = at + RECORD_HEADER_BYTES;
+      const end = bodyAt + recordBodyBytes(records, at);
+      target.set(records.subarray(at, bodyAt), at);
+      const items = records.subarray(bodyAt + ENVELOPE_BYTES, end);
+      finishEncryptedRecord(target, at, durableOffset, this.#seed, items, cipher, this.#random);
+      at = alignUp(end);
+      target.fill(0, end, at);
+    }
+    return target;
+  }
+
+  #use(file: SyncFile, segment: number): SyncFile {
+    this.#file = file;
+    this.#segment = segment;
+    this.#cipher = this.#keyring.forWriting('log', segment);
+    return file;
+  }
+
+  /**
+   * The header is durable before the file gets its name, and the name before the first record: a
+   * file with a segment's name always begins with a whole header. May be called again after ENOSPC
+   * up to the rename.
+   */
+  #startSegment(ringOffset: number, bytes: number, spare: number): void {
+    const segment = recordSegment(this.#ring, ringOffset);
+    this.#file?.close();
+    this.#file = null;
+    finishRecord(this.#ring, ringOffset, 0, 0);
+    const from = sparePath(this.#directory, spare);
+    const file = this.#disk.open(from, 'dsync');
+    try {
+      writeFullySync(file, this.#ring.subarray(ringOffset, ringOffset + bytes), 0);
+      this.#disk.rename(from, segmentPath(this.#directory, segment));
+    } catch (error) {
+      file.close();
+      throw error;
+    }
+    this.#use(file, segment);
+    this.#isSyncingDirectory = true;
+    failpoint('log-segment-begun');
+    this.#disk.syncDirectory(this.#directory);
+    this.#isSyncingDirectory = false;
+  }
+}

@@ -1,0 +1,69 @@
+import { compareRanges } from '../../../base/bytes.js';
+import type { Revision } from '../../../base/times.js';
+import type { Cursor } from '../cursor.js';
+import { hasHistory, LATEST, MAX_ROW_KEY_BYTES, readReplicaId, SPACE_BYTES } from '../row-key.js';
+import { DropRules } from './drop-rules.js';
+import type { OlderRows } from './older-rows.js';
+
+/** Receives the versions that are kept: a table builder. */
+export interface MergeTarget {
+  readonly estimatedBytes: number;
+  add(
+    key: Uint8Array,
+    keyStart: number,
+    keyLength: number,
+    revision: Revision,
+    record: Uint8Array,
+    recordStart: number,
+    recordLength: number,
+  ): void;
+}
+
+export interface MergeOptions {
+  readonly floor: Revision;
+  readonly liveReplicas: ReadonlySet<number>;
+  /** Rows that may have older versions outside of the merge. */
+  readonly olderRows: OlderRows;
+  /** The merge stops at the first row boundary at which the target has this size. */
+  readonly targetBytes: number;
+  /** Asked at each row boundary: true stops the merge there. */
+  readonly shouldStop: () => boolean;
+}
+
+export interface MergeResult {
+  /** The last row that was merged; null when there are no rows after it. */
+  readonly resumeAfter: Uint8Array | null;
+}
+
+/**
+ * Adds the versions that must be kept to the target. The cursor has a position and never blocks.
+ * The merge stops only between rows, so all versions of a row are in one table (rule
+ * versions-move-together). A version that two sources have is added once.
+ */
+export function mergeInto(cursor: Cursor, openTarget: () => MergeTarget, options: MergeOptions): MergeResult {
+  const rules = new DropRules(options.floor);
+  const row = new Uint8Array(MAX_ROW_KEY_BYTES);
+  let rowLength = -1;
+  let lastRevision: Revision = LATEST;
+  let target: MergeTarget | null = null;
+  for (; cursor.valid; cursor.next()) {
+    const { key, keyStart, keyLength, revision } = cursor;
+    const sameRow = rowLength >= 0 && compareRanges(row, 0, rowLength, key, keyStart, keyLength) === 0;
+    if (!sameRow) {
+      const full = target !== null && target.estimatedBytes >= options.targetBytes;
+      if (rowLength >= 0 && (full || options.shouldStop())) {
+        return { resumeAfter: row.slice(0, rowLength) };
+      }
+      for (let i = 0; i < keyLength; i++) row[i] = key[keyStart + i]!;
+      rowLength = keyLength;
+      const live = keyLength >= SPACE_BYTES && options.liveReplicas.has(readReplicaId(key, keyStart));
+      rules.startRow(live, options.olderRows.mayHold(key, keyStart, keyLength), hasHistory(key, keyStart));
+    }
+    const repeated = sameRow && revision === lastRevision;
+    lastRevision = revision;
+    if (repeated || !rules.keeps(revision, cursor.value, cursor.valueStart)) continue;
+    target ??= openTarget();
+    target.add(key, keyStart, keyLength, revision, cursor.value, cursor.valueStart, cursor.valueLength);
+  }
+  return { resumeAfter: null };
+}

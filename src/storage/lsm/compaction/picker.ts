@@ -1,0 +1,171 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { SPACE_BYTES, readReplicaId } from '../row-key.js';
+import { tablesOverlap, totalBytes, type TableFile } from '../version/table-file.js';
+import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';
+
+export interface CompactionLimits {
+  /** Level 0 is compacted from this many tables on. */
+  readonly level0Tables: number;
+  /** Size that level 1 may reach; each deeper level may be `levelFactor` times larger. */
+  readonly levelBaseBytes: number;
+  readonly levelFactor: number;
+}
+
+export interface Compaction {
+  readonly level: number;
+  readonly outputLevel: number;
+  /** Tables of `level`, for level 0 newest first. */
+  readonly inputs: readonly TableFile[];
+  /** Tables of `outputLevel` that share rows with the inputs. */
+  readonly outputInputs: readonly TableFile[];
+  /** Nothing to merge with: the inputs only change their level in the manifest. */
+  readonly trivialMove: boolean;
+  /** The size at which the next table begins, if it is not the usual one. */
+  readonly targetBytes?: number;
+}
+
+/**
+ * The most urgent compaction that writes at most `spaceBytes`, or null when there is none. Without
+ * a limit of space that means that no level needs one. A pure function of the version.
+ *
+ * When level 0 needs one and none fits, it picks one below level 0 that makes the next of level 0
+ * smaller. Otherwise a full level 0 would refuse writes until there is space for all of level 1.
+ */
+export function pickCompaction(version: Version, limits: CompactionLimits, spaceBytes = Infinity): Compaction | null {
+  let picked: Compaction | null = null;
+  let best = 0;
+  for (let level = 0; level < MAX_LEVELS - 1; level++) {
+    const score = levelScore(version, level, limits);
+    if (score < 1 || score <= best) continue;
+    const plan = level === 0 ? planOldest(version, spaceBytes) : planLevel(version, level, [nextTable(version, level)]);
+    if (plan === null || mostOutputBytes(plan) > spaceBytes) continue;
+    picked = plan;
+    best = score;
+  }
+  // Without any space not even a table that only changes its level should use some in the manifest.
+  if (picked === null && spaceBytes > 0 && levelScore(version, 0, limits) >= 1) return makeRoom(version, spaceBytes);
+  return picked;
+}
+
+/**
+ * Moves a table down that the oldest one of level 0 would be merged with, or one that is in the way
+ * of that.
+ */
+function makeRoom(version: Version, spaceBytes: number): Compaction | null {
+  let inTheWay = plan(version, 0, 1, version.levels[0]!.slice(-1)).outputInputs;
+  for (let level = 1; level < MAX_LEVELS - 1; level++) {
+    const steps = inTheWay.map((table) => planLevel(version, level, [table]));
+    const fitting = steps.find((step) => mostOutputBytes(step) <= spaceBytes);
+    if (fitting !== undefined) return fitting;
+    inTheWay = [...new Set(steps.flatMap((step) => step.outputInputs))];
+  }
+  return null;
+}
+
+/** The output is as large as the inputs when nothing in them is garbage. */
+function mostOutputBytes({ inputs, outputInputs, trivialMove }: Compaction): number {
+  return trivialMove ? 0 : totalBytes(inputs) + totalBytes(outputInputs);
+}
+
+/** The level needs a compaction when this is 1 or more. */
+export function levelScore(version: Version, level: number, limits: CompactionLimits): number {
+  const tables = version.levels[level]!;
+  if (level === 0) return tables.length / limits.level0Tables;
+  return totalBytes(tables) / (limits.levelBaseBytes * limits.levelFactor ** (level - 1));
+}
+
+/**
+ * Picks the next step of a full compaction, which moves a level down; null when the level is empty.
+ */
+export function pickFromLevel(version: Version, level: number): Compaction | null {
+  if (version.levels[level]!.length === 0 || level >= MAX_LEVELS - 1) return null;
+  const step = level === 0 ? planLevel0(version) : planLevel(version, level, [version.levels[level]![0]!]);
+  return { ...step, trivialMove: false };
+}
+
+/**
+ * Plans a step of a full compaction that writes one table again, without what may be dropped by
+ * now.
+ */
+export function planRewrite(level: number, table: TableFile): Compaction {
+  return { level, outputLevel: level, inputs: [table], outputInputs: [], trivialMove: false };
+}
+
+/**
+ * Plans a step that empties level 0, whatever its size, and writes at most `spaceBytes`. Null when
+ * the level is empty or no step fits.
+ */
+export function pickForLevel0(version: Version, spaceBytes: number): Compaction | null {
+  return pickCompaction(version, { level0Tables: 1, levelBaseBytes: Infinity, levelFactor: 1 }, spaceBytes);
+}
+
+/** One table of a level below 0 goes a level down. */
+export function planDown(version: Version, level: number, table: TableFile): Compaction {
+  return planLevel(version, level, [table]);
+}
+
+/** Tables that hold only rows of dropped replicas: they can go without being read. */
+export function deadTables(version: Version): { level: number; table: TableFile }[] {
+  const live = [...version.liveReplicas].sort((a, b) => a - b);
+  const dead: { level: number; table: TableFile }[] = [];
+  version.levels.forEach((tables, level) => {
+    for (const table of tables) if (!holdsLiveRows(table, live)) dead.push({ level, table });
+  });
+  return dead;
+}
+
+function holdsLiveRows(table: TableFile, live: readonly number[]): boolean {
+  const first = rowReplica(table.smallestRow);
+  const last = rowReplica(table.largestRow);
+  return live.some((replicaId) => replicaId >= first && replicaId <= last);
+}
+
+function rowReplica(row: Uint8Array): number {
+  return row.length < SPACE_BYTES ? 0 : readReplicaId(row, 0);
+}
+
+function planLevel0(version: Version): Compaction {
+  return plan(version, 0, 1, version.levels[0]!);
+}
+
+/**
+ * All of level 0, or as many of its tables as there is space for. The oldest go first, because an
+ * old version must not stay above a newer one.
+ */
+function planOldest(version: Version, spaceBytes: number): Compaction | null {
+  const newestFirst = version.levels[0]!;
+  for (let skipped = 0; skipped < newestFirst.length; skipped++) {
+    const oldest = plan(version, 0, 1, newestFirst.slice(skipped));
+    if (mostOutputBytes(oldest) <= spaceBytes) return oldest;
+  }
+  return null;
+}
+
+function planLevel(version: Version, level: number, inputs: readonly TableFile[]): Compaction {
+  return plan(version, level, level + 1, inputs);
+}
+
+function plan(version: Version, level: number, outputLevel: number, inputs: readonly TableFile[]): Compaction {
+  let smallest = inputs[0]!.smallestRow;
+  let largest = inputs[0]!.largestRow;
+  for (const table of inputs) {
+    if (compareBytes(table.smallestRow, smallest) < 0) smallest = table.smallestRow;
+    if (compareBytes(table.largestRow, largest) > 0) largest = table.largestRow;
+  }
+  const outputInputs = overlapping(version.levels[outputLevel]!, smallest, largest);
+  return { level, outputLevel, inputs, outputInputs, trivialMove: outputInputs.length === 0 && disjoint(inputs) };
+}
+
+function disjoint(tables: readonly TableFile[]): boolean {
+  if (tables.length === 1) return true;
+  const sorted = [...tables].sort((a, b) => compareBytes(a.smallestRow, b.smallestRow));
+  return sorted.every((table, i) => i === 0 || !tablesOverlap(sorted[i - 1]!, table));
+}
+
+/** Round robin over the rows of a level, so that every part of the key space moves down in turn. */
+function nextTable(version: Version, level: number): TableFile {
+  const tables = version.levels[level]!;
+  const pointer = version.pointers[level];
+  if (pointer === undefined) return tables[0]!;
+  return tables.find((table) => compareBytes(table.smallestRow, pointer) > 0) ?? tables[0]!;
+}

@@ -1,0 +1,175 @@
+import { assert } from '../../../base/assert.js';
+import type { Revision } from '../../../base/times.js';
+import type { Cursor } from '../cursor.js';
+import type { Block } from '../table/block.js';
+import { BlockCursor } from '../table/block-cursor.js';
+import type { TableReader } from '../table/table-reader.js';
+
+/** A position in one table. */
+export class TableCursor implements Cursor {
+  readonly table: TableReader;
+  #current = new BlockCursor();
+  /** A seek from a valid position uses it, so that the position stays if a block is missing. */
+  #spare: BlockCursor | null = null;
+  #blockIndex = -1;
+  /** The block that the last call lacked. */
+  #wanted = -1;
+  /**
+   * Blocks that were loaded for a call that is not complete yet. Without them evictions could make
+   * the call start again forever.
+   */
+  #held: Map<number, Block> | null = null;
+
+  constructor(table: TableReader) {
+    this.table = table;
+  }
+
+  get valid(): boolean {
+    return this.#current.valid;
+  }
+  get key(): Uint8Array {
+    return this.#current.key;
+  }
+  get keyStart(): number {
+    return this.#current.keyStart;
+  }
+  get keyLength(): number {
+    return this.#current.keyLength;
+  }
+  get revision(): Revision {
+    return this.#current.revision;
+  }
+  get value(): Uint8Array {
+    return this.#current.value;
+  }
+  get valueStart(): number {
+    return this.#current.valueStart;
+  }
+  get valueLength(): number {
+    return this.#current.valueLength;
+  }
+
+  get isFirst(): boolean {
+    return this.#blockIndex === 0 && this.#current.isFirst;
+  }
+
+  get isLast(): boolean {
+    return this.#blockIndex === this.table.blockCount - 1 && this.#current.isLast;
+  }
+
+  seek(rowKey: Uint8Array, revision: Revision): boolean {
+    const index = this.table.meta.index.find(rowKey, 0, rowKey.length, revision);
+    if (index < 0) return this.seekToFirst();
+    const block = this.#block(index);
+    if (block === undefined) return false;
+    const cursor = this.#cursorOn(index, block);
+    cursor.seek(rowKey, 0, rowKey.length, revision);
+    if (cursor.valid) return this.#take(index, cursor);
+    return index + 1 < this.table.blockCount ? this.#moveToFirstOf(index + 1) : this.#leave();
+  }
+
+  seekBefore(rowKey: Uint8Array, revision: Revision): boolean {
+    const index = this.table.meta.index.find(rowKey, 0, rowKey.length, revision);
+    if (index < 0) return this.#leave();
+    const block = this.#block(index);
+    if (block === undefined) return false;
+    const cursor = this.#cursorOn(index, block);
+    cursor.seekBefore(rowKey, 0, rowKey.length, revision);
+    if (cursor.valid) return this.#take(index, cursor);
+    return index > 0 ? this.#moveToLastOf(index - 1) : this.#leave();
+  }
+
+  seekToFirst(): boolean {
+    return this.#moveToFirstOf(0);
+  }
+
+  seekToLast(): boolean {
+    return this.#moveToLastOf(this.table.blockCount - 1);
+  }
+
+  next(): boolean {
+    assert(this.#current.valid, 'next of a cursor without a position');
+    if (this.#current.next()) return true;
+    const index = this.#blockIndex + 1;
+    return index < this.table.blockCount ? this.#moveToFirstOf(index) : this.#leave();
+  }
+
+  previous(): boolean {
+    assert(this.#current.valid, 'previous of a cursor without a position');
+    if (this.#current.previous()) return true;
+    const index = this.#blockIndex - 1;
+    return index >= 0 ? this.#moveToLastOf(index) : this.#leave();
+  }
+
+  async load(): Promise<void> {
+    const wanted = this.#wanted;
+    if (wanted < 0) return;
+    const block = await this.table.loadBlock(wanted);
+    this.#held ??= new Map();
+    this.#held.set(wanted, block);
+  }
+
+  close(): void {
+    this.#leave();
+    this.#current.reset(undefined);
+    this.#spare = null;
+  }
+
+  #block(index: number): Block | undefined {
+    const near = index === this.#blockIndex ? this.#current.block : undefined;
+    const block = near ?? this.#held?.get(index) ?? this.table.cachedBlock(index);
+    if (block === undefined) this.#wanted = index;
+    return block;
+  }
+
+  #moveToFirstOf(index: number): boolean {
+    const block = this.#block(index);
+    if (block === undefined) return false;
+    this.#current.reset(block);
+    this.#current.seekToFirst();
+    return this.#take(index, this.#current);
+  }
+
+  #moveToLastOf(index: number): boolean {
+    const block = this.#block(index);
+    if (block === undefined) return false;
+    this.#current.reset(block);
+    this.#current.seekToLast();
+    return this.#take(index, this.#current);
+  }
+
+  /** The cursor for a seek, which may still need a missing block. */
+  #cursorOn(index: number, block: Block): BlockCursor {
+    if (this.#current.valid) {
+      this.#spare ??= new BlockCursor();
+      this.#spare.reset(block);
+      return this.#spare;
+    }
+    this.#blockIndex = index;
+    this.#current.reset(block);
+    return this.#current;
+  }
+
+  #take(index: number, cursor: BlockCursor): boolean {
+    if (cursor !== this.#current) {
+      const old = this.#current;
+      this.#current = cursor;
+      this.#spare = old;
+      old.reset(undefined);
+    }
+    this.#blockIndex = index;
+    this.#release();
+    return true;
+  }
+
+  #leave(): boolean {
+    this.#current.valid = false;
+    this.#release();
+    return true;
+  }
+
+  #release(): void {
+    this.#wanted = -1;
+    this.#held = null;
+  }
+}

@@ -1,0 +1,454 @@
+import { assert } from '../../../base/assert.js';
+import { compareRanges, copyBytes } from '../../../base/bytes.js';
+import type { Revision } from '../../../base/times.js';
+import type { Cursor } from '../cursor.js';
+import { isAbsentAt, recordExpiresAt } from '../record.js';
+import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
+import type { SeekKind } from './merge.js';
+
+export interface VisibleOptions {
+  /** Only versions at or below this revision count. */
+  readonly atRevision: Revision;
+  /**
+   * The revision at which expiry is judged. Default: `atRevision`. A newer version is judged at its
+   * own revision: a read of the latest state passes LATEST as `atRevision` and the time of its
+   * ReadIndex round here.
+   */
+  readonly expiryAt?: Revision;
+  /**
+   * A call returns false after this many invisible entries, for example tombstones, so that a
+   * million of them don't block the event loop. Default: no limit.
+   */
+  readonly stepsPerTurn?: number;
+  readonly absentRows?: AbsentRows | null;
+  /** Shows tombstones and expired versions too. */
+  readonly showsAbsent?: boolean;
+}
+
+/**
+ * How a call goes on behind an absent row. `step`: with the next row. `rest`: the same, but it
+ * returns false first. `stop`: it ends as if no row were left. A row key: at that row, as all rows
+ * in between are absent.
+ */
+export type Shortcut = 'step' | 'rest' | 'stop' | Uint8Array;
+
+/** Hears of each row that the cursor passes because it is deleted or expired. */
+export interface AbsentRows {
+  /**
+   * The row's key is the first `length` bytes of `key`. It is absent from `since` on, and the
+   * `count`th of this call.
+   */
+  passed(key: Uint8Array, length: number, since: Revision, count: number, isForward: boolean): Shortcut;
+  /** The call rests at `key`. Returns it, or a further key if all rows before that one are known to be absent. */
+  furthest?(key: Uint8Array, isForward: boolean): Uint8Array;
+}
+
+const EMPTY = new Uint8Array(0);
+/** After passing this many entries of a row one by one, a seek is cheaper. */
+const STEPS_BEFORE_SEEK = 8;
+
+type Operation = 'none' | 'next' | 'previous' | 'seek' | 'seekBefore' | 'seekToFirst' | 'seekToLast';
+/** What the child does before its entry is looked at. */
+type Move = 'stay' | 'step' | SeekKind;
+/**
+ * Where the child stands after a completed call: at the current entry, or at the last entry of an
+ * earlier row.
+ */
+type Standing = 'at' | 'before' | 'unknown';
+
+/** Most keys are short. */
+const FIRST_KEY_BYTES = 64;
+
+class RowKeyBuffer {
+  bytes = new Uint8Array(FIRST_KEY_BYTES);
+  length = 0;
+
+  take(cursor: Cursor): void {
+    const { key, keyStart, keyLength } = cursor;
+    if (keyLength > this.bytes.length) this.bytes = new Uint8Array(MAX_ROW_KEY_BYTES);
+    const bytes = this.bytes;
+    for (let i = 0; i < keyLength; i++) bytes[i] = key[keyStart + i]!;
+    this.length = keyLength;
+  }
+
+  equals(cursor: Cursor): boolean {
+    const length = this.length;
+    if (cursor.keyLength !== length) return false;
+    const { key, keyStart } = cursor;
+    const bytes = this.bytes;
+    // From the end, because neighbouring keys differ there.
+    for (let i = length - 1; i >= 0; i--) if (bytes[i] !== key[keyStart + i]) return false;
+    return true;
+  }
+
+  view(): Uint8Array {
+    return this.bytes.subarray(0, this.length);
+  }
+}
+
+/**
+ * Shows what a reader at a revision sees of a child cursor: for each row the newest version at or
+ * below the revision, unless that is a tombstone or expired. An older version is never shown
+ * instead (rule old-versions-stay-covered).
+ *
+ * A call repeats two steps: it moves the child as `#move` says, then looks at the entry. When the
+ * child lacks a block or the steps of a turn are used up, the call returns false, and the repeated
+ * call continues there. Until then the fields below keep the old position. Views of values stay
+ * valid when the child moves, because blocks and arenas don't change while a cursor is open.
+ */
+export class VisibleCursor implements Cursor {
+  valid = false;
+  key: Uint8Array = EMPTY;
+  readonly keyStart = 0;
+  keyLength = 0;
+  revision: Revision = 0;
+  value: Uint8Array = EMPTY;
+  valueStart = 0;
+  valueLength = 0;
+
+  readonly #child: Cursor;
+  readonly #at: Revision;
+  readonly #expiryAt: Revision;
+  readonly #stepsPerTurn: number;
+  readonly #absentRows: AbsentRows | null;
+  readonly #showsAbsent: boolean;
+  /** The absent rows that the running call has passed. */
+  #absentCount = 0;
+  #stepsLeft: number;
+  /** The last call ended to rest, and lacks no block. */
+  #isTired = false;
+
+  /**
+   * The row of the current entry, and the row that the running call looks at. They swap when it
+   * completes.
+   */
+  #current = new RowKeyBuffer();
+  #looking = new RowKeyBuffer();
+  #standing: Standing = 'unknown';
+
+  #operation: Operation = 'none';
+  #move: Move = 'stay';
+  #seekKey: Uint8Array = EMPTY;
+  #seekRevision: Revision = 0;
+  /** The target of `seek` or `seekBefore`. */
+  #targetKey: Uint8Array = EMPTY;
+  #targetRevision: Revision = LATEST;
+  /** Forward: the row whose remaining entries are skipped. */
+  #passing: RowKeyBuffer | undefined;
+  #steps = 0;
+  /**
+   * Backward: whether the row in `#looking` has begun, and its newest version so far that counts.
+   */
+  #inRow = false;
+  #found = false;
+  #foundRevision: Revision = 0;
+  #foundValue: Uint8Array = EMPTY;
+  #foundStart = 0;
+  #foundLength = 0;
+
+  constructor(child: Cursor, options: VisibleOptions) {
+    this.#child = child;
+    this.#at = options.atRevision;
+    this.#expiryAt = options.expiryAt ?? options.atRevision;
+    this.#stepsPerTurn = options.stepsPerTurn ?? Infinity;
+    this.#stepsLeft = this.#stepsPerTurn;
+    this.#absentRows = options.absentRows ?? null;
+    this.#showsAbsent = options.showsAbsent ?? false;
+  }
+
+  seek(rowKey: Uint8Array, revision: Revision): boolean {
+    if (!this.#resumes('seek', rowKey, revision)) {
+      this.#begin('seek', rowKey, revision);
+      this.#seekChild('seek', this.#targetKey, LATEST);
+    }
+    return this.#forward();
+  }
+
+  seekBefore(rowKey: Uint8Array, revision: Revision): boolean {
+    if (!this.#resumes('seekBefore', rowKey, revision)) {
+      this.#begin('seekBefore', rowKey, revision);
+      // The row's own visible version may be newer than `revision`: then it is before the target,
+      // so look at all.
+      this.#seekChild('seekBefore', this.#targetKey, revision === LATEST ? LATEST : 0);
+    }
+    return this.#backward();
+  }
+
+  seekToFirst(): boolean {
+    if (this.#operation !== 'seekToFirst') {
+      this.#begin('seekToFirst', EMPTY, LATEST);
+      this.#move = 'seekToFirst';
+    }
+    return this.#forward();
+  }
+
+  seekToLast(): boolean {
+    if (this.#operation !== 'seekToLast') {
+      this.#begin('seekToLast', EMPTY, LATEST);
+      this.#move = 'seekToLast';
+    }
+    return this.#backward();
+  }
+
+  next(): boolean {
+    if (this.#operation !== 'next') {
+      assert(this.valid, 'next of a cursor without a position');
+      const standing = this.#standing;
+      this.#begin('next', EMPTY, LATEST);
+      this.#passing = this.#current;
+      if (standing === 'at') this.#move = 'step';
+      else this.#seekChild('seek', this.#current.view(), 0);
+    }
+    return this.#forward();
+  }
+
+  previous(): boolean {
+    if (this.#operation !== 'previous') {
+      assert(this.valid, 'previous of a cursor without a position');
+      const standing = this.#standing;
+      this.#begin('previous', EMPTY, LATEST);
+      if (standing === 'before') this.#move = 'stay';
+      else this.#seekChild('seekBefore', this.#current.view(), LATEST);
+    }
+    return this.#backward();
+  }
+
+  load(): Promise<void> {
+    if (!this.#isTired) return this.#child.load();
+    this.#isTired = false;
+    this.#stepsLeft = this.#stepsPerTurn;
+    return Promise.resolve();
+  }
+
+  restingKey(): Uint8Array | null {
+    if (!this.#isTired) return null;
+    const isForward = this.#operation === 'next' || this.#operation === 'seek' || this.#operation === 'seekToFirst';
+    const key = this.#reachedKey(isForward);
+    return this.#absentCount === 0 ? key : (this.#absentRows?.furthest?.(key, isForward) ?? key);
+  }
+
+  close(): void {
+    this.#child.close();
+    this.valid = false;
+    this.#operation = 'none';
+  }
+
+  /** A seek that is still to be done counts, so the key never goes back behind the end of a shortcut. */
+  #reachedKey(isForward: boolean): Uint8Array {
+    if (this.#move === 'seek' || this.#move === 'seekBefore') return copyBytes(this.#seekKey);
+    const { key, keyStart, keyLength } = this.#child;
+    return isForward ? copyBytes(key, keyStart, keyLength) : copyBytes(this.#looking.view());
+  }
+
+  #resumes(operation: Operation, rowKey: Uint8Array, revision: Revision): boolean {
+    if (this.#operation !== operation || this.#targetRevision !== revision) return false;
+    const target = this.#targetKey;
+    return compareRanges(target, 0, target.length, rowKey, 0, rowKey.length) === 0;
+  }
+
+  #begin(operation: Operation, rowKey: Uint8Array, revision: Revision): void {
+    this.#operation = operation;
+    this.#standing = 'unknown';
+    this.#targetKey = rowKey.length === 0 ? EMPTY : copyBytes(rowKey);
+    this.#targetRevision = revision;
+    this.#passing = undefined;
+    this.#steps = 0;
+    this.#absentCount = 0;
+    this.#inRow = false;
+    this.#found = false;
+  }
+
+  #seekChild(move: 'seek' | 'seekBefore', key: Uint8Array, revision: Revision): void {
+    this.#move = move;
+    this.#seekKey = key;
+    this.#seekRevision = revision;
+  }
+
+  /** Checked before each move except the first of a call, so that every call makes progress. */
+  #mustRest(): boolean {
+    if (this.#stepsLeft-- > 0) return false;
+    this.#isTired = true;
+    return true;
+  }
+
+  #rest(): boolean {
+    this.#isTired = true;
+    return false;
+  }
+
+  /** The row in `#looking` is absent because of this version. */
+  #shortcut(record: Uint8Array, start: number, revision: Revision, isForward: boolean): Shortcut {
+    if (this.#absentRows === null) return 'step';
+    const { bytes, length } = this.#looking;
+    const since = Math.max(revision, recordExpiresAt(record, start));
+    return this.#absentRows.passed(bytes, length, since, ++this.#absentCount, isForward);
+  }
+
+  /** Carries out the pending move; false when it lacks a block. */
+  #moveChild(step: 'next' | 'previous'): boolean {
+    const child = this.#child;
+    switch (this.#move) {
+      case 'stay':
+        return true;
+      case 'step':
+        if (!(step === 'next' ? child.next() : child.previous())) return false;
+        break;
+      case 'seek':
+      case 'seekBefore':
+        if (!child[this.#move](this.#seekKey, this.#seekRevision)) return false;
+        break;
+      case 'seekToFirst':
+      case 'seekToLast':
+        if (!child[this.#move]()) return false;
+        break;
+    }
+    this.#move = 'stay';
+    return true;
+  }
+
+  #forward(): boolean {
+    const child = this.#child;
+    this.#isTired = false;
+    for (let isFirst = true; ; isFirst = false) {
+      if (!isFirst && this.#mustRest()) return false;
+      if (!this.#moveChild('next')) return false;
+      if (!child.valid) return this.#leave();
+      if (this.#passing !== undefined) {
+        if (this.#passing.equals(child)) {
+          if (++this.#steps === STEPS_BEFORE_SEEK) this.#seekChild('seek', this.#passing.view(), 0);
+          else this.#move = 'step';
+          continue;
+        }
+        this.#passing = undefined;
+        this.#steps = 0;
+      }
+      if (child.revision > this.#at) {
+        this.#move = 'step';
+        if (++this.#steps === STEPS_BEFORE_SEEK) {
+          this.#steps = 0;
+          this.#looking.take(child);
+          this.#seekChild('seek', this.#looking.view(), this.#at);
+        }
+        continue;
+      }
+      const isAbsent = this.#isAbsent(child.value, child.valueStart, child.revision);
+      if (isAbsent || this.#isBeforeTarget()) {
+        this.#looking.take(child);
+        this.#passing = this.#looking;
+        this.#steps = 0;
+        this.#move = 'step';
+        const shortcut = isAbsent ? this.#shortcut(child.value, child.valueStart, child.revision, true) : 'step';
+        if (shortcut === 'rest') return this.#rest();
+        if (shortcut === 'stop') return this.#leave();
+        if (shortcut !== 'step') this.#seekChild('seek', shortcut, LATEST);
+        continue;
+      }
+      this.#looking.take(child);
+      this.#arrive('at', child.revision, child.value, child.valueStart, child.valueLength);
+      return true;
+    }
+  }
+
+  #backward(): boolean {
+    const child = this.#child;
+    this.#isTired = false;
+    for (let isFirst = true; ; isFirst = false) {
+      if (!isFirst && this.#mustRest()) return false;
+      if (!this.#moveChild('previous')) return false;
+      if (this.#inRow) {
+        if (child.valid && this.#looking.equals(child)) {
+          this.#lookAtOlder();
+          continue;
+        }
+        this.#inRow = false;
+        if (this.#found && !this.#isAbsent(this.#foundValue, this.#foundStart, this.#foundRevision)) {
+          this.#arrive('before', this.#foundRevision, this.#foundValue, this.#foundStart, this.#foundLength);
+          return true;
+        }
+        const shortcut = this.#found
+          ? this.#shortcut(this.#foundValue, this.#foundStart, this.#foundRevision, false)
+          : 'step';
+        if (shortcut === 'rest') return this.#rest();
+        if (shortcut === 'stop') return this.#leave();
+        if (shortcut !== 'step') {
+          // To the oldest version of that row.
+          this.#seekChild('seekBefore', shortcut, 0);
+          continue;
+        }
+      }
+      if (!child.valid) return this.#leave();
+      this.#looking.take(child);
+      this.#inRow = true;
+      this.#found = false;
+      this.#steps = 0;
+      this.#lookAtOlder();
+    }
+  }
+
+  /** Backward a row's versions come oldest first: the last one at or below the revision counts. */
+  #lookAtOlder(): void {
+    const child = this.#child;
+    this.#move = 'step';
+    if (child.revision <= this.#at && !(this.#operation === 'seekBefore' && this.#isAtOrBehindTarget())) {
+      this.#found = true;
+      this.#foundRevision = child.revision;
+      this.#foundValue = child.value;
+      this.#foundStart = child.valueStart;
+      this.#foundLength = child.valueLength;
+    }
+    this.#steps++;
+    if (this.#steps < STEPS_BEFORE_SEEK) return;
+    // A long row: seek the version that counts, then leave the row. When this version is too new,
+    // all that follow in the row are newer still.
+    if (this.#steps === STEPS_BEFORE_SEEK && child.revision <= this.#at) {
+      this.#seekChild('seek', this.#looking.view(), this.#at);
+    } else {
+      this.#seekChild('seekBefore', this.#looking.view(), LATEST);
+    }
+  }
+
+  /**
+   * A version that `seek` must not land on, because it is newer than the target in the target's own
+   * row.
+   */
+  #isBeforeTarget(): boolean {
+    if (this.#operation !== 'seek' || this.#child.revision <= this.#targetRevision) return false;
+    return this.#compareToTarget() === 0;
+  }
+
+  #isAtOrBehindTarget(): boolean {
+    return this.#child.revision <= this.#targetRevision && this.#compareToTarget() === 0;
+  }
+
+  #compareToTarget(): number {
+    const child = this.#child;
+    const target = this.#targetKey;
+    return compareRanges(child.key, child.keyStart, child.keyLength, target, 0, target.length);
+  }
+
+  #isAbsent(record: Uint8Array, start: number, revision: Revision): boolean {
+    return !this.#showsAbsent && isAbsentAt(record, start, revision > this.#expiryAt ? revision : this.#expiryAt);
+  }
+
+  #arrive(standing: Standing, revision: Revision, value: Uint8Array, start: number, length: number): void {
+    const row = this.#looking;
+    this.#looking = this.#current;
+    this.#current = row;
+    this.key = row.bytes;
+    this.keyLength = row.length;
+    this.revision = revision;
+    this.value = value;
+    this.valueStart = start;
+    this.valueLength = length;
+    this.valid = true;
+    this.#standing = standing;
+    this.#operation = 'none';
+  }
+
+  #leave(): boolean {
+    this.valid = false;
+    this.#standing = 'unknown';
+    this.#operation = 'none';
+    return true;
+  }
+}

@@ -1,0 +1,203 @@
+import { assert } from '../../../base/assert.js';
+import { compareBytes, compareRanges } from '../../../base/bytes.js';
+import type { Revision } from '../../../base/times.js';
+import type { Cursor } from '../cursor.js';
+import { LATEST, SPACE_BYTES } from '../row-key.js';
+import type { KeyOrder } from './key-order.js';
+import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
+import { recordWord, VersionChains } from './version-chains.js';
+
+/** A range fetches fewer rows than this that it does not need. */
+const ROWS_AHEAD = 32;
+const CACHE_LINE_WORDS = 16;
+
+/**
+ * Walks the rows of a `KeyOrder` in [startKey, endKey). Keys are without their space. It shows one
+ * version of each row: the newest at or below `at`, or else the oldest. Readers at `at` ignore that
+ * one, but count it as a step, so that no call passes an unbounded number of rows.
+ */
+export class KeyOrderCursor implements Cursor {
+  valid = false;
+  readonly key: Uint8Array;
+  keyStart = 0;
+  keyLength = 0;
+  revision: Revision = 0;
+  readonly value: Uint8Array;
+  valueStart = 0;
+  valueLength = 0;
+  /** What `#lookAhead` has read. It is stored only so that the compiler keeps the reads. */
+  prefetched = 0;
+
+  readonly #order: KeyOrder;
+  readonly #words: Int32Array;
+  readonly #chains: VersionChains;
+  readonly #startKey: Uint8Array;
+  readonly #endKey: Uint8Array | null;
+  readonly #at: Revision;
+  #row = 0;
+  /** The place of `#row` while the order has `#rowCount` rows. */
+  #leaf = 0;
+  #slot = 0;
+  #rowCount = 0;
+  /** The slots between `#slot` and this one are known to be before the end key. */
+  #checkedEnd = 0;
+
+  constructor(order: KeyOrder, startKey: Uint8Array, endKey: Uint8Array | null, at: Revision) {
+    const { bytes, words } = order.arena;
+    this.key = bytes;
+    this.value = bytes;
+    this.#order = order;
+    this.#words = words;
+    this.#chains = new VersionChains(words);
+    this.#startKey = startKey;
+    this.#endKey = endKey;
+    this.#at = at;
+  }
+
+  seek(key: Uint8Array, revision: Revision): boolean {
+    if (compareBytes(key, this.#startKey) < 0) return this.seekToFirst();
+    this.#order.find(key);
+    this.#takePlace();
+    this.#showAtPlace();
+    return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? this.next() : true;
+  }
+
+  seekBefore(key: Uint8Array, revision: Revision): boolean {
+    if (this.#endKey !== null && compareBytes(key, this.#endKey) >= 0) return this.seekToLast();
+    if (compareBytes(key, this.#startKey) < 0) return this.#leave();
+    this.#order.find(key);
+    this.#takePlace();
+    this.#showAtPlace();
+    return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? true : this.#showBeforePlace();
+  }
+
+  seekToFirst(): boolean {
+    return this.seek(this.#startKey, LATEST);
+  }
+
+  seekToLast(): boolean {
+    const order = this.#order;
+    if (this.#endKey !== null) order.find(this.#endKey);
+    else {
+      order.leaf = order.leaves.length;
+      order.slot = 0;
+    }
+    this.#takePlace();
+    return this.#showBeforePlace();
+  }
+
+  next(): boolean {
+    this.#refresh();
+    if (++this.#slot < this.#checkedEnd) this.#show();
+    else {
+      this.#showAtPlace();
+      if (this.valid) this.#lookAhead();
+    }
+    return true;
+  }
+
+  previous(): boolean {
+    this.#refresh();
+    return this.#showBeforePlace();
+  }
+
+  load(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  close(): void {
+    this.#leave();
+  }
+
+  #takePlace(): void {
+    const order = this.#order;
+    this.#leaf = order.leaf;
+    this.#slot = order.slot;
+    this.#rowCount = order.rowCount;
+    this.#checkedEnd = 0;
+  }
+
+  /**
+   * Prefetches the next rows, and compares only the last one with the end key. Rows and versions lie
+   * all over the arena. In these short loops their cache misses overlap, instead of costing each
+   * step two or three waits for memory.
+   */
+  #lookAhead(): void {
+    const words = this.#words;
+    const rows = this.#order.leaves[this.#leaf]!;
+    const end = Math.min(rows.length, this.#slot + ROWS_AHEAD);
+    let read = 0;
+    for (let slot = this.#slot + 1; slot < end; slot++) read ^= words[rows[slot]!]!;
+    for (let slot = this.#slot + 1; slot < end; slot++) {
+      const newest = words[rows[slot]!]!;
+      read ^= words[newest]! ^ (words[newest + CACHE_LINE_WORDS] ?? 0) ^ (words[newest + 2 * CACHE_LINE_WORDS] ?? 0);
+    }
+    this.prefetched = read;
+    this.#checkedEnd = this.#isBeforeEnd(rows[end - 1]!) ? end : 0;
+  }
+
+  /** Looks the row's place up again when another scan has added rows to the order. */
+  #refresh(): void {
+    assert(this.valid, 'moving a cursor without an entry');
+    if (this.#rowCount === this.#order.rowCount) return;
+    this.#order.findRow(this.#row);
+    this.#takePlace();
+  }
+
+  #showAtPlace(): boolean {
+    const { leaves } = this.#order;
+    if (leaves.length === 0) return this.#leave();
+    if (this.#slot === leaves[this.#leaf]!.length) {
+      if (this.#leaf + 1 === leaves.length) return this.#leave();
+      this.#leaf++;
+      this.#slot = 0;
+    }
+    this.#show();
+    this.valid = this.#isBeforeEnd(this.#row);
+    return true;
+  }
+
+  #showBeforePlace(): boolean {
+    this.#checkedEnd = 0;
+    if (this.#slot === 0) {
+      if (this.#leaf === 0) return this.#leave();
+      this.#slot = this.#order.leaves[--this.#leaf]!.length;
+    }
+    this.#slot--;
+    this.#show();
+    this.valid = this.#compareTo(this.#startKey) >= 0;
+    return true;
+  }
+
+  #show(): void {
+    const words = this.#words;
+    const chains = this.#chains;
+    const row = this.#order.leaves[this.#leaf]![this.#slot]!;
+    const version = chains.find(words[row]!, this.#at) || chains.oldest(row);
+    this.#row = row;
+    this.keyStart = userKeyStart(row);
+    this.keyLength = words[row + 1]! - SPACE_BYTES;
+    this.revision = chains.revision(version);
+    this.valueStart = recordWord(words, version) * WORD_BYTES;
+    this.valueLength = words[version + 2]!;
+  }
+
+  #isBeforeEnd(row: number): boolean {
+    const end = this.#endKey;
+    if (end === null) return true;
+    return compareRanges(this.key, userKeyStart(row), this.#words[row + 1]! - SPACE_BYTES, end, 0, end.length) < 0;
+  }
+
+  #compareTo(key: Uint8Array): number {
+    return compareRanges(this.key, this.keyStart, this.keyLength, key, 0, key.length);
+  }
+
+  #leave(): boolean {
+    this.valid = false;
+    return true;
+  }
+}
+
+function userKeyStart(row: number): number {
+  return (row + ROW_HEADER_WORDS) * WORD_BYTES + SPACE_BYTES;
+}

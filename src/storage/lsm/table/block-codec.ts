@@ -1,0 +1,154 @@
+/**
+ * The stored form of a table's blocks (FORMAT.md): compressed, then encrypted, then checksummed.
+ * The checksum comes last, so that a reader tells damage from a wrong key.
+ */
+import { readUint32, writeUint32, writeUint53 } from '../../../base/bytes.js';
+import { assert } from '../../../base/assert.js';
+import { CorruptionError } from '../../../base/errors.js';
+import { keyName, PLAIN, type KeyId } from '../../../base/key-id.js';
+import { ENVELOPE_BYTES, type FileCipher } from '../../../encoding/codec/cipher.js';
+import { crc32c } from '../../../encoding/codec/crc32c.js';
+import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
+import { lz4Compress, lz4Decompress } from '../../../encoding/codec/lz4.js';
+import type { Random } from '../../../ports/random.js';
+import {
+  BLOCK_ENCRYPTED,
+  BLOCK_TRAILER_BYTES,
+  blockName,
+  COMPRESSION_LZ4,
+  COMPRESSION_NONE,
+  MAX_BLOCK_BYTES,
+} from './format.js';
+
+/** What a writer needs to encrypt new tables. They stay plain if `keys` says so. */
+export interface TableEncryption {
+  readonly keys: DirectoryKeys;
+  /** Gives the nonces. */
+  readonly random: Random;
+}
+
+/** What a reader needs to decode the blocks of one table. */
+export interface TableIdentity {
+  readonly fileNumber: number;
+  /** Null for a plain table. */
+  readonly cipher: FileCipher | null;
+}
+
+const place = new Uint8Array(16);
+const associated = new Uint8Array(9);
+
+/** `keyId` comes from the table's footer. Throws `configuration` when the keyring lacks that key. */
+export function tableIdentity(keyring: Keyring, fileNumber: number, keyId: KeyId): TableIdentity {
+  return { fileNumber, cipher: keyId === PLAIN ? null : keyring.forReading('table', fileNumber, keyId) };
+}
+
+/**
+ * A checksum that also covers the block's place, so that it finds a block that was written to, or
+ * read from, a wrong file or offset.
+ */
+export function placedChecksum(fileNumber: number, offset: number, bytes: Uint8Array): number {
+  writeUint53(place, 0, fileNumber);
+  writeUint53(place, 8, offset);
+  return crc32c(bytes, crc32c(place));
+}
+
+/** Encodes the blocks of one new table. */
+export class BlockEncoder {
+  readonly #fileNumber: number;
+  readonly #encryption: { readonly cipher: FileCipher; readonly random: Random } | null;
+
+  constructor(fileNumber: number, encryption: TableEncryption | null) {
+    this.#fileNumber = fileNumber;
+    const cipher = encryption && new Keyring(encryption.keys).forWriting('table', fileNumber);
+    this.#encryption = encryption && cipher && { cipher, random: encryption.random };
+  }
+
+  get keyId(): KeyId {
+    return this.#encryption?.cipher.keyId ?? PLAIN;
+  }
+
+  /** What the stored form adds to a block that is not compressed. */
+  get overheadBytes(): number {
+    return (this.#encryption === null ? 0 : ENVELOPE_BYTES) + BLOCK_TRAILER_BYTES;
+  }
+
+  /**
+   * The stored form of a block that will be at `offset` of its file: a view of `target` if that is
+   * large enough. `raw` may be the start of `target`. Blocks above MAX_BLOCK_BYTES are not
+   * compressed, because readers refuse larger declared sizes. The filter or the index of a large
+   * table may be one.
+   */
+  encode(offset: number, raw: Uint8Array, compress: boolean, target?: Uint8Array): Uint8Array {
+    assert(raw.length > 0, 'an empty block');
+    let payload = raw;
+    let encoding = COMPRESSION_NONE;
+    if (compress && raw.length <= MAX_BLOCK_BYTES) {
+      const packed = lz4Compress(raw);
+      // Saving less than an eighth does not pay for decompressing at every read.
+      if (packed.length <= raw.length - (raw.length >>> 3)) {
+        payload = packed;
+        encoding = COMPRESSION_LZ4;
+      }
+    }
+    const storedBytes = payload.length + this.overheadBytes;
+    const trailerAt = storedBytes - BLOCK_TRAILER_BYTES;
+    const fits = target !== undefined && storedBytes <= target.length;
+    const stored = fits ? target.subarray(0, storedBytes) : new Uint8Array(storedBytes);
+    if (this.#encryption === null) {
+      stored.set(payload);
+    } else {
+      const { cipher, random } = this.#encryption;
+      encoding |= BLOCK_ENCRYPTED;
+      // The cipher can't work in place.
+      if (payload === raw && raw.buffer === stored.buffer) payload = raw.slice();
+      cipher.encrypt(payload, associatedData(offset, encoding), random, stored);
+    }
+    stored[trailerAt] = encoding;
+    writeUint32(stored, trailerAt + 1, placedChecksum(this.#fileNumber, offset, stored.subarray(0, trailerAt + 1)));
+    return stored;
+  }
+}
+
+/**
+ * The contents of the stored block `bytes`, trailer included. It verifies the checksum first (rule
+ * checksum-before-decompressing). Contents that were stored plain and uncompressed are a view of
+ * `bytes`.
+ */
+export function decodeBlock({ fileNumber, cipher }: TableIdentity, offset: number, bytes: Uint8Array): Uint8Array {
+  const where = blockName(fileNumber, offset);
+  const trailerAt = bytes.length - BLOCK_TRAILER_BYTES;
+  if (trailerAt <= 0) {
+    throw new CorruptionError(where, `more than ${BLOCK_TRAILER_BYTES} bytes`, `${bytes.length}`);
+  }
+  const expected = readUint32(bytes, trailerAt + 1);
+  const found = placedChecksum(fileNumber, offset, bytes.subarray(0, trailerAt + 1));
+  if (found !== expected) {
+    throw new CorruptionError(where, `CRC32C ${expected.toString(16)}`, found.toString(16));
+  }
+  const encoding = bytes[trailerAt]!;
+  const isEncrypted = (encoding & BLOCK_ENCRYPTED) !== 0;
+  let payload = bytes.subarray(0, trailerAt);
+  if (cipher !== null) {
+    // Anybody can compute a checksum, so a plain block could have been put here without the key.
+    if (!isEncrypted) throw new CorruptionError(where, `a block under key ${keyName(cipher.keyId)}`, 'a plain one');
+    payload = cipher.decrypt(payload, associatedData(offset, encoding), where);
+  } else if (isEncrypted) {
+    throw new CorruptionError(where, 'a plain block, because the footer names no key', 'an encrypted one');
+  }
+  const compression = encoding & ~BLOCK_ENCRYPTED;
+  switch (compression) {
+    case COMPRESSION_NONE:
+      return payload;
+    case COMPRESSION_LZ4:
+      return lz4Decompress(payload, MAX_BLOCK_BYTES, where);
+    default:
+      throw new CorruptionError(where, 'a known compression (0 or 1)', `${compression}`);
+  }
+}
+
+/** Binds a block to its offset and encoding. The file's key binds it to its table. Valid until the next call. */
+function associatedData(offset: number, encoding: number): Uint8Array {
+  writeUint53(associated, 0, offset);
+  associated[8] = encoding;
+  return associated;
+}

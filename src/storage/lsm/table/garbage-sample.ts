@@ -1,0 +1,44 @@
+import type { Revision } from '../../../base/times.js';
+import { LATEST } from '../row-key.js';
+
+/** With 128 to 256 samples, the share is right to about 4 points. */
+const MAX_SAMPLES = 256;
+/**
+ * Spreads the samples within their strides, so that they don't keep step with entries of equal
+ * size.
+ */
+const GOLDEN_RATIO = 0.618_033_988_75;
+
+/**
+ * Estimates from which history floor on a quarter of a table's bytes is garbage. Counts of entries
+ * can't tell, as one deleted value may be larger than all others together. It samples bytes at even
+ * distances, so its memory does not grow with the table.
+ */
+export class GarbageSample {
+  #revisions: Revision[] = [];
+  #strideBytes = 1;
+  #bytes = 0;
+  #nextAt = 0;
+
+  /** An entry of this size can be dropped from the floor `garbageFrom` on. LATEST: never. */
+  add(bytes: number, garbageFrom: Revision): void {
+    this.#bytes += bytes;
+    while (this.#nextAt < this.#bytes) {
+      this.#revisions.push(garbageFrom);
+      if (this.#revisions.length === MAX_SAMPLES) {
+        this.#revisions = this.#revisions.filter((_, i) => i % 2 === 0);
+        this.#strideBytes *= 2;
+      }
+      const count = this.#revisions.length;
+      this.#nextAt = Math.floor((count + ((count * GOLDEN_RATIO) % 1)) * this.#strideBytes);
+    }
+  }
+
+  /**
+   * LATEST if that much will never be garbage. Otherwise at least one entry can be dropped at this
+   * floor.
+   */
+  get quarterRevision(): Revision {
+    return this.#revisions.toSorted((a, b) => a - b)[this.#revisions.length >>> 2] ?? LATEST;
+  }
+}

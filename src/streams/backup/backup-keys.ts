@@ -1,0 +1,122 @@
+// The plan of a backup names its key by an id. The key itself never travels between nodes: each has
+// it from its own list of keys, or lacks it. Any node may have to take the backup over, so a start
+// asks all of them. A node that lacks the key later refuses to run the backup, and the job moves on
+// to another one (rule backups-keep-their-key).
+import { CairnError } from '../../base/errors.js';
+import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { NO_KEYS, type KeyList, type MasterKey } from '../../encoding/codec/encryption-keys.js';
+import type { EncryptionStatus } from '../../base/encryption-status.js';
+import { keyIdOf, type BackupOptions } from './plan.js';
+import { BACKUP } from './requests.js';
+
+export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
+  readonly encryptionKeys?: KeyList | undefined;
+}
+
+type Choice = Pick<BackupOptions, 'key'>;
+
+const START_TIMEOUT_MS = 3000;
+/** A node that hangs delays the status by this time. */
+const STATUS_TIMEOUT_MS = 500;
+const REMEDY =
+  'append its line to the keys there (--encryption-key-file or --encryption-key-command), and restart. ' +
+  'A node that is to stay unencrypted needs the line plain above it';
+
+/** Knows which nodes have the key of a backup. */
+export class BackupKeys {
+  readonly #options: BackupKeysOptions;
+  readonly #list: KeyList;
+  #logged: string | null = null;
+
+  constructor(options: BackupKeysOptions) {
+    this.#options = options;
+    this.#list = options.encryptionKeys ?? NO_KEYS;
+  }
+
+  get hasAny(): boolean {
+    return this.#list.keys.length > 0;
+  }
+
+  has(keyId: KeyId): boolean {
+    return keyId === PLAIN || this.#list.keys.some(({ id }) => id === keyId);
+  }
+
+  /** Null for a plain backup. Throws `backup_refused` if this node lacks the key. */
+  keyOf(plan: Choice): MasterKey | null {
+    const keyId = keyIdOf(plan);
+    if (!this.has(keyId) && !bugPlanted('backup-plain-without-key'))
+      throw new CairnError('backup_refused', lacking([this.#options.nodeId], keyId));
+    return this.#list.keys.find(({ id }) => id === keyId) ?? null;
+  }
+
+  /** Throws `backup_refused`: whoever encrypts a node does not expect its data in plain elsewhere. */
+  requireChoice(plan: Choice): void {
+    if (!this.#isPlainByDefault(plan)) return;
+    const choice = `--key ${keyName(this.#list.writingId)} encrypts it, and --key plain does not ("key" in the API)`;
+    const text = `node ${this.#options.nodeId} is encrypted: expected a key for the backup, found none; ${choice}`;
+    throw new CairnError('backup_refused', text);
+  }
+
+  /** Rejects with `backup_refused`. A node that does not answer is no reason to have no backup. */
+  async mustBeOnAllNodes(keyId: KeyId): Promise<void> {
+    const nodes = await this.#nodesWithout(keyId, START_TIMEOUT_MS);
+    if (nodes.length > 0) throw new CairnError('backup_refused', lacking(nodes, keyId));
+  }
+
+  /** What the operator should change, although the backup may be running. */
+  async warningOf(plan: Choice): Promise<string | null> {
+    const keyId = keyIdOf(plan);
+    const nodes = keyId === PLAIN ? [] : await this.#nodesWithout(keyId, STATUS_TIMEOUT_MS);
+    return nodes.length > 0 ? lacking(nodes, keyId) : this.#warningHere(plan);
+  }
+
+  /** Logs what concerns this node, once. */
+  logWarning(plan: Choice | null): void {
+    const warning = plan === null ? null : this.#warningHere(plan);
+    if (warning !== null && warning !== this.#logged) this.#options.logger.warn({}, warning);
+    this.#logged = warning;
+  }
+
+  #warningHere(plan: Choice): string | null {
+    const { nodeId } = this.#options;
+    const keyId = keyIdOf(plan);
+    if (!this.has(keyId)) return lacking([nodeId], keyId);
+    return this.#isPlainByDefault(plan) ? plainByDefault(nodeId, keyName(this.#list.writingId)) : null;
+  }
+
+  #isPlainByDefault({ key }: Choice): boolean {
+    return key === undefined && this.#list.writingId !== PLAIN;
+  }
+
+  async #nodesWithout(keyId: KeyId, timeoutMs: number): Promise<string[]> {
+    const { nodeId, others, ask } = this.#options;
+    const ifWithout = async (peer: string): Promise<string[]> => {
+      try {
+        return (await ask(BACKUP, peer, { kind: 'key', keyId }, timeoutMs)).hasKey === true ? [] : [peer];
+      } catch (error) {
+        if (error instanceof CairnError) return [];
+        throw error;
+      }
+    };
+    const peers = await Promise.all(others().map(ifWithout));
+    return [...(this.has(keyId) ? [] : [nodeId]), ...peers.flat()];
+  }
+}
+
+/** Adds the key of the running backup to those that a node needs, so that it does not look removable. */
+export function withBackupKey(status: EncryptionStatus, keyId: KeyId = PLAIN): EncryptionStatus {
+  if (keyId === PLAIN || status.neededKeys.includes(keyName(keyId))) return status;
+  return { ...status, neededKeys: [...status.neededKeys, keyName(keyId)] };
+}
+
+export function plainByDefault(nodeId: string, key: string): string {
+  const remedy = `start it in another folder or prefix with --key ${key}, and then delete the plain files`;
+  return `the backup is not encrypted, although node ${nodeId} is; ${remedy}`;
+}
+
+function lacking(nodes: readonly string[], keyId: KeyId): string {
+  const who = nodes.length === 1 ? `node ${nodes[0]} lacks` : `nodes ${nodes.join(', ')} lack`;
+  return `every node needs key ${keyName(keyId)} to run the backup, and ${who} it; ${REMEDY}`;
+}

@@ -1,0 +1,121 @@
+// Whoever takes a bucket must learn no key, value or password hash from it. So an encrypted backup
+// is written and read through this wrapper, and the code that copies, merges and restores knows
+// nothing of encryption (FORMAT.md).
+//
+// A file has up to 32 MiB, which would block the main thread for too long. So it is encrypted in
+// pieces, one in each turn of the loop. A piece is bound to its file by the key, and to its place by
+// the associated data, so nobody can cut, reorder or exchange anything unnoticed.
+import { CorruptionError } from '../../base/errors.js';
+import { keyName } from '../../base/key-id.js';
+import { ENVELOPE_BYTES, FileCipher } from '../../encoding/codec/cipher.js';
+import type { MasterKey } from '../../encoding/codec/encryption-keys.js';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Random } from '../../ports/random.js';
+import { excerpt } from './format/file-reader.js';
+import { LEASE, MARKER } from './format/names.js';
+import { markerAtHead, markerOf, type Owner } from './ownership.js';
+
+export const PIECE_BYTES = 256 << 10;
+const STORED_PIECE_BYTES = PIECE_BYTES + ENVELOPE_BYTES;
+
+export interface EncryptedTargetOptions {
+  readonly owner: Owner;
+  readonly key: MasterKey;
+  readonly random: Random;
+  readonly clock: Pick<Clock, 'defer'>;
+}
+
+/** Encrypts all files but the marker and the lease. `list` reports the sizes as they are stored. */
+export class EncryptedTarget implements BackupTarget {
+  readonly address: string;
+  readonly endpoint?: string;
+  readonly #target: BackupTarget;
+  readonly #options: EncryptedTargetOptions;
+  /** Each file begins with the marker, because no file can be decrypted without the id in it. */
+  readonly #head: Buffer;
+
+  constructor(target: BackupTarget, options: EncryptedTargetOptions) {
+    this.address = target.address;
+    if (target.endpoint !== undefined) this.endpoint = target.endpoint;
+    this.#target = target;
+    this.#options = options;
+    this.#head = Buffer.concat([markerOf({ ...options.owner, keyId: options.key.id }), Buffer.from('\n')]);
+  }
+
+  list(prefix: string): Promise<readonly BackupFile[]> {
+    return this.#target.list(prefix);
+  }
+
+  /** Rejects with `corruption` for a file that was changed, or that is not of this backup. */
+  async read(name: string): Promise<Uint8Array | null> {
+    const stored = await this.#target.read(name);
+    return stored === null || staysPlain(name) ? stored : this.#decrypt(name, stored);
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    await this.#target.write(name, staysPlain(name) ? bytes : await this.#encrypt(name, bytes));
+  }
+
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    return this.#target.create(name, staysPlain(name) ? bytes : await this.#encrypt(name, bytes));
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#target.remove(name);
+  }
+
+  async #encrypt(name: string, plain: Uint8Array): Promise<Uint8Array> {
+    const head = this.#head;
+    const cipher = this.#cipherOf(name);
+    const count = Math.max(1, Math.ceil(plain.length / PIECE_BYTES));
+    const stored = Buffer.allocUnsafeSlow(head.length + plain.length + count * ENVELOPE_BYTES);
+    stored.set(head);
+    for (let i = 0; i < count; i++) {
+      if (i > 0) await this.#nextTurn();
+      const piece = plain.subarray(i * PIECE_BYTES, (i + 1) * PIECE_BYTES);
+      cipher.encrypt(piece, placeOf(i, count), this.#options.random, stored, head.length + i * STORED_PIECE_BYTES);
+    }
+    return stored;
+  }
+
+  async #decrypt(name: string, stored: Uint8Array): Promise<Uint8Array> {
+    if (!this.#head.equals(stored.subarray(0, this.#head.length))) {
+      const expected = `a file of this backup, encrypted with key ${keyName(this.#options.key.id)}`;
+      const other = markerAtHead(stored);
+      const found = other === null ? 'one without the first line of such files' : `one that begins ${excerpt(other)}`;
+      throw new CorruptionError(name, expected, found);
+    }
+    const cipher = this.#cipherOf(name);
+    const pieces = stored.subarray(this.#head.length);
+    const count = Math.max(1, Math.ceil(pieces.length / STORED_PIECE_BYTES));
+    const plain = Buffer.allocUnsafeSlow(pieces.length);
+    for (let i = 0; i < count; i++) {
+      if (i > 0) await this.#nextTurn();
+      const envelope = pieces.subarray(i * STORED_PIECE_BYTES, (i + 1) * STORED_PIECE_BYTES);
+      plain.set(cipher.decrypt(envelope, placeOf(i, count), name), i * PIECE_BYTES);
+    }
+    return plain.subarray(0, pieces.length - count * ENVELOPE_BYTES);
+  }
+
+  #cipherOf(name: string): FileCipher {
+    return new FileCipher(this.#options.key, this.#options.owner.id, `backup ${name}`);
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.#options.clock.defer(resolve));
+  }
+}
+
+/** A node without the key must be able to tell whose backup this is, and who writes. */
+function staysPlain(name: string): boolean {
+  return name === MARKER || name === LEASE;
+}
+
+/** The associated data of a piece. */
+function placeOf(index: number, count: number): Uint8Array {
+  const place = Buffer.alloc(8);
+  place.writeUInt32BE(index, 0);
+  place.writeUInt32BE(count, 4);
+  return place;
+}

@@ -1,0 +1,178 @@
+import { CairnError } from '../../../base/errors.js';
+import { parseDuration, timeToMs } from '../../../base/times.js';
+import { JsonScanner } from '../../../encoding/codec/json-scan.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../database/commands/command.js';
+import { fromBase64 } from '../../../encoding/codec/base64.js';
+import { UsualPutReader } from './usual-put.js';
+
+const PUT_MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
+const DELETE_MEMBERS = ['delete', 'deleteBase64', 'revision'];
+const END_MEMBERS = ['done', 'count', 'revision', 'error'];
+
+const scanner = new JsonScanner();
+const usual = new UsualPutReader();
+
+/**
+ * The last line of a range that the HTTP API has streamed: {"done":true,"count":2,"revision":7}.
+ */
+export interface ExportEnd {
+  /** How many lines the export has before this one. */
+  readonly count: number;
+}
+
+/** What a line says. The client takes it as an operation of a batch. */
+type LineOperation = LinePut | { readonly delete: string | Uint8Array };
+
+export interface LinePut {
+  readonly put: string | Uint8Array;
+  /** JSON text as it was stored, or other bytes. */
+  readonly bytes: Uint8Array;
+  readonly contentType: string;
+  readonly ttlSeconds?: number;
+  readonly expiresAt?: Date;
+}
+
+/** A put or a delete. */
+export interface OperationLine {
+  readonly operation: LineOperation;
+  /** The revision of the original write; 0 if the line has none. */
+  readonly revision: number;
+}
+
+/**
+ * Reads a line of a backup, an export, or the input of `cairn batch` (FORMAT.md). Keeps every digit
+ * of the value. Throws a CairnError.
+ */
+export function parseLine(line: Buffer): OperationLine | ExportEnd {
+  return usualPut(line) ?? parseAnyLine(line);
+}
+
+function usualPut(line: Buffer): OperationLine | null {
+  if (!usual.read(line, 0, line.length)) return null;
+  const { keyStart, keyLength, valueStart, valueLength, revision } = usual;
+  const put = line.toString('latin1', keyStart, keyStart + keyLength);
+  const bytes = line.subarray(valueStart, valueStart + valueLength);
+  return { operation: { put, bytes, contentType: 'application/json' }, revision };
+}
+
+/** Does the work of `parseLine` without its fast path. */
+export function parseAnyLine(line: Buffer): OperationLine | ExportEnd {
+  const members = new Members(line);
+  if (members.has('done')) return exportEnd(members);
+  const isDelete = members.has('delete') || members.has('deleteBase64');
+  members.expectOnly(isDelete ? DELETE_MEMBERS : PUT_MEMBERS);
+  const operation = isDelete ? { delete: members.key('delete') } : putOf(members);
+  return { operation, revision: Number(members.json('revision')?.toString() ?? 0) };
+}
+
+function putOf(members: Members): LinePut {
+  const expiry = expiryOf(members);
+  const put = members.key('key');
+  const value = members.json('value');
+  if ((value === undefined) === !members.has('valueBase64')) {
+    throw wrong('expected one of "value" and "valueBase64"');
+  }
+  if (value === undefined) {
+    const contentType = members.text('contentType') ?? 'application/octet-stream';
+    return { put, bytes: members.base64('valueBase64'), contentType, ...expiry };
+  }
+  if (members.has('contentType')) throw wrong('expected "contentType" beside "valueBase64", found "value"');
+  return { put, bytes: value, contentType: 'application/json', ...expiry };
+}
+
+function exportEnd(members: Members): ExportEnd {
+  members.expectOnly(END_MEMBERS);
+  const done = members.json('done')!.toString('utf8');
+  // The node failed after it had sent a part: {"done":false,"error":{"detail":...}}.
+  if (done !== 'true') {
+    const reason = members.json('error')?.toString('utf8') ?? `"done":${done}`;
+    throw wrong(`the export is not complete: ${reason}`);
+  }
+  const count = members.json('count')?.toString('utf8') ?? 'no "count"';
+  if (/^\d+$/.test(count)) return { count: Number(count) };
+  throw wrong(`expected a whole number in "count" beside "done", found ${count}`);
+}
+
+function expiryOf(members: Members): Pick<LinePut, 'ttlSeconds' | 'expiresAt'> {
+  const ttl = members.json('ttl')?.toString();
+  const expiresAt = members.text('expiresAt');
+  if (ttl !== undefined && expiresAt !== undefined) throw wrong('expected "ttl" or "expiresAt", found both');
+  if (ttl !== undefined) {
+    const seconds = parseDuration(ttl.startsWith('"') ? ttl.slice(1, -1) : ttl, 's');
+    if (seconds >= MIN_TTL_SECONDS && seconds <= MAX_TTL_SECONDS) return { ttlSeconds: seconds };
+    throw wrong(`expected "ttl" in seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, found ${ttl}`);
+  }
+  if (expiresAt === undefined) return {};
+  const instant = new Date(timeToMs(expiresAt));
+  if (!Number.isNaN(instant.getTime())) return { expiresAt: instant };
+  throw wrong(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found ${JSON.stringify(expiresAt)}`);
+}
+
+/** The members of an object, as JSON text. */
+class Members {
+  readonly #json = new Map<string, Buffer>();
+
+  constructor(line: Buffer) {
+    try {
+      scanner.reset(line, 0, line.length);
+      scanner.enterObject();
+      while (scanner.nextMember()) {
+        const name = scanner.name();
+        if (this.#json.has(name)) throw wrong(`expected each member once, found ${JSON.stringify(name)} again`);
+        scanner.value();
+        this.#json.set(name, line.subarray(scanner.valueStart, scanner.valueEnd));
+      }
+      scanner.finish();
+    } catch (error) {
+      if (!(error instanceof CairnError) || error.code !== 'invalid_json') throw error;
+      throw new CairnError('invalid_json', `not a JSON object: ${error.message}`, { cause: error });
+    }
+  }
+
+  expectOnly(known: readonly string[]): void {
+    const other = [...this.#json.keys()].find((name) => !known.includes(name));
+    if (other === undefined) return;
+    const isKnown = PUT_MEMBERS.includes(other);
+    throw wrong(
+      isKnown
+        ? `expected nothing beside "${this.has('done') ? 'done' : 'delete'}", found ${JSON.stringify(other)}`
+        : `unknown member ${JSON.stringify(other)}; a put has ${PUT_MEMBERS.join(', ')}; a delete has delete or deleteBase64`,
+    );
+  }
+
+  has(name: string): boolean {
+    return this.#json.has(name);
+  }
+
+  json(name: string): Buffer | undefined {
+    return this.#json.get(name);
+  }
+
+  text(name: string): string | undefined {
+    const json = this.#json.get(name)?.toString('utf8');
+    if (json === undefined) return undefined;
+    const value: unknown = JSON.parse(json);
+    if (typeof value === 'string' && value.isWellFormed()) return value;
+    throw wrong(`expected a string of Unicode characters in "${name}", found ${json.slice(0, 100)}`);
+  }
+
+  base64(name: string): Buffer {
+    const text = this.text(name)!;
+    const bytes = fromBase64(text);
+    if (bytes !== null) return bytes;
+    throw wrong(`expected base64 in "${name}", found ${JSON.stringify(text.slice(0, 100))}`);
+  }
+
+  /** `name` as text, or its bytes in `nameBase64`. */
+  key(name: string): string | Uint8Array {
+    const text = this.text(name);
+    if ((text === undefined) === !this.has(`${name}Base64`)) {
+      throw wrong(`expected one of "${name}" and "${name}Base64"`);
+    }
+    return text ?? this.base64(`${name}Base64`);
+  }
+}
+
+function wrong(message: string): CairnError {
+  return new CairnError('invalid_request', message);
+}

@@ -1,0 +1,84 @@
+import { isUtf8 } from 'node:buffer';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { makeOneLine } from '../../../encoding/codec/items/one-line.js';
+import { writeListItem } from '../../../encoding/codec/items/list-item.js';
+import { copyBytes } from '../../../base/bytes.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { ItemView } from '../../../encoding/codec/versions.js';
+import { RecordView } from '../../../database/reads/record-view.js';
+import type { Change } from '../../../database/watch/change.js';
+
+const FIRST_BYTES = 1 << 20;
+
+/** A change as an item, for the function that writes those. */
+class ChangedItem extends RecordView implements ItemView {
+  key: Uint8Array = new Uint8Array(0);
+  keyStart = 0;
+  keyLength = 0;
+}
+
+const changed = new ChangedItem();
+
+function writeItemLine(writer: ByteWriter, item: ItemView): void {
+  const start = writer.length;
+  writeListItem(writer, item, false);
+  // Text that a user has stored may have line breaks between its tokens.
+  makeOneLine(writer, start);
+  writer.ascii('\n');
+}
+
+/** Returns false if the change has no line. */
+export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
+  const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, place } = change;
+  if (kind === 'put') {
+    changed.set(bytes, recordStart, recordLength, revision);
+    if (bugPlanted('backup-expiry-left-out')) changed.expiresAtMs = 0;
+    changed.key = bytes;
+    changed.keyStart = keyStart;
+    changed.keyLength = keyLength;
+    writeItemLine(writer, changed);
+    return true;
+  }
+  // The put of a key says when it expires. A write that expires at once is a delete.
+  if ((kind === 'expire' && place !== null) || bugPlanted('backup-deletes-left-out')) return false;
+  const key = Buffer.from(copyBytes(bytes, keyStart, keyLength).buffer);
+  const name = isUtf8(key)
+    ? `"delete":${JSON.stringify(key.toString())}`
+    : `"deleteBase64":"${key.toString('base64')}"`;
+  writer.utf8(`{${name},"revision":${revision}}\n`);
+  return true;
+}
+
+/** Collects the lines of one file (FORMAT.md). */
+export class LineWriter {
+  readonly #writer: ByteWriter;
+  lines = 0;
+
+  /** `reset` keeps up to `keptBytes` of the buffer. */
+  constructor(keptBytes = FIRST_BYTES) {
+    this.#writer = new ByteWriter(FIRST_BYTES, keptBytes);
+  }
+
+  get bytes(): number {
+    return this.#writer.length;
+  }
+
+  item(item: ItemView): void {
+    writeItemLine(this.#writer, item);
+    this.lines++;
+  }
+
+  change(change: Change): void {
+    if (writeChangeLine(this.#writer, change)) this.lines++;
+  }
+
+  /** The lines so far, until the next `reset`. */
+  view(): Uint8Array {
+    return this.#writer.view();
+  }
+
+  reset(): void {
+    this.#writer.reset();
+    this.lines = 0;
+  }
+}

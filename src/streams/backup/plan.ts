@@ -1,0 +1,63 @@
+import { CairnError } from '../../base/errors.js';
+import { parseKeyName, type KeyId } from '../../base/key-id.js';
+import { requireFeature, type Features } from '../../base/versions.js';
+import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
+import type { TargetSettings } from '../../ports/backup-target.js';
+
+/** The cluster setting that says where the cluster keeps its backup. */
+export interface BackupPlan {
+  /** Rises by one with each change. */
+  readonly epoch: number;
+  /**
+   * A random id, because clusters that were set up alike have the same cluster id and must not
+   * share a target. It is '' in a plan from before release 21ecdda.
+   */
+  readonly id: string;
+  /** The address of the backup target, or '' if there is no backup. */
+  readonly address: string;
+  readonly settings: TargetSettings;
+  /** The retention, in the form that `parseKeep` reads. */
+  readonly keep: string;
+  readonly baseEveryMs: number;
+  /**
+   * Absent if the backup was started at cluster version 5. Nodes then read no more of `~/.aws` than
+   * release 21ecdda does, so an upgrade changes neither the store nor the keys.
+   */
+  readonly version?: 2;
+  /** The id of the key that encrypts the files, or `plain`. Absent means plain, without a choice. */
+  readonly key?: string;
+}
+
+/** What an operator chooses. */
+export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
+
+/** Returns the options as the cluster version lets them be stored. Throws `not_implemented`. */
+export function planAt(features: Features, { key, ...options }: BackupOptions): BackupOptions {
+  if (options.settings.sse !== undefined) requireFeature(features, 's3-encryption', 'server-side encryption');
+  if (key !== undefined && features.has('encrypted-backups')) return { ...options, key, version: 2 };
+  if (key !== undefined && key !== 'plain') requireFeature(features, 'encrypted-backups', 'an encrypted backup');
+  if (features.has('backup-profiles')) return { ...options, version: 2 };
+  const { addressing, ...settings } = options.settings;
+  // The command passes the style of a profile on, also if it is the one that every release uses
+  // with an endpoint.
+  const isUsual = addressing === undefined || (addressing === 'path' && settings.endpoint !== undefined);
+  if (!isUsual) requireFeature(features, 'backup-profiles', `the addressing style ${addressing}`);
+  return { ...options, settings };
+}
+
+export function keyIdOf({ key = 'plain' }: Pick<BackupPlan, 'key'>): KeyId {
+  const id = parseKeyName(key);
+  // To take it for PLAIN would write in plain what was meant to be encrypted.
+  if (id === null) throw new CairnError('invalid_request', 'key: expected the id of a key or plain, found other text');
+  return id;
+}
+
+export const BACKUP_PLAN: SettingDefinition<BackupPlan> = defineSetting<BackupPlan>({
+  name: 'backup',
+  expected: 'the plan of a backup',
+  isValid: ({ id, address, keep, baseEveryMs, key = 'plain' }) =>
+    [id, address, keep].every((text) => typeof text === 'string') && baseEveryMs > 0 && parseKeyName(key) !== null,
+  defaults: { id: '' },
+  // It has credentials, and a restored cluster must not write to the backup that it came from.
+  backup: false,
+});

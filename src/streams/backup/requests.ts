@@ -1,0 +1,56 @@
+import type { KeyId } from '../../base/key-id.js';
+import type { Revision } from '../../base/times.js';
+import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
+import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import type { Rpc } from '../../replication/peers/rpc.js';
+import type { BackupProgress } from './write/backup-run.js';
+import type { BackupOptions } from './plan.js';
+import { isLease, type Lease } from './write/writers.js';
+
+export type BackupRequest =
+  /** The leader of the meta group stores the plan, unless the stored one has another epoch. */
+  | { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupOptions }
+  /** The job owner reports its status. */
+  | { readonly kind: 'progress' }
+  /** Any node looks for the backup with this id, and refuses with `backup_refused` if it can't. */
+  | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions }
+  /** Any node says whether it has the key with this id. It needs cluster version 11. */
+  | { readonly kind: 'key'; readonly keyId: KeyId }
+  /**
+   * The leader of the meta group stores the next lease of the job owner. It needs cluster version
+   * 6.
+   */
+  | { readonly kind: 'lease'; readonly writer: string; readonly address: string; readonly before: Lease | null };
+
+/**
+ * `lease` and `hasKey` are in the responses to their requests, and the other optional members in
+ * that to `progress`.
+ */
+export interface BackupResponse {
+  readonly epoch: number;
+  readonly progress: BackupProgress | null;
+  /** The nodes must keep the versions that were replaced above this revision. Null: not known. */
+  readonly copiedUpTo?: Revision | null;
+  /** The random id of the owner's process, or null while it does not hold the lease. */
+  readonly writer?: string | null;
+  /** The id of the job owner. */
+  readonly node?: string;
+  /** The store that the owner writes to. Release 21ecdda does not send it. */
+  readonly endpoint?: string | null;
+  readonly lease?: Lease;
+  readonly hasKey?: boolean;
+}
+
+export const BACKUP: Rpc<BackupRequest, BackupResponse> = jsonRpc(
+  peerWire.Rpc.BACKUP,
+  'the backup',
+  {
+    set: ({ plan, epoch }) => typeof plan.address === 'string' && Number.isSafeInteger(epoch),
+    progress: () => true,
+    find: ({ plan, id }) => typeof plan.address === 'string' && typeof id === 'string',
+    key: ({ keyId }) => Number.isSafeInteger(keyId),
+    lease: ({ writer, address, before }) =>
+      typeof writer === 'string' && typeof address === 'string' && (before === null || isLease(before)),
+  },
+  ({ epoch }) => Number.isSafeInteger(epoch),
+);

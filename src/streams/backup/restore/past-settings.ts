@@ -1,0 +1,53 @@
+import { CorruptionError } from '../../../base/errors.js';
+import type { IndexDefinitionJson } from '../../../base/query-json.js';
+import type { BackupTarget } from '../../../ports/backup-target.js';
+import { jsonOf } from '../format/file-reader.js';
+import { SETTINGS, settingsRevision } from '../format/names.js';
+
+export interface PastIndex extends IndexDefinitionJson {
+  readonly name: string;
+}
+
+/** Schemas, indexes, users and roles of a backup (FORMAT.md). */
+export interface PastSettings {
+  /** False if the backup has lost the files with them. Then there are none here. */
+  readonly isKnown: boolean;
+  readonly schemas: readonly { readonly prefix: string; readonly mode: string; readonly schema: string }[];
+  readonly indexes: readonly PastIndex[];
+  readonly users: readonly { readonly name: string; readonly password: string; readonly roles: readonly string[] }[];
+  readonly roles: readonly { readonly name: string; readonly allow: readonly unknown[] }[];
+  /** The documents of the other cluster settings, by name. */
+  readonly others: Readonly<Record<string, unknown>>;
+}
+
+const MEMBERS = {
+  schemas: ['prefix', 'mode', 'schema'],
+  indexes: ['name', 'prefix'],
+  users: ['name', 'password'],
+  roles: ['name'],
+} as const;
+
+/**
+ * As they were at a revision. The first file also counts for the time before it, as it is written
+ * soon after the first full backup. Throws `corruption`.
+ */
+export async function settingsAt(target: BackupTarget, revision: number): Promise<PastSettings> {
+  const none = { isKnown: false, schemas: [], indexes: [], users: [], roles: [], others: {} };
+  const files = await target.list(SETTINGS);
+  const file = files.findLast(({ name }) => settingsRevision(name) <= revision) ?? files[0];
+  const bytes = file === undefined ? null : await target.read(file.name);
+  if (file === undefined || bytes === null) return none;
+  const settings = { ...none, ...jsonOf(bytes, file.name), isKnown: true } as Readonly<
+    Record<keyof PastSettings, unknown>
+  >;
+  for (const kind of ['schemas', 'indexes', 'users', 'roles'] as const) {
+    const list = settings[kind];
+    const isWhole = (each: Readonly<Record<string, unknown>>): boolean =>
+      typeof each === 'object' && each !== null && MEMBERS[kind].every((name) => typeof each[name] === 'string');
+    if (Array.isArray(list) && list.every(isWhole)) continue;
+    throw new CorruptionError(file.name, `a list of ${kind}, each with ${MEMBERS[kind].join(', ')}`, typeof list);
+  }
+  const { others } = settings;
+  if (typeof others === 'object' && others !== null && !Array.isArray(others)) return settings as PastSettings;
+  throw new CorruptionError(file.name, 'an object of other settings', JSON.stringify(others).slice(0, 40));
+}

@@ -1,0 +1,133 @@
+import { CairnError, CorruptionError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { instantOfTime, revisionAtMs, revisionToMs } from '../../../base/times.js';
+import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
+import { jsonOf, missing, readFile } from '../format/file-reader.js';
+import { earlierName, listBackup, partName, reachOf, completeName } from '../format/names.js';
+import type { ChangesFile, FullBackup, FullBackupRevisions, Restorable } from '../format/names.js';
+
+/**
+ * A revision, or a time. That means all changes within its millisecond too, as times in a list are
+ * cut off.
+ */
+export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
+
+/** The files that have the state at one revision. */
+export interface RestorePlan {
+  /** The state to restore is that after all changes up to this revision. */
+  readonly revision: number;
+  /** Changes up to this one are in the full backup. */
+  readonly fullRevision: number;
+  /** The number of keys in the full backup, without those of the first `uncounted` parts. */
+  readonly fullCount: number;
+  readonly uncounted: number;
+  readonly parts: readonly BackupFile[];
+  /** Together they have every change in (fullRevision, revision], some of them perhaps twice. */
+  readonly changes: readonly ChangesFile[];
+}
+
+/**
+ * Chooses the newest full backup at or below `when`, and the changes from there on. Throws
+ * `history_gone` if the backup does not have the revision, and `corruption` for a missing file.
+ */
+export async function planRestore(target: BackupTarget, when: RestoreTarget): Promise<RestorePlan> {
+  const { fullBackups, changes, spans } = await listBackup(target);
+  const revision = revisionOf(when, spans);
+  if (revision === undefined || !spans.some(({ from, to }) => from <= revision && revision <= to)) {
+    throw notCovered(revision, spans);
+  }
+  const possible = fullBackups.filter((full) => full.isComplete && full.revision <= revision).reverse();
+  let problem: CairnError | null = null;
+  for (const full of possible) {
+    // The changes may begin after an earlier full backup.
+    if (reachOf(changes, full.begun) < revision) break;
+    try {
+      return await planFrom(target, full, changes, revision);
+    } catch (error) {
+      // An earlier full backup and the changes after it have the same.
+      if (!(error instanceof CairnError) || error.code !== 'corruption') throw error;
+      problem ??= error;
+    }
+  }
+  throw problem ?? notCovered(revision, spans);
+}
+
+/** Returns undefined if nothing can be restored. */
+function revisionOf(when: RestoreTarget, spans: readonly Restorable[]): number | undefined {
+  if (when === 'newest') return spans.at(-1)?.to;
+  if (typeof when === 'number') return when;
+  const first = revisionAtMs(when.timeMs);
+  const last = instantOfTime(when.timeMs);
+  const span = spans.findLast(({ from, to }) => from <= last && to >= first);
+  return span === undefined ? first : Math.min(span.to, last);
+}
+
+async function planFrom(
+  target: BackupTarget,
+  full: FullBackup,
+  changes: readonly ChangesFile[],
+  revision: number,
+): Promise<RestorePlan> {
+  const whole = completeName(full);
+  const { parts, count } = jsonOf(await readFile(whole, { target }), whole);
+  if (typeof parts !== 'number' || typeof count !== 'number') {
+    throw new CorruptionError(whole, 'numbers in "parts" and "count"', `${String(parts)} and ${String(count)}`);
+  }
+  const earlier = full.begun === full.revision ? [] : await readEarlier(target, full);
+  const own = Array.from({ length: parts - earlier.length }, (_, i) => partName(full, earlier.length + i + 1));
+  const fullRevision = bugPlanted('backup-interruption-forgotten') ? full.revision : full.begun;
+  return {
+    revision,
+    fullRevision,
+    fullCount: count,
+    uncounted: earlier.length,
+    parts: [...earlier, ...own].map((name) => full.parts.find((part) => part.name === name) ?? missing(name)),
+    changes: covering(changes, fullRevision, revision),
+  };
+}
+
+/**
+ * The names of the parts that an interrupted full backup had when it went on. Throws `corruption`.
+ */
+export async function readEarlier(
+  target: Pick<BackupTarget, 'read'>,
+  full: FullBackupRevisions,
+): Promise<readonly string[]> {
+  const name = earlierName(full);
+  const { parts } = jsonOf(await readFile(name, { target }), name);
+  if (Array.isArray(parts) && parts.every((part) => typeof part === 'string')) return parts;
+  throw new CorruptionError(name, 'names in "parts"', JSON.stringify(parts)?.slice(0, 100) ?? 'nothing');
+}
+
+function notCovered(revision: number | undefined, spans: readonly Restorable[]): CairnError {
+  if (revision === undefined) {
+    return new CairnError('history_gone', 'nothing can be restored yet: the backup has no complete full backup');
+  }
+  const known = spans.map(({ from, to }) => (from === to ? timeOf(from) : `${timeOf(from)} to ${timeOf(to)}`));
+  const expected = `expected a time that the backup has (${known.join(', ') || 'it has none yet'})`;
+  const isNew = revision > (spans.at(-1)?.to ?? Infinity);
+  const advice = isNew ? '; it is not copied yet: try again in a minute, or name one of these times' : '';
+  return new CairnError('history_gone', `${expected}, found ${timeOf(revision)}, revision ${revision}${advice}`);
+}
+
+function timeOf(revision: number): string {
+  return new Date(revisionToMs(revision)).toISOString();
+}
+
+/** Leaves out files whose changes are in others, as two writers make them. */
+function covering(changes: readonly ChangesFile[], from: number, to: number): ChangesFile[] {
+  const chosen: ChangesFile[] = [];
+  let reach = from;
+  /** The file that reaches farthest among those that begin without a gap. */
+  let next: ChangesFile | null = null;
+  for (const file of changes) {
+    if (file.from > reach && next !== null) {
+      chosen.push(next);
+      reach = next.to;
+      next = null;
+    }
+    if (reach >= to) return chosen;
+    if (file.to > (next?.to ?? reach)) next = file;
+  }
+  return next === null || reach >= to ? chosen : [...chosen, next];
+}

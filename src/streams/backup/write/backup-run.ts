@@ -1,0 +1,257 @@
+// Point-in-time recovery needs a full backup and every change after it, without a gap, while the
+// target, the node or a partition may fail at any moment. So a run keeps no position of its own:
+// each attempt takes the lease, lists the files in the target, and goes on where they end. Four
+// tasks then run side by side: incremental files, full backups, the lease, and retention. The first
+// task that ends stops the others, and the next attempt begins with the files again.
+import { CairnError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { revisionToMs } from '../../../base/times.js';
+import { every } from '../../../replication/cluster/jobs.js';
+import { sleep } from '../../../ports/backoff.js';
+import { LEASE, listBackup, MARKER, type FullBackupRevisions } from '../format/names.js';
+import { checkOwner, claim, type Owner } from '../ownership.js';
+import type { ConsumerRun } from '../../../database/watch/consumer-run.js';
+import { copyChanges, type CopierOptions } from './change-copier.js';
+import { FullBackupCopier } from './full-backup-copier.js';
+import { Integrity } from './integrity.js';
+import { continuationOf } from './interrupted-full-backup.js';
+import type { LeasedTarget } from './leased-target.js';
+import { prune, pruningMs, type Keep } from './retention.js';
+import { SettingsCopier, type Settings } from './settings-copier.js';
+
+export interface BackupRunOptions extends Omit<CopierOptions, 'onError'>, Owner {
+  readonly keep: Keep;
+  /** The time between two full backups. */
+  readonly baseEveryMs: number;
+  /** Returns the current cluster settings. */
+  readonly settings: () => Settings;
+  readonly logger: Logger;
+  /** The lease on the target. The simulator passes null for a second writer that is not fenced. */
+  readonly lease: Pick<LeasedTarget, 'take' | 'keep' | 'isLost'> | null;
+}
+
+/** Nodes send this to each other, and the management API shows it. */
+export interface BackupProgress {
+  readonly state: 'starting' | 'copying' | 'following' | 'trouble';
+  /** Everything up to this time can be restored; null until the first full backup is complete. */
+  readonly restorableUntilMs: number | null;
+  /** How many keys the full backup has that is being copied. */
+  readonly copiedKeys: number;
+  /** The last error, while the backup is failing. */
+  readonly trouble: string | null;
+}
+
+const POLL_INTERVAL_MS = 1000;
+const ERROR_SHOWN_MS = 10_000;
+
+/** Keeps a backup up to date until it is stopped. */
+export class BackupRun {
+  readonly #options: BackupRunOptions & CopierOptions;
+  readonly #settings: SettingsCopier;
+  readonly #integrity: Integrity;
+  readonly #startedMs: number;
+  /** The full backup that is being copied. */
+  #full: FullBackupCopier | null = null;
+  /** The nodes no longer have the changes after this revision. */
+  #lostAt = -1;
+  #lastError: { readonly message: string; readonly atMs: number } | null = null;
+  #isStopped = false;
+
+  constructor(options: BackupRunOptions) {
+    this.#options = { ...options, onError: (error) => this.#noteError(error) };
+    this.#startedMs = options.clock.monotonicMs();
+    this.#settings = new SettingsCopier(options.target, options.settings);
+    this.#integrity = new Integrity(this.#options);
+  }
+
+  get progress(): BackupProgress {
+    const trouble = this.#shownError();
+    const { changes, reach } = this.#integrity;
+    const state = this.#full !== null ? 'copying' : changes === null ? 'starting' : 'following';
+    return {
+      state: trouble === null ? state : 'trouble',
+      restorableUntilMs: reach === null ? null : revisionToMs(reach),
+      copiedKeys: this.#full?.count ?? 0,
+      trouble,
+    };
+  }
+
+  /** The backup needs no version that was replaced at or below this revision. Null: not known. */
+  get neededFrom(): number | null {
+    const { changes } = this.#integrity;
+    return changes === null ? null : Math.min(changes.checkpoint, this.#full?.revisions.revision ?? Infinity);
+  }
+
+  /** Resolves after `stop`. Rejects with `backup_refused` if another cluster uses the target. */
+  async run(): Promise<void> {
+    const { clock, tuning } = this.#options;
+    // A change of the settings gets its own time, also while the target does not answer.
+    this.#settings.note();
+    const noting = every(clock, POLL_INTERVAL_MS, () => this.#isStopped || this.#settings.note());
+    try {
+      while (!this.#isStopped) {
+        await this.#attempt().catch((error: unknown) => {
+          if (!(error instanceof Error) || (error as CairnError).code === 'backup_refused') throw error;
+          this.#noteError(error);
+          return sleep(clock, tuning.againMs);
+        });
+      }
+    } finally {
+      noting.cancel();
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#integrity.changes?.stop();
+    this.#full?.stop();
+  }
+
+  async #attempt(): Promise<void> {
+    const { lease, clock, target, keep, tuning, onError } = this.#options;
+    const { changes, first, last } = await this.#resume();
+    let isOver = false;
+    const mustEnd = (): boolean => isOver || this.#isStopped || lease?.isLost === true;
+    // Retention is a task of its own, because a full backup may be waiting for room in the target.
+    const removeOld = this.#atMostEvery(tuning.tidyMs, () =>
+      prune(target, keep, pruningMs(revisionToMs(changes.seenUpTo), clock.wallMs()), mustEnd),
+    );
+    const restoreDeleted = this.#atMostEvery(tuning.onceMs, () => this.#rewriteDeleted(), clock.monotonicMs());
+    const renew = async (): Promise<void> => {
+      await lease?.keep();
+      await restoreDeleted();
+      await this.#settings.copy();
+    };
+    const tasks = [
+      this.#followChanges(changes),
+      this.#repeat(mustEnd, () => renew().catch(onError)),
+      this.#repeat(mustEnd, () => removeOld().catch(onError)),
+      this.#copyFullBackups(changes, first, last, mustEnd),
+    ];
+    try {
+      await Promise.race(tasks);
+    } finally {
+      isOver = true;
+      changes.stop();
+      this.#full?.stop();
+      await Promise.allSettled(tasks);
+    }
+  }
+
+  /** Takes the lease, and finds where the files end. `first` is a full backup that is due now. */
+  async #resume(): Promise<{ changes: ConsumerRun; first: FullBackupCopier | null; last: FullBackupRevisions }> {
+    const { target, lease, settings } = this.#options;
+    const integrity = this.#integrity;
+    const marker = await target.read(MARKER);
+    // The target was emptied or is not mounted, so nobody knows what can be restored.
+    if (marker === null) [integrity.changes, integrity.earlierReach] = [null, null];
+    checkOwner(target, marker, this.#options);
+    await lease?.take(() => this.#isStopped);
+    const files = await listBackup(target);
+    integrity.earlierReach = files.spans.at(-1)?.to ?? null;
+    const rest = continuationOf(files.fullBackups, files.changes, this.#lostAt);
+    // After a gap, the time before it can still be restored, and so can that after a full backup.
+    const first = rest?.whole ? null : await FullBackupCopier.begin(this.#options, rest === null ? Infinity : 0);
+    const last = first?.revisions ?? rest!.whole!;
+    const isComplete = first === null || (integrity.earlierReach !== null && bugPlanted('backup-gap-unsaid'));
+    integrity.fullRevision = isComplete ? last.revision : null;
+    const ownPosition = bugPlanted('backup-leader-own-position') ? settings().revision : null;
+    integrity.changes = copyChanges(this.#options, rest === null ? last.revision : (ownPosition ?? rest.from));
+    return { changes: integrity.changes, first, last };
+  }
+
+  async #followChanges(changes: ConsumerRun): Promise<void> {
+    try {
+      await changes.run();
+    } catch (error) {
+      if ((error as CairnError).code !== 'history_gone') throw error;
+      this.#lostAt = changes.checkpoint;
+      const since = new Date(revisionToMs(changes.checkpoint)).toISOString();
+      const text = `the nodes no longer have all changes since ${since}; see --history-window`;
+      throw new CairnError('history_gone', text, { cause: error });
+    }
+  }
+
+  /** Copies `next`, and then a full backup whenever one is due or the check asks for one. */
+  async #copyFullBackups(
+    changes: ConsumerRun,
+    next: FullBackupCopier | null,
+    last: FullBackupRevisions,
+    mustEnd: () => boolean,
+  ): Promise<void> {
+    const { baseEveryMs, tuning } = this.#options;
+    const check = this.#atMostEvery(tuning.tidyMs, async () => {
+      const since = await this.#integrity.check(last, mustEnd);
+      if (since !== null) next = await FullBackupCopier.begin(this.#options, since);
+    });
+    await this.#repeat(mustEnd, async () => {
+      const isDue = revisionToMs(changes.seenUpTo) - revisionToMs(last.revision) >= baseEveryMs;
+      if (isDue) next ??= await FullBackupCopier.begin(this.#options, 0);
+      if (next !== null && !mustEnd()) {
+        last = next.revisions;
+        await this.#copyFullBackup(next);
+        next = null;
+      }
+      if (!mustEnd()) await check();
+    }).finally(() => next?.close());
+  }
+
+  async #copyFullBackup(full: FullBackupCopier): Promise<void> {
+    const { logger, target, tuning, baseEveryMs } = this.#options;
+    // Without an earlier full backup nothing new can be restored, so then speed counts most.
+    const gentleMs = this.#integrity.fullRevision === null ? 0 : Math.min(tuning.gentleMs, baseEveryMs / 2);
+    this.#full = full;
+    try {
+      if (!(await full.run(gentleMs))) return;
+      this.#integrity.fullRevision ??= full.revisions.revision;
+      logger.info({ keys: full.count, place: target.address }, 'a new full backup is complete');
+    } finally {
+      this.#full = null;
+    }
+  }
+
+  /** A bucket may have a rule that deletes old files, and these two are written only once. */
+  async #rewriteDeleted(): Promise<void> {
+    // Without the lease file it may be another folder, because a mount is missing.
+    if ((await this.#options.target.read(LEASE)) === null) return;
+    await claim(this.#options.target, this.#options);
+    await this.#settings.keep();
+  }
+
+  async #repeat(mustEnd: () => boolean, work: () => Promise<void>): Promise<void> {
+    while (!mustEnd()) {
+      await work();
+      await sleep(this.#options.clock, POLL_INTERVAL_MS);
+    }
+  }
+
+  /** Returns a function that does the work, unless it has begun it within the last interval. */
+  #atMostEvery(intervalMs: number, work: () => Promise<unknown>, lastMs = -Infinity): () => Promise<void> {
+    const { clock } = this.#options;
+    return async () => {
+      if (clock.monotonicMs() - lastMs < intervalMs) return;
+      lastMs = clock.monotonicMs();
+      await work();
+    };
+  }
+
+  #noteError({ message }: Error): void {
+    const { clock, logger, target } = this.#options;
+    const isNew = message !== this.#lastError?.message;
+    if (isNew) logger.warn({ reason: message, place: target.address }, 'the backup has trouble');
+    this.#lastError = { message, atMs: clock.monotonicMs() };
+  }
+
+  /**
+   * A target that hangs gives an error only now and then, and a partition without a majority none.
+   */
+  #shownError(): string | null {
+    const { clock, tuning } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#lastError !== null && nowMs - this.#lastError.atMs < ERROR_SHOWN_MS) return this.#lastError.message;
+    const stalledMs = nowMs - (this.#integrity.changes?.advancedMs ?? this.#startedMs);
+    if (stalledMs < tuning.stalledMs) return null;
+    return `the backup has stood still for ${Math.round(stalledMs / 1000)} s; its target or a partition does not answer`;
+  }
+}

@@ -1,0 +1,97 @@
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { copyBytes } from '../../../base/bytes.js';
+import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
+import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.js';
+import type { SyncDisk } from '../../../ports/disk.js';
+import { CursorItem } from '../../../database/reads/cursor-item.js';
+import type { SortedRun } from '../../../database/reads/runs/run-rpc.js';
+import type { RunJobs } from '../../../database/reads/runs/run-server.js';
+import { LineWriter } from '../format/line-writer.js';
+import { addKey, joinRuns } from './sorted-runs.js';
+
+/** The size of the line buffer that a worker reuses. A part may exceed its limit by one line. */
+const KEPT_BYTES = 9 << 20;
+
+export interface CopyKeysInput {
+  readonly scan: SharedScan;
+  /** A part ends when its lines have this size before compression. */
+  readonly partBytes: number;
+  /**
+   * Receives the part if it fits. Memory that came with each part would make V8 collect garbage all
+   * the time.
+   */
+  readonly room: SharedArrayBuffer;
+}
+
+/** A part of a full backup (FORMAT.md). */
+export interface CopyKeysOutput {
+  /** The compressed part is in `room`, or in memory of its own. */
+  readonly packed: Uint8Array;
+  readonly count: number;
+  /** The first key after the part; null at the end. */
+  readonly next: Uint8Array | null;
+}
+
+export interface JoinRunsInput {
+  /** No two runs have the same key. */
+  readonly runs: readonly SortedRun[];
+  readonly room: SharedArrayBuffer;
+}
+
+/** The jobs that workers do for backups. */
+export type BackupJobs = RunJobs & {
+  copyKeys: { input: CopyKeysInput; output: CopyKeysOutput };
+  joinRuns: { input: JoinRunsInput; output: CopyKeysOutput };
+};
+
+/** The jobs as functions. They read keys from tables, and write them as lines of a backup. */
+export function createBackupJobs(
+  disk: SyncDisk,
+  gzip: (bytes: Uint8Array) => Uint8Array,
+): { readonly [Name in keyof BackupJobs]: (input: BackupJobs[Name]['input']) => BackupJobs[Name]['output'] } {
+  // These buffers are reused for the next part.
+  const lines = new LineWriter(KEPT_BYTES);
+  const keys = new ByteWriter(KEPT_BYTES >> 3, KEPT_BYTES >> 3);
+  const item = new CursorItem();
+
+  /** Returns the first key after the lines; null at the end. */
+  const read = (scan: SharedScan, maxBytes: number): Uint8Array | null => {
+    const source = new SyncBlockSource(disk, scan.keys);
+    lines.reset();
+    keys.reset();
+    try {
+      const cursor = attachSharedScan(source, scan)(scan.range.spaces);
+      for (cursor.seekToFirst(); cursor.valid && lines.bytes < maxBytes; cursor.next()) {
+        const start = lines.bytes;
+        item.show(cursor, false);
+        lines.item(item);
+        addKey(keys, cursor, lines.bytes - start);
+      }
+      return cursor.valid ? copyBytes(cursor.key, cursor.keyStart, cursor.keyLength) : scan.range.endKey;
+    } finally {
+      source.close();
+    }
+  };
+
+  return {
+    copyKeys({ scan, partBytes, room }) {
+      const next = read(scan, partBytes);
+      return { packed: movedTo(room, gzip(lines.view())), count: lines.lines, next };
+    },
+    readRun({ scan, maxBytes }) {
+      const next = read(scan, maxBytes);
+      return { keys: copyBytes(keys.view()), lines: copyBytes(lines.view()), next };
+    },
+    joinRuns({ runs, room }) {
+      const { lines: joined, count, next } = joinRuns(runs);
+      return { packed: movedTo(room, gzip(joined)), count, next };
+    },
+  };
+}
+
+function movedTo(room: SharedArrayBuffer, bytes: Uint8Array): Uint8Array {
+  if (bytes.length > room.byteLength) return bytes;
+  const moved = new Uint8Array(room, 0, bytes.length);
+  moved.set(bytes);
+  return moved;
+}

@@ -1,0 +1,199 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { failpoint } from '../../../base/failpoints.js';
+import type { ItemView } from '../../../encoding/codec/versions.js';
+import { sleep } from '../../../ports/backoff.js';
+import type { TableReads } from '../../../database/reads/table-reads.js';
+import { keyAfter } from '../../../database/reads/user-keys.js';
+import type { CopierOptions } from './change-copier.js';
+import type { CopyKeysOutput } from './copy-job.js';
+import { findInterruption, type Interruption } from './interrupted-full-backup.js';
+import { LineWriter } from '../format/line-writer.js';
+import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.js';
+
+const PAGE_BYTES = 256 << 10;
+/** Most parts are smaller when they are compressed. */
+const ROOM_BYTES = 9 << 20;
+/** After a page, the main thread pauses so many times as long as it has read, to serve clients. */
+const SHARE = 2;
+/** A gentle copy pauses so many times as long as it works. So few requests meet it. */
+const GENTLE_PAUSE = 15;
+/** Other nodes pin the read timestamp of a reader for a minute after its last request. */
+const LONGEST_PAUSE_MS = 20_000;
+const PAUSE_STEP_MS = 200;
+
+/**
+ * Copies all keys as they are at one read timestamp, or the rest of them after an interruption.
+ * Workers read them from the tables of this node, or if it does not have all partitions, of the
+ * nodes that have them. Where that fails, as with a damaged table, the main thread scans the
+ * cluster.
+ */
+export class FullBackupCopier {
+  count = 0;
+  readonly revisions: FullBackupRevisions;
+  readonly #options: CopierOptions;
+  readonly #tables: TableReads;
+  readonly #before: Interruption | null;
+  #parts: number;
+  /** The upload of the last part. The next one is made meanwhile. */
+  #writing: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
+  readonly #begunMs: number;
+  /** One part is written while the next one is made. */
+  #rooms = newRooms();
+
+  private constructor(options: CopierOptions, tables: TableReads, before: Interruption | null) {
+    this.#options = options;
+    this.#begunMs = options.clock.monotonicMs();
+    this.#tables = tables;
+    this.#before = before;
+    this.#parts = before?.parts.length ?? 0;
+    this.revisions = { begun: before?.begun ?? tables.revision, revision: tables.revision };
+  }
+
+  /**
+   * Resumes an interrupted full backup, if it was begun at `since` or later. Earlier changes may be
+   * lost.
+   */
+  static async begin(options: CopierOptions, since: number): Promise<FullBackupCopier> {
+    const tables = await options.service.openTables();
+    failpoint('backup-base-begun');
+    try {
+      const before = await findInterruption(options, tables.revision, since);
+      return new FullBackupCopier(options, tables, before);
+    } catch (error) {
+      tables.close();
+      throw error;
+    }
+  }
+
+  /**
+   * Resolves with whether the full backup is complete. Rejects with the errors of a scan. For
+   * `gentleMs` it pauses between parts.
+   */
+  async run(gentleMs: number): Promise<boolean> {
+    try {
+      // The earlier parts are listed before the first new one, so that the copy can be resumed
+      // again.
+      if (this.#before !== null) await this.#writeJson(earlierName(this.revisions), { parts: this.#before.parts });
+      await this.#copyParts(this.#begunMs + gentleMs);
+      if (!bugPlanted('backup-base-whole-early')) await this.#writing;
+      const finishedAt = new Date(this.#options.clock.wallMs()).toISOString();
+      const summary = { revision: this.revisions.revision, parts: this.#parts, count: this.count, finishedAt };
+      return await this.#writeJson(completeName(this.revisions), summary);
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Old versions need not be kept for it any more. */
+  close(): void {
+    this.#tables.close();
+  }
+
+  async #copyParts(gentleUntilMs: number): Promise<void> {
+    const { clock } = this.#options;
+    let next: Uint8Array | null = this.#before === null ? new Uint8Array(0) : keyAfter(this.#before.lastKey);
+    while (next !== null && !this.#isStopped) {
+      const startedMs = clock.monotonicMs();
+      const part: CopyKeysOutput = (await this.#copyPart(next)) ?? (await this.#scanPart(next));
+      const pauseMs = Math.min(GENTLE_PAUSE * (clock.monotonicMs() - startedMs), LONGEST_PAUSE_MS);
+      if (part.count > 0) await this.#writePart(part);
+      next = part.next;
+      if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, gentleUntilMs));
+    }
+  }
+
+  /** Does not pause while the disk is nearly full, as old versions are kept until the copy ends. */
+  async #pauseUntil(untilMs: number): Promise<void> {
+    const { clock, consumer } = this.#options;
+    while (!this.#isStopped && consumer.hasRoom && untilMs - clock.monotonicMs() >= 1) {
+      await sleep(clock, Math.min(PAUSE_STEP_MS, untilMs - clock.monotonicMs()));
+    }
+  }
+
+  /** Null if the tables of this node are not enough, and other nodes can't help. */
+  async #copyPart(startKey: Uint8Array): Promise<CopyKeysOutput | null> {
+    const { executor, tuning } = this.#options;
+    const { partBytes } = tuning;
+    const room = this.#rooms[this.#parts % 2 === 0 ? 0 : 1];
+    const shared = await this.#tables.from(startKey);
+    try {
+      if (shared !== null) return await executor.run('copyKeys', { scan: shared.scan, partBytes, room }, 'background');
+      const runs = await this.#tables.runs(startKey, partBytes);
+      return runs === null ? null : await executor.run('joinRuns', { runs, room }, 'background');
+    } catch (error) {
+      // Another node can have what is damaged here. It may also not know the RPC for runs.
+      if (error instanceof CairnError) return null;
+      throw error;
+    } finally {
+      shared?.release();
+    }
+  }
+
+  /** Does the same with the reads of the cluster, on the main thread. */
+  async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
+    const { clock, service, tuning, compressor } = this.#options;
+    const range = { startKey, endKey: null, reverse: false, keysOnly: false };
+    const scan = await service.openScan({ ...range, at: this.revisions.revision });
+    const lines = new LineWriter();
+    let last: Uint8Array = startKey;
+    const take = (item: ItemView): void => {
+      lines.item(item);
+      last = copyBytes(item.key, item.keyStart, item.keyLength);
+    };
+    try {
+      while (!scan.done && !this.#isStopped && lines.bytes < tuning.partBytes) {
+        const startedMs = clock.monotonicMs();
+        await scan.read(tuning.pageItems, PAGE_BYTES, take);
+        await sleep(clock, SHARE * (clock.monotonicMs() - startedMs));
+      }
+      const packed = await compressor.gzip(lines.view());
+      return { count: lines.lines, packed, next: scan.done ? null : keyAfter(last) };
+    } finally {
+      scan.close();
+    }
+  }
+
+  #writeJson(name: string, content: object): Promise<boolean> {
+    return this.#untilWritten(() => this.#options.target.write(name, Buffer.from(JSON.stringify(content))));
+  }
+
+  /** Resolves when the part before is written. */
+  async #writePart({ packed, count }: Pick<CopyKeysOutput, 'packed' | 'count'>): Promise<void> {
+    const { target } = this.#options;
+    await this.#writing;
+    const name = partName(this.revisions, ++this.#parts);
+    this.count += count;
+    this.#writing = this.#untilWritten(() => target.write(name, packed));
+    // It is awaited later. Until then its error must not count as unhandled.
+    this.#writing.catch(() => undefined);
+  }
+
+  /** Rejects when old versions can't be kept for the full backup any longer. */
+  async #untilWritten(write: () => Promise<void>): Promise<boolean> {
+    const { clock, tuning, consumer } = this.#options;
+    for (let isFirst = true; !this.#isStopped; isFirst = false) {
+      try {
+        await write();
+        return true;
+      } catch (error) {
+        if (!consumer.hasRoom || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
+        this.#options.onError(error as Error);
+        // The target may still read the memory, and write it when it can.
+        if (isFirst) this.#rooms = newRooms();
+        await sleep(clock, tuning.pauseMs);
+      }
+    }
+    return false;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+}
+
+function newRooms(): readonly [SharedArrayBuffer, SharedArrayBuffer] {
+  return [new SharedArrayBuffer(ROOM_BYTES), new SharedArrayBuffer(ROOM_BYTES)];
+}

@@ -1,0 +1,83 @@
+import { CairnError } from '../../../base/errors.js';
+import { REVISIONS_PER_MS } from '../../../base/times.js';
+import { lastKeyOf, type ReaderOptions } from '../format/file-reader.js';
+import { FULL_BACKUPS, earlierName, fullBackupsOf, partName, reachOf } from '../format/names.js';
+import type { ChangesFile, FullBackup } from '../format/names.js';
+import { readEarlier } from '../restore/restore-plan.js';
+import type { BackupTarget } from '../../../ports/backup-target.js';
+
+/** Retention may delete an older interrupted full backup, so it is not resumed. */
+const LATEST = 24 * 3_600_000 * REVISIONS_PER_MS;
+
+/** Where an interrupted full backup resumes. */
+export interface Interruption {
+  /** The read timestamp of its first part. */
+  readonly begun: number;
+  /** The names of the parts that it has. */
+  readonly parts: readonly string[];
+  readonly lastKey: Uint8Array;
+}
+
+/** The newest full backup that somebody began to copy after the last complete one. */
+export function interruptedOf(fullBackups: readonly FullBackup[]): FullBackup | null {
+  const whole = fullBackups.findLast(({ isComplete }) => isComplete);
+  const last = fullBackups.findLast(({ isComplete, parts }) => !isComplete && parts.length > 0);
+  return last !== undefined && last.begun > (whole?.begun ?? 0) ? last : null;
+}
+
+/** Null if a new full backup must begin. The changes after `since` must be there, or still come. */
+export async function findInterruption(
+  options: ReaderOptions & { readonly target: Pick<BackupTarget, 'list'> },
+  now: number,
+  since: number,
+): Promise<Interruption | null> {
+  const { target } = options;
+  const full = interruptedOf(fullBackupsOf(await target.list(FULL_BACKUPS)));
+  if (full === null || full.begun < since) return null;
+  // A node that was behind has read its keys at an earlier read timestamp, and can't go on with
+  // later ones.
+  if (now <= full.revision || now - full.revision > LATEST) return null;
+  try {
+    const parts = await partsOf(full, options);
+    const last = parts.at(-1);
+    return last === undefined ? null : { begun: full.begun, parts, lastKey: await lastKeyOf(last, options) };
+  } catch (error) {
+    if (error instanceof CairnError && error.code === 'corruption') return null;
+    throw error;
+  }
+}
+
+/** Leaves out the parts of another node that has resumed the same full backup. */
+async function partsOf(full: FullBackup, { target }: ReaderOptions): Promise<readonly string[]> {
+  const parts = full.lists.includes(earlierName(full)) ? [...(await readEarlier(target, full))] : [];
+  const written = new Set(full.parts.map(({ name }) => name));
+  for (;;) {
+    const next = partName(full, parts.length + 1);
+    if (!written.has(next)) return parts;
+    parts.push(next);
+  }
+}
+
+/**
+ * Returns the revision from which changes are to be copied, so that they follow on a complete full
+ * backup, or else on one that was interrupted. Null if a new full backup must begin. The nodes no
+ * longer have the changes after `lostAt`.
+ */
+export function continuationOf(
+  fullBackups: readonly FullBackup[],
+  changes: readonly ChangesFile[],
+  lostAt: number,
+): { readonly from: number; readonly whole: FullBackup | null } | null {
+  const whole = fullBackups.findLast(({ isComplete }) => isComplete) ?? null;
+  if (whole !== null) {
+    // The changes may not have reached the last full backup yet. The nodes keep them for a day.
+    const before = fullBackups.findLast(({ isComplete, begun }) => isComplete && begun < whole.begun);
+    const reach = before === undefined ? 0 : reachOf(changes, before.begun);
+    const isKept = reach < whole.begun && reach > lostAt && whole.begun - reach < LATEST;
+    const from = isKept ? reach : reachOf(changes, whole.begun);
+    if (from > lostAt) return { from, whole };
+  }
+  const interrupted = interruptedOf(fullBackups);
+  const from = interrupted === null ? -1 : reachOf(changes, interrupted.begun);
+  return from > lostAt ? { from, whole: null } : null;
+}

@@ -1,0 +1,238 @@
+// A copy of a cluster's data directories, or a cluster that was set back to an earlier time, has
+// the same ids as the original but other changes. If it wrote to the same backup target, the backup
+// would mix two histories. So a writer holds a lease: a file with its random id and a counter. It
+// stores each new count in the meta group first, and then in the target. A cluster that finds a
+// count in the target that its meta group does not know is a copy, and is fenced for good. The
+// same lease fences an old job owner: it finds the id of its successor, and stops writing.
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { JobHold } from '../../../replication/cluster/mirror-role.js';
+import type { Revision } from '../../../base/times.js';
+import { sleep } from '../../../ports/backoff.js';
+import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
+import type { Clock } from '../../../ports/clock.js';
+import { excerpt, objectIn } from '../format/file-reader.js';
+import { highestRevisionIn, LEASE } from '../format/names.js';
+import type { BackupTuning } from './tuning.js';
+import { isLease, type Lease } from './writers.js';
+
+export interface LeaseOptions {
+  readonly target: BackupTarget;
+  /** The random id of this process. */
+  readonly writer: string;
+  /** Whether a process of this cluster has written the lease, as a quorum knows it. */
+  readonly isOurs: (lease: Lease) => Promise<boolean>;
+  /** Resolves with the next lease of this process when a quorum knows it (`nextLease`). */
+  readonly next: (before: Lease | null) => Promise<Lease>;
+  /** The process that other nodes have heard of as the last writer. */
+  readonly heard: () => string | null;
+  /** While this is true, no file but the lease is written. */
+  readonly isStopped?: () => boolean;
+  /** The lease is neither taken nor renewed during a hold, so no file is written or removed. */
+  readonly jobHold?: JobHold;
+  readonly clock: Clock;
+  readonly tuning: Pick<BackupTuning, 'beatMs' | 'stillMs'>;
+}
+
+const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
+
+/** A backup target that renews its lease before it writes or deletes a file. */
+export class LeasedTarget implements BackupTarget {
+  readonly address: string;
+  /**
+   * Another process has written meanwhile, or files were deleted: the target must be read again,
+   * after `take`.
+   */
+  isLost = false;
+  readonly #options: LeaseOptions;
+  #heldMs = -Infinity;
+  /** The last lease of this process. */
+  #own: Lease | null = null;
+  /** The lease that this process has taken over, until its own one is in the target. */
+  #before: Lease | null = null;
+  /** The target had a lease when this process last looked or wrote. */
+  #isThere = false;
+  #renewedBehind: Revision = 0;
+  #renewing: Promise<void> | null = null;
+
+  constructor(options: LeaseOptions) {
+    this.#options = options;
+    this.address = options.target.address;
+  }
+
+  /** Whether this process was the last writer a moment ago. */
+  get isHeld(): boolean {
+    return !this.isLost && this.#options.clock.monotonicMs() - this.#heldMs < this.#options.tuning.stillMs;
+  }
+
+  list(prefix: string): Promise<readonly BackupFile[]> {
+    return this.#options.target.list(prefix);
+  }
+
+  read(name: string): Promise<Uint8Array | null> {
+    return this.#options.target.read(name);
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    await this.#renewBehind(highestRevisionIn(name));
+    this.#refuseIfStopped();
+    await this.#options.target.write(name, bytes);
+  }
+
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    await this.keep();
+    this.#refuseIfStopped();
+    return this.#options.target.create(name, bytes);
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.keep().catch((error: unknown) => {
+      // Otherwise a full target could never get room again.
+      if (this.isLost || !(error instanceof CairnError) || error.code !== 'disk_full') throw error;
+    });
+    await this.#options.target.remove(name);
+  }
+
+  /**
+   * Resolves when this process may write. Rejects with `backup_refused` if another cluster has
+   * written, and soon after `isOver` says so.
+   */
+  async take(isOver: () => boolean): Promise<void> {
+    const { writer, next, heard, jobHold, clock, tuning } = this.#options;
+    if (jobHold?.isPossible === true) await jobHold.pass(true);
+    const found = await readLease(this);
+    this.#before = found === null || bugPlanted('backup-copy-unnoticed') ? null : await this.#still(found, isOver);
+    this.isLost = false;
+    this.#isThere = this.#before !== null;
+    this.#own = await next(this.#before);
+    try {
+      await this.#write();
+    } catch (error) {
+      // The target is full. Files can be removed all the same.
+      if (error instanceof CairnError && error.code === 'disk_full') return;
+      throw error;
+    }
+    if (found === null || found.writer === writer || found.writer === heard()) return;
+    // Two copies may have waited at the same time. The last one to write has the lease.
+    await sleep(clock, tuning.beatMs);
+    await this.#check();
+  }
+
+  /** Renews the lease if that is due. It must be called often, and rejects if the lease is lost. */
+  keep(): Promise<void> {
+    const { clock, tuning } = this.#options;
+    if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.beatMs) return Promise.resolve();
+    return this.#sharedRenewal();
+  }
+
+  /**
+   * Makes sure that a count was stored after the data of this revision was read. So a snapshot of a running
+   * node that lacks this data also lacks the count (rule readers-notice-a-rewind).
+   */
+  async #renewBehind(revision: Revision): Promise<void> {
+    if (revision <= this.#renewedBehind) return await this.keep();
+    await this.#renewing;
+    await this.#sharedRenewal();
+    this.#renewedBehind = Math.max(this.#renewedBehind, revision);
+  }
+
+  #sharedRenewal(): Promise<void> {
+    return (this.#renewing ??= this.#renew().finally(() => (this.#renewing = null)));
+  }
+
+  #refuseIfStopped(): void {
+    if (this.#options.isStopped?.() !== true) return;
+    throw new CairnError('unavailable', `${this.address}: the backup was stopped before it wrote its next file`);
+  }
+
+  async #renew(): Promise<void> {
+    const { jobHold } = this.#options;
+    if (jobHold?.isPossible === true) await jobHold.pass(!this.isHeld);
+    const startedMs = this.#options.clock.monotonicMs();
+    await this.#check();
+    try {
+      this.#own = await this.#options.next(this.#before);
+    } catch (error) {
+      // The cluster has no room for writes. Then its backup matters all the more, and the lease is
+      // still there.
+      if (this.#own === null || !(error instanceof CairnError) || !NO_ROOM.has(error.code)) throw error;
+      this.#heldMs = startedMs;
+      return;
+    }
+    await this.#write();
+  }
+
+  async #check(): Promise<void> {
+    const { writer, target } = this.#options;
+    const found = this.isLost ? null : await readLease(this);
+    if (found !== null) {
+      const isOwn = found.writer === writer && found.beat <= (this.#own?.beat ?? 0);
+      this.isLost = !isOwn && !isSame(found, this.#before);
+    } else {
+      // Whoever has deleted it may have deleted the rest of the backup too.
+      this.isLost ||= this.#isThere;
+    }
+    if (!this.isLost) return;
+    const text = `expected ${LEASE} of this process, found none or that of another process`;
+    throw new CairnError('unavailable', `${target.address}: ${text}`);
+  }
+
+  async #write(): Promise<void> {
+    const { target, clock } = this.#options;
+    const startedMs = clock.monotonicMs();
+    await target.write(LEASE, Buffer.from(JSON.stringify(this.#own)));
+    this.#before = null;
+    this.#isThere = true;
+    this.#heldMs = startedMs;
+  }
+
+  /**
+   * Resolves with the last lease when nobody else writes any more. A copy that was made a moment
+   * ago has the lease of the original, which must get the time to renew it.
+   */
+  async #still(found: Lease, isOver: () => boolean): Promise<Lease | null> {
+    const { target, writer, isOurs, heard, clock, tuning } = this.#options;
+    let sameSinceMs = clock.monotonicMs();
+    let askedMs = sameSinceMs;
+    for (let last = found; ;) {
+      if (!(await isOurs(last))) throw isCopy(target);
+      if (last.writer === writer || last.writer === heard()) return last;
+      // Measure up to the start of the last read: the lease may have been renewed while it ran.
+      if (askedMs - sameSinceMs >= tuning.stillMs) return last;
+      await sleep(clock, tuning.beatMs / 10);
+      if (isOver())
+        throw new CairnError('unavailable', `${target.address}: the backup was stopped while it waited for the lease`);
+      askedMs = clock.monotonicMs();
+      const next = await readLease(this);
+      if (next === null) return null;
+      if (!isSame(next, last)) sameSinceMs = clock.monotonicMs();
+      last = next;
+    }
+  }
+}
+
+/**
+ * Rejects with `backup_refused` if another cluster with the same data has written to the target.
+ */
+export async function refuseCopy(target: BackupTarget, isOurs: LeaseOptions['isOurs']): Promise<void> {
+  const found = await readLease(target);
+  if (found !== null && !(await isOurs(found))) throw isCopy(target);
+}
+
+async function readLease(target: BackupTarget): Promise<Lease | null> {
+  const bytes = await target.read(LEASE);
+  if (bytes === null) return null;
+  const lease: unknown = objectIn(bytes);
+  if (isLease(lease)) return lease;
+  const text = `expected ${LEASE} to name who writes, found ${excerpt(bytes)}`;
+  throw new CairnError('backup_refused', `${target.address}: ${text}`);
+}
+
+function isCopy({ address }: BackupTarget): CairnError {
+  const text = `another cluster with the same data has written to ${address}, as this one is a copy or was set back`;
+  return new CairnError('backup_refused', `${text}; start the backup in another folder or prefix, or stop it`);
+}
+
+function isSame(a: Lease, b: Lease | null): boolean {
+  return b !== null && a.writer === b.writer && a.beat === b.beat;
+}

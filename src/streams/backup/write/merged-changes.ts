@@ -1,0 +1,109 @@
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { REVISIONS_PER_MS } from '../../../base/times.js';
+import { sleep } from '../../../ports/backoff.js';
+import { readFile, unpack } from '../format/file-reader.js';
+import { CHANGES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
+import type { CopierOptions } from './change-copier.js';
+import type { BackupTuning } from './tuning.js';
+
+export interface MergeOptions extends Pick<CopierOptions, 'target' | 'compressor' | 'clock'> {
+  readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'doubtMs'>;
+}
+
+/** The main thread copies a merged file at once, which must take a few milliseconds only. */
+const COPIED_SHARE = 4;
+/** Earlier hours were merged before, as far as they can be, unless they have so many files. */
+const HOURS = 3;
+const MANY_FILES = 100;
+
+export interface Damage {
+  readonly file: ChangesFile;
+  readonly error: CairnError;
+}
+
+/**
+ * Merges the incremental files of an hour into one, so that a restore reads few. The others stay
+ * for a while, as somebody may be reading them (retention.ts). `now` is a revision. Resolves with
+ * the last damage that it has found twice.
+ */
+export async function mergeChanges(options: MergeOptions, now: number, mustEnd: () => boolean): Promise<Damage | null> {
+  const { target, clock, tuning } = options;
+  const found: Damage[] = [];
+  for (const group of mergeable(changesOf(await target.list(CHANGES)), now, tuning)) {
+    const damage = await merge(options, group, mustEnd);
+    if (damage !== null) found.push(damage);
+    if (mustEnd()) return null;
+  }
+  if (found.length > 0) await sleep(clock, tuning.doubtMs);
+  for (const { file } of found.reverse()) {
+    const again = await read(file, options);
+    if ('error' in again) return again;
+  }
+  return null;
+}
+
+async function read(file: ChangesFile, options: MergeOptions): Promise<Uint8Array | Damage> {
+  try {
+    return await unpack(file.name, await readFile(file.name, options), options);
+  } catch (error) {
+    if (error instanceof CairnError && error.code === 'corruption') return { file, error };
+    throw error;
+  }
+}
+
+/** Stops at damage, and resolves with it. */
+async function merge(
+  options: MergeOptions,
+  group: readonly ChangesFile[],
+  mustEnd: () => boolean,
+): Promise<Damage | null> {
+  const { target, compressor, tuning } = options;
+  let merged: ChangesFile[] = [];
+  let lines: Uint8Array[] = [];
+  let bytes = 0;
+  const write = async (): Promise<void> => {
+    if (merged.length > 1) {
+      const name = changesName(merged[0]!.from, merged.at(-1)!.to);
+      await target.write(name, await compressor.gzip(Buffer.concat(lines)));
+    }
+    [merged, lines, bytes] = [[], [], 0];
+  };
+  for (const file of group) {
+    const unpacked = await read(file, options);
+    if ('error' in unpacked) return unpacked;
+    if (mustEnd()) return null;
+    if (bytes + unpacked.length > tuning.fileBytes / COPIED_SHARE) await write();
+    merged.push(file);
+    lines.push(unpacked);
+    bytes += unpacked.length;
+  }
+  await write();
+  return null;
+}
+
+/** Groups of files that follow on each other, each from one hour that was over an hour ago. */
+export function mergeable(
+  changes: readonly ChangesFile[],
+  now: number,
+  { mergeMs, mergedBytes }: Pick<BackupTuning, 'mergeMs' | 'mergedBytes'>,
+): ChangesFile[][] {
+  const span = mergeMs * REVISIONS_PER_MS;
+  const hourOf = ({ from }: ChangesFile): number => Math.floor(from / span);
+  const groups: ChangesFile[][] = [];
+  let bytes = 0;
+  for (const file of withoutParts(changes)) {
+    const age = Math.floor(now / span) - hourOf(file) - 1;
+    if (age < 1) break;
+    const last = groups.at(-1)?.at(-1);
+    const follows = last !== undefined && (last.to === file.from || bugPlanted('backup-merged-over-gap'));
+    if (!follows || hourOf(last) !== hourOf(file) || bytes + file.bytes > mergedBytes) {
+      groups.push([]);
+      bytes = 0;
+    }
+    groups.at(-1)!.push(file);
+    bytes += file.bytes;
+  }
+  const lastOld = Math.floor(now / span) - 1 - HOURS;
+  return groups.filter((group) => group.length > (hourOf(group[0]!) < lastOld ? MANY_FILES : 1));
+}

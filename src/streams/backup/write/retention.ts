@@ -1,0 +1,112 @@
+// Retention deletes what `--keep` no longer needs, and must never delete more: not the full backup
+// that later changes follow on, not a file that a restore may be reading, not one that another node
+// is still completing, and nothing because a clock is wrong. `outdated` decides this from the
+// listing alone. `prune` deletes in an order that leaves a valid backup after every step.
+import { bugPlanted } from '../../../base/mutations.js';
+import { durationToMs, revisionToMs } from '../../../base/times.js';
+import type { BackupTarget } from '../../../ports/backup-target.js';
+import {
+  bytesIn,
+  canBeRestored,
+  listBackup,
+  withoutParts,
+  type FullBackup,
+  type ChangesFile,
+} from '../format/names.js';
+
+const DAY_MS = 24 * 3_600_000;
+/** Another node may still be copying an incomplete full backup for so long, and needs its parts. */
+const LONGEST_COPY_MS = 2 * DAY_MS;
+/** Somebody may still read files that are no longer needed. */
+const LONGEST_RESTORE_MS = DAY_MS;
+const UNITS: Readonly<Record<string, number>> = { d: DAY_MS, w: 7 * DAY_MS, m: 30 * DAY_MS };
+
+/**
+ * What of a backup is kept: every second for `everythingMs`, then one full backup for each step.
+ */
+export interface Keep {
+  readonly everythingMs: number;
+  /** For example one a week, four of them. */
+  readonly steps: readonly { readonly everyMs: number; readonly count: number }[];
+}
+
+export const DEFAULT_KEEP = '7d,4w,12m';
+
+/**
+ * "7d,4w,12m": every second of 7 days, then a full backup for each of 4 weeks and 12 months. Null
+ * for other text.
+ */
+export function parseKeep(text: string): Keep | null {
+  const [first = '', ...rest] = text.split(',').map((part) => part.trim());
+  const everythingMs = durationToMs(first);
+  const steps = rest.map((part) => {
+    const [, count, unit] = /^([1-9]\d{0,3})([dwm])$/.exec(part) ?? [];
+    return count === undefined ? null : { everyMs: UNITS[unit!]!, count: Number(count) };
+  });
+  if (!(everythingMs >= 3_600_000) || steps.includes(null)) return null;
+  return { everythingMs, steps: steps as Keep['steps'] };
+}
+
+/** Returns the full backups and incremental files that can be deleted. */
+export function outdated(
+  fullBackups: readonly FullBackup[],
+  changes: readonly ChangesFile[],
+  { everythingMs, steps }: Keep,
+  nowMs: number,
+): { readonly fullBackups: readonly FullBackup[]; readonly changes: readonly ChangesFile[] } {
+  const whole = fullBackups.filter((full) => canBeRestored(full, changes));
+  // A restore may have begun when the time to keep was still an earlier one.
+  const fromMs = nowMs - everythingMs - LONGEST_RESTORE_MS;
+  // The changes need the last full backup before the time of which everything is kept.
+  const first = whole.findLast(({ revision }) => revisionToMs(revision) <= fromMs) ?? whole[0];
+  if (first === undefined) return { fullBackups: [], changes: [] };
+  const kept = new Set(whole.filter(({ revision }) => revision >= first.revision));
+  for (const { everyMs, count } of steps) {
+    // Steps begin at fixed times. If they moved with `nowMs`, a full backup could get into a step
+    // that has an older one.
+    const begun = new Set<number>();
+    for (const full of whole) {
+      const ms = revisionToMs(full.revision);
+      const step = Math.floor(ms / everyMs);
+      if (!begun.has(step) && ms > fromMs - count * everyMs) kept.add(full);
+      begun.add(step);
+    }
+  }
+  const old = fullBackups.filter((full) => {
+    const isYoung = revisionToMs(full.revision) > nowMs - LONGEST_COPY_MS;
+    const mayBeCopied = !full.isComplete && isYoung && !bugPlanted('backup-unfinished-removed');
+    return !kept.has(full) && !mayBeCopied && full.revision < first.revision;
+  });
+  const interrupted = fullBackups.filter((full) => full.begun < full.revision && !old.includes(full));
+  const isNeeded = ({ from, to }: ChangesFile): boolean =>
+    interrupted.some(({ begun, revision, isComplete }) => to > begun && (from < revision || !isComplete));
+  const merged = new Set(withoutParts(changes));
+  const isOld = (file: ChangesFile): boolean =>
+    (file.to <= first.revision && !isNeeded(file)) ||
+    (!merged.has(file) && revisionToMs(file.to) <= nowMs - LONGEST_RESTORE_MS);
+  return { fullBackups: old, changes: changes.filter(isOld) };
+}
+
+/**
+ * The time from which retention counts back: the newest time in the backup or that of this clock,
+ * whichever is earlier. If either is a day ahead, everything that should be kept would be too old.
+ */
+export function pruningMs(newestMs: number, wallMs: number): number {
+  return bugPlanted('backup-pruned-by-wall-clock') ? wallMs : Math.min(newestMs, wallMs);
+}
+
+/** Deletes outdated files until `mustEnd` says so. Resolves with how much was outdated. */
+export async function prune(
+  target: BackupTarget,
+  keep: Keep,
+  nowMs: number,
+  mustEnd: () => boolean,
+): Promise<{ readonly files: number; readonly bytes: number }> {
+  const { fullBackups, changes } = await listBackup(target);
+  const old = outdated(fullBackups, changes, keep, nowMs);
+  // The file that marks a full backup as complete goes before its parts.
+  const full = old.fullBackups.flatMap(({ lists, parts }) => [...lists, ...parts.map(({ name }) => name)]);
+  const names = [...full, ...old.changes.map(({ name }) => name)];
+  for (const name of names) if (!mustEnd()) await target.remove(name);
+  return { files: names.length, bytes: bytesIn([...old.fullBackups.flatMap(({ parts }) => parts), ...old.changes]) };
+}

@@ -1,0 +1,73 @@
+import { CairnError } from '../../../base/errors.js';
+import type { BackupTarget } from '../../../ports/backup-target.js';
+import { SETTINGS, settingsName } from '../format/names.js';
+
+export interface Settings {
+  /** Schemas, users and roles as JSON. */
+  readonly text: string;
+  /** Since when they hold. */
+  readonly revision: number;
+}
+
+/** A script may change users all the time while the target is away. */
+const MAX_WAITING = 20;
+
+/** Copies schemas, users and roles when they change. */
+export class SettingsCopier {
+  readonly #target: BackupTarget;
+  readonly #now: () => Settings;
+  /** The last file in the target; null before the first copy. */
+  #copied: { readonly name: string; readonly text: string } | null = null;
+  /** What the target does not have yet. The oldest come first. */
+  readonly #waiting: Settings[] = [];
+
+  /** `now`: the settings as they are at each call. */
+  constructor(target: BackupTarget, now: () => Settings) {
+    this.#target = target;
+    this.#now = now;
+  }
+
+  /**
+   * Notes the settings if they have changed. The name of their file must say since when they hold.
+   */
+  note(): void {
+    const { text, revision } = this.#now();
+    if (text === (this.#waiting.at(-1) ?? this.#copied)?.text) return;
+    const replaced = this.#waiting.length < MAX_WAITING ? undefined : this.#waiting.pop();
+    this.#waiting.push({ text, revision: replaced?.revision ?? revision });
+  }
+
+  /** Writes all that `note` has seen. */
+  async copy(): Promise<void> {
+    for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
+      const { text, revision } = next;
+      const last = this.#copied ?? (await this.#lastCopied());
+      if (last?.text === text) {
+        this.#copied = last;
+      } else {
+        const name = settingsName(revision);
+        await this.#target.write(name, Buffer.from(text));
+        this.#copied = { name, text };
+      }
+      this.#waiting.shift();
+    }
+  }
+
+  /** Writes the last file again if somebody has deleted it. */
+  async keep(): Promise<void> {
+    if (this.#copied !== null) await this.#target.create(this.#copied.name, Buffer.from(this.#copied.text));
+  }
+
+  /** By another process, or before the last start. */
+  async #lastCopied(): Promise<{ readonly name: string; readonly text: string } | null> {
+    const last = (await this.#target.list(SETTINGS)).at(-1);
+    const bytes = last === undefined ? null : await this.#target.read(last.name).catch(nullIfDamaged);
+    return bytes === null ? null : { name: last!.name, text: Buffer.from(bytes).toString() };
+  }
+}
+
+/** An encrypted file that is damaged can't be read at all. A new file must follow it. */
+function nullIfDamaged(error: unknown): null {
+  if (error instanceof CairnError && error.code === 'corruption') return null;
+  throw error;
+}

@@ -1,0 +1,83 @@
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { compareBytes, compareRanges, readUint32, writeUint32 } from '../../../base/bytes.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Cursor } from '../../../storage/lsm/cursor.js';
+import type { SortedRun } from '../../../database/reads/runs/run-rpc.js';
+
+const LENGTH_BYTES = 4;
+
+/** Adds a key to those of a run. */
+export function addKey(keys: ByteWriter, { key, keyStart, keyLength }: Cursor, lineLength: number): void {
+  writeUint32(keys.room(LENGTH_BYTES), keys.length, keyLength);
+  keys.length += LENGTH_BYTES;
+  keys.bytes(key, keyStart, keyLength);
+  writeUint32(keys.room(LENGTH_BYTES), keys.length, lineLength);
+  keys.length += LENGTH_BYTES;
+}
+
+/** Points to one line of a run. */
+class RunCursor {
+  readonly keys: Uint8Array;
+  keyStart = 0;
+  keyLength = 0;
+  lineStart = 0;
+  lineEnd = 0;
+  readonly #lines: Uint8Array;
+
+  constructor({ keys, lines }: SortedRun) {
+    this.keys = keys;
+    this.#lines = lines;
+    this.#show(0);
+  }
+
+  get valid(): boolean {
+    return this.keyStart < this.keys.length;
+  }
+
+  next(): void {
+    this.#show(this.keyStart + this.keyLength + LENGTH_BYTES);
+  }
+
+  /** Copies the line to `target`. Returns where it ends there. */
+  copyTo(target: Uint8Array, at: number): number {
+    target.set(this.#lines.subarray(this.lineStart, this.lineEnd), at);
+    return at + this.lineEnd - this.lineStart;
+  }
+
+  #show(position: number): void {
+    this.keyStart = position + LENGTH_BYTES;
+    if (!this.valid) return;
+    this.keyLength = readUint32(this.keys, position);
+    this.lineStart = this.lineEnd;
+    this.lineEnd += readUint32(this.keys, this.keyStart + this.keyLength);
+  }
+}
+
+/**
+ * Merges the lines of runs that begin at one key and have different keys, in the order of the keys.
+ * It ends where the first run ends, as that partition may have more keys after it.
+ */
+export function joinRuns(runs: readonly SortedRun[]): Pick<SortedRun, 'lines' | 'next'> & { readonly count: number } {
+  const ends = runs.flatMap(({ next }) => next ?? []).sort(compareBytes);
+  const next = (bugPlanted('backup-run-end-ignored') ? ends.at(-1) : ends[0]) ?? null;
+  const joined = new Uint8Array(runs.reduce((sum, { lines }) => sum + lines.length, 0));
+  const cursors = runs.map((run) => new RunCursor(run));
+  let [length, count] = [0, 0];
+  for (;;) {
+    let first: RunCursor | null = null;
+    for (const cursor of cursors) if (cursor.valid && (first === null || compare(cursor, first) < 0)) first = cursor;
+    if (first === null || (next !== null && !isBelow(first, next))) break;
+    length = first.copyTo(joined, length);
+    count++;
+    first.next();
+  }
+  return { lines: joined.subarray(0, length), count, next };
+}
+
+function compare(a: RunCursor, b: RunCursor): number {
+  return compareRanges(a.keys, a.keyStart, a.keyLength, b.keys, b.keyStart, b.keyLength);
+}
+
+function isBelow({ keys, keyStart, keyLength }: RunCursor, end: Uint8Array): boolean {
+  return compareRanges(keys, keyStart, keyLength, end, 0, end.length) < 0;
+}

@@ -1,0 +1,85 @@
+import { CairnError } from '../../../base/errors.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import type { BackupTarget, TargetSettings } from '../../../ports/backup-target.js';
+import { MARKER } from '../format/names.js';
+import { ownerIn } from '../ownership.js';
+import type { BackupOptions, BackupPlan } from '../plan.js';
+import { BACKUP } from '../requests.js';
+
+export interface TargetReachOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
+  /** Throws `configuration`. */
+  readonly openTarget: (address: string, settings: TargetSettings) => BackupTarget;
+}
+
+type Location = Pick<BackupOptions, 'address' | 'settings' | 'version'>;
+
+/** This is well below the time for which a node waits for the response to `backup start`. */
+const FIND_MS = 3000;
+
+/**
+ * Finds out which nodes can read a backup target. Each has its own mounts, credentials and network.
+ */
+export class TargetReach {
+  readonly #options: TargetReachOptions;
+  #last: { readonly name: string; readonly target: BackupTarget } | null = null;
+
+  constructor(options: TargetReachOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the same object for the same target. On a dead mount, the calls of each object block
+   * threads, so new objects would use up all threads. Throws `backup_refused`.
+   */
+  open({ address, settings: given, version }: Location): BackupTarget {
+    const settings = { ...given, hasBasicProfile: version === undefined };
+    const name = JSON.stringify([address, settings]);
+    try {
+      if (this.#last?.name !== name) this.#last = { name, target: this.#options.openTarget(address, settings) };
+      return this.#last.target;
+    } catch (error) {
+      this.refuse(error);
+    }
+  }
+
+  /** Rejects with `backup_refused` if this node does not find the backup with the plan's id. */
+  async find(plan: Location & Pick<BackupPlan, 'id'>): Promise<void> {
+    const target = this.open(plan);
+    try {
+      const marker = await target.read(MARKER);
+      if (marker !== null && ownerIn(marker).id === plan.id) return;
+      const found = marker === null ? 'none' : 'another';
+      const text = `${target.address}: expected the ${MARKER} that another node has written, found ${found}`;
+      throw new CairnError('backup_refused', `${text}. Is it the same folder or store on each node?`);
+    } catch (error) {
+      this.refuse(error);
+    }
+  }
+
+  /**
+   * Throws an error as `backup_refused`. It names this node, as the user may have called another.
+   */
+  refuse(error: unknown): never {
+    if (!(error instanceof CairnError)) throw error;
+    const where = this.#options.others().length === 0 ? '' : `node ${this.#options.nodeId}: `;
+    throw new CairnError('backup_refused', `${where}${error.message}`, { cause: error });
+  }
+
+  /** Any node may have to take over. One that does not answer is no reason to have no backup. */
+  async mustBeFoundByOthers(plan: BackupOptions, id: string): Promise<void> {
+    const { others, ask, logger } = this.#options;
+    const refusalOf = async (peer: string): Promise<string[]> => {
+      try {
+        await ask(BACKUP, peer, { kind: 'find', id, plan }, FIND_MS);
+      } catch (error) {
+        if (!(error instanceof CairnError)) throw error;
+        if (error.code === 'backup_refused') return [error.message];
+        logger.warn({ peer, reason: error.message }, 'it is not known whether a node can reach the backup');
+      }
+      return [];
+    };
+    const reasons = (await Promise.all(others().map(refusalOf))).flat();
+    if (reasons.length === 0) return;
+    throw new CairnError('backup_refused', `expected a backup target that all nodes can use; ${reasons.join('; ')}`);
+  }
+}

@@ -1,0 +1,65 @@
+import { MIN_FREE_BYTES } from '../../../database/watch/version-spills.js';
+
+/** Times and sizes that users have no option for; the simulator makes them tiny. */
+export interface BackupTuning {
+  /** An incremental file has at most the changes of this time. */
+  readonly fileMs: number;
+  /** While nothing changes, an empty incremental file is written so often. */
+  readonly quietMs: number;
+  /** An incremental file with so many bytes before compression is written at once. */
+  readonly fileBytes: number;
+  /** A part of a full backup has about this size before compression. */
+  readonly partBytes: number;
+  /** The main thread reads so many keys at once for a full backup. */
+  readonly pageItems: number;
+  /** A full backup that follows a complete one pauses for so long. Old versions stay meanwhile. */
+  readonly gentleMs: number;
+  /** Old versions that are not in the backup yet are kept for at most so long. */
+  readonly historyMs: number;
+  /** They are kept only while so much of the disk is free. */
+  readonly minFreeBytes: number;
+  /** Each node asks the job owner so often how far the backup has got. */
+  readonly historyPollMs: number;
+  /** A failed write to the target is retried after this pause. */
+  readonly pauseMs: number;
+  /** A backup that has not read further for so long is failing. */
+  readonly stalledMs: number;
+  /** A failed attempt, and the search for a better job owner, are repeated after this pause. */
+  readonly againMs: number;
+  /** A bad file counts as lost if it is still bad after this time. It must exceed `beatMs`. */
+  readonly doubtMs: number;
+  /** Retention, merging and the integrity check run so often. */
+  readonly tidyMs: number;
+  /** The marker and the settings file are checked so often, and written again if they are gone. */
+  readonly onceMs: number;
+  /** The incremental files of so much time are merged when they are older than that. */
+  readonly mergeMs: number;
+  /** A merged file has at most this size, compressed. */
+  readonly mergedBytes: number;
+  /** The writer renews its lease at least so often. */
+  readonly beatMs: number;
+  /** A lease that has not been renewed for so long has expired. */
+  readonly stillMs: number;
+}
+
+export const DEFAULT_TUNING: BackupTuning = {
+  fileMs: 5000,
+  quietMs: 60_000,
+  fileBytes: 32 << 20,
+  partBytes: 8 << 20,
+  pageItems: 1000,
+  gentleMs: 3_600_000,
+  historyMs: 86_400_000,
+  minFreeBytes: MIN_FREE_BYTES,
+  historyPollMs: 10_000,
+  pauseMs: 1000,
+  stalledMs: 30_000,
+  againMs: 5000,
+  doubtMs: 30_000,
+  tidyMs: 3_600_000,
+  onceMs: 60_000,
+  mergeMs: 3_600_000,
+  mergedBytes: 4 << 20,
+  beatMs: 2000,
+  stillMs: 5000,
+};

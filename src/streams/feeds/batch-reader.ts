@@ -1,0 +1,153 @@
+import { errorOrThrow, type CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Clock } from '../../ports/clock.js';
+import { Slice } from '../../ports/slice.js';
+import type { Change } from '../../database/watch/change.js';
+import type { Watch } from '../../database/watch/watch.js';
+import type { WatchOptions } from '../../database/watch/watches.js';
+import { Batches, type Batch } from './batches.js';
+import type { Position } from './checkpoints.js';
+import { rangeOf, type Feed } from './definition.js';
+import type { FeedTuning } from './tuning.js';
+
+export interface BatchReaderOptions {
+  /** Opens a watch as the feed's user. */
+  readonly openWatch: (feed: Feed, options: WatchOptions) => Promise<Watch>;
+  readonly clock: Clock;
+  readonly tuning: FeedTuning;
+}
+
+/** The first state is read in steps of this size. */
+const STATE_ITEMS = 1000;
+const STATE_BYTES = 128 << 10;
+/** So many full batches may wait, to keep the sink busy while a list is read. One always may. */
+const MAX_WAITING = 4;
+const MAX_WAITING_BYTES = 256 << 10;
+
+/**
+ * Reads the batches of a feed from a position on. It runs ahead of its caller, so the next batch is
+ * built while one is under way. When a few batches wait, it reads no further: the history is the
+ * queue of a slow sink.
+ */
+export class BatchReader {
+  readonly #options: BatchReaderOptions;
+  readonly #feed: Feed;
+  readonly #batches: Batches;
+  readonly #slice: Slice;
+  readonly #maxWaiting: number;
+  readonly #onFull: (body: Uint8Array) => void;
+  #watch: Watch | null = null;
+  /** What has ended the watch. The caller gets it after the batches that are complete. */
+  #error: CairnError | null = null;
+  #isClosed = false;
+  /** Before this time, only a full batch is handed out. */
+  #shortMs = -Infinity;
+  #wakeCaller: (() => void) | null = null;
+  #wakeReader: (() => void) | null = null;
+
+  /** `onFull` gets the body of a full batch of changes before it is its turn. */
+  constructor(options: BatchReaderOptions, feed: Feed, position: Position, onFull: (body: Uint8Array) => void) {
+    this.#onFull = onFull;
+    this.#maxWaiting = Math.min(MAX_WAITING, Math.ceil(MAX_WAITING_BYTES / feed.maxBytes));
+    this.#options = options;
+    this.#feed = feed;
+    this.#batches = new Batches(feed, position, options.tuning.maxRevisionBytes);
+    this.#slice = new Slice(options.clock);
+    void this.#read(position);
+  }
+
+  /** Resolves with null after `close`. Rejects with the error of the watch. */
+  async next(): Promise<Batch | null> {
+    const { clock, tuning } = this.#options;
+    while (!this.#isClosed) {
+      const batch = this.#batches.take(this.#error !== null || clock.monotonicMs() >= this.#shortMs);
+      if (batch !== null) {
+        if (batch.body !== null && this.#feed.sink.type === 'files')
+          this.#shortMs = clock.monotonicMs() + tuning.fileMs;
+        this.#wakeReader?.();
+        return batch;
+      }
+      if (this.#error !== null) throw this.#error;
+      // A watch reports its progress once a second, so a short batch needs no timer.
+      await new Promise<void>((resolve) => (this.#wakeCaller = resolve));
+    }
+    return null;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#watch?.close();
+    this.#wakeCaller?.();
+    this.#wakeReader?.();
+  }
+
+  async #read(position: Position): Promise<void> {
+    try {
+      const watch = (this.#watch = await this.#options.openWatch(this.#feed, watchOptions(this.#feed, position)));
+      if (position.stateFrom !== null) await this.#readState(watch);
+      await this.#readChanges(watch);
+    } catch (error) {
+      this.#error = errorOrThrow(error);
+      this.#wakeCaller?.();
+    } finally {
+      this.#watch?.close();
+    }
+  }
+
+  async #readState({ state }: Watch): Promise<void> {
+    while (state?.done === false && !this.#isClosed) {
+      await state.read(STATE_ITEMS, STATE_BYTES, (item) => this.#batches.addItem(item));
+      await this.#handOver(true);
+    }
+    this.#batches.endState();
+    await this.#handOver(true);
+  }
+
+  async #readChanges(watch: Watch): Promise<void> {
+    while (!this.#isClosed) {
+      const event = await watch.next();
+      if (event === null) return;
+      const changes = event.kind === 'changes' ? event.changes : [];
+      for (let next = 0; next < changes.length && !this.#isClosed;) {
+        next = this.#fill(changes, next);
+        if (next < changes.length) await this.#handOver(true);
+      }
+      this.#batches.reach(watch.deliveredRevision);
+      // Changes in memory come without a wait, so a large batch would be built in one loop turn.
+      await this.#handOver(this.#batches.waiting > 0 || this.#slice.isOver);
+    }
+  }
+
+  /** Adds changes until one more batch is full, and returns the index of the next change. */
+  #fill(changes: readonly Change[], from: number): number {
+    const batches = this.#batches;
+    const { waiting } = batches;
+    let next = from;
+    while (next < changes.length && batches.waiting === waiting) batches.add(changes[next++]!);
+    if (batches.waiting > waiting) this.#onFull(batches.lastFull!.body!);
+    return next;
+  }
+
+  /** With `yields`, a batch goes out and the sink's answer comes in before more is built. */
+  async #handOver(yields: boolean): Promise<void> {
+    this.#wakeCaller?.();
+    while (this.#batches.waiting >= this.#maxWaiting && !this.#isClosed) {
+      await new Promise<void>((resolve) => (this.#wakeReader = resolve));
+    }
+    if (yields) await this.#slice.turn();
+  }
+}
+
+function watchOptions(feed: Feed, { revision, stateFrom }: Position): WatchOptions {
+  const isResumed = stateFrom !== null && stateFrom !== '';
+  return {
+    ranges: [rangeOf(feed)],
+    since: revision,
+    withState: stateFrom !== null && !(isResumed && bugPlanted('feed-state-not-resumed')),
+    withPrevious: feed.prev,
+    consumer: `feed ${feed.name}`,
+    isPrompt: true,
+    ...(isResumed && { stateFrom: Buffer.from(stateFrom, 'hex') }),
+    ...(feed.filter !== null && { filter: feed.filter }),
+  };
+}

@@ -1,0 +1,171 @@
+// Cuts the changes of a watch into batches.
+//
+// The size of a change is known only when it is written, and whether it ends its revision only when
+// the next one comes. So changes are written to one buffer, and a *cut* marks the last place at
+// which a batch may end: between two revisions, or before a key that expires. When the buffer has
+// grown past the limit, what lies before the cut becomes a batch (rule
+// feeds-keep-transactions-whole).
+import { CairnError } from '../../base/errors.js';
+import { Fifo } from '../../base/fifo.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
+import type { ItemView } from '../../encoding/codec/versions.js';
+import { keyOf, type Change } from '../../database/watch/change.js';
+import { LINES_FORMAT, messageFormat, writeStateElement, type BatchFormat } from './batch-formats.js';
+import type { Position } from './checkpoints.js';
+import type { Feed } from './definition.js';
+
+export interface Batch {
+  /** Null if there is nothing to send, and only the position advances. */
+  readonly body: Uint8Array | null;
+  /** The revision of each change. All keys of the first state count with the revision of the state. */
+  readonly revisions: readonly Revision[];
+  /** The keys of the first changes, by which the status names a batch that fails. */
+  readonly keys: readonly string[];
+  /** Where the feed is when the sink has confirmed this batch. */
+  readonly position: Position;
+  /** It ends among the keys that expire at one instant. No position can name that place. */
+  readonly isAmid: boolean;
+}
+
+const MAX_NAMED_KEYS = 10;
+const FIRST_BYTES = 4 << 10;
+
+export class Batches {
+  readonly #feed: Feed;
+  readonly #format: BatchFormat;
+  /** The changes of a batch take at most so many bytes, unless they can't be cut. */
+  readonly #roomBytes: number;
+  readonly #maxRevisionBytes: number;
+  readonly #writer: ByteWriter;
+  readonly #full = new Fifo<Batch>();
+  /** The position behind the last batch that was made. */
+  #position: Position;
+  /** The revision of each change in the buffer, and of the last change that was written. */
+  readonly #revisions: Revision[] = [];
+  #newest: Revision = 0;
+  /** The same before the cut. */
+  #cutBytes = 0;
+  #cutChanges = 0;
+  #cutNewest: Revision = 0;
+  /** All changes up to this revision lie before the cut. */
+  #cutUpTo: Revision;
+  /** The first keys before the cut, and the first changes behind it. Only keys that a batch names are decoded. */
+  readonly #cutKeys: string[] = [];
+  readonly #uncut: Change[] = [];
+
+  constructor(feed: Feed, position: Position, maxRevisionBytes: number) {
+    this.#feed = feed;
+    this.#format = feed.sink.type === 'files' ? LINES_FORMAT : messageFormat(feed);
+    this.#roomBytes = feed.maxBytes - this.#format.frameBytes;
+    this.#maxRevisionBytes = maxRevisionBytes;
+    this.#writer = new ByteWriter(FIRST_BYTES, 2 * Math.max(FIRST_BYTES, feed.maxBytes));
+    this.#position = position;
+    this.#cutUpTo = position.revision;
+  }
+
+  /** The full batch that was made last, while it waits. */
+  get lastFull(): Batch | undefined {
+    return this.#full.length > 0 ? this.#full.at(this.#full.length - 1) : undefined;
+  }
+
+  /** How many full batches wait. */
+  get waiting(): number {
+    return this.#full.length;
+  }
+
+  /** Adds a key of the first state. Any of them may begin a batch. */
+  addItem(item: ItemView): void {
+    this.#cut(this.#cutUpTo);
+    writeStateElement(this.#writer, item, this.#feed.keysOnly);
+    this.#revisions.push(this.#cutUpTo);
+    if (this.#isOverfull) {
+      const stateFrom = keyOfItem(item).toString('hex');
+      // The keys of the state have old revisions, so a receiver would skip the rest behind any other.
+      this.#full.push(this.#seal({ ...this.#position, stateFrom }, 0, this.#cutUpTo));
+    }
+    if (this.#cutKeys.length < MAX_NAMED_KEYS) this.#cutKeys.push(keyOfItem(item).toString());
+  }
+
+  /** The last batch of the state is sent also if it is empty: it says that the state is complete. */
+  endState(): void {
+    this.#cut(this.#cutUpTo);
+    this.#full.push(this.#seal({ ...this.#position, stateFrom: null }, this.#cutUpTo, this.#cutUpTo));
+  }
+
+  /** Throws `too_large` if the revision of the change has grown beyond all bounds. */
+  add(change: Change): void {
+    const { revision, place } = change;
+    if (place !== null && !this.#format.hasExpiries) return;
+    // At one revision, what was written comes before what expires.
+    if (revision > this.#newest || place !== null || bugPlanted('feed-transaction-split')) this.#cut(revision - 1);
+    this.#format.write(this.#writer, change);
+    this.#revisions.push(revision);
+    if (this.#uncut.length < MAX_NAMED_KEYS) this.#uncut.push(change);
+    this.#newest = revision;
+    if (this.#isOverfull) this.#full.push(this.#sealChanges());
+    if (this.#writer.length > this.#maxRevisionBytes) throw this.#tooLarge(revision);
+  }
+
+  /** All changes up to this revision were added. */
+  reach(revision: Revision): void {
+    if (revision >= this.#newest) this.#cut(revision);
+  }
+
+  /** The next batch, or null. Only with `mayBeShort` is it one that has room for more. */
+  take(mayBeShort: boolean): Batch | null {
+    if (this.#full.length > 0) return this.#full.shift()!;
+    if (this.#position.stateFrom !== null) return null;
+    if (this.#cutBytes > 0) return mayBeShort || this.#cutBytes >= this.#roomBytes ? this.#sealChanges() : null;
+    if (this.#cutUpTo <= this.#position.revision) return null;
+    this.#position = { ...this.#position, revision: this.#cutUpTo };
+    return { body: null, revisions: [], keys: [], position: this.#position, isAmid: false };
+  }
+
+  get #isOverfull(): boolean {
+    return this.#writer.length > this.#roomBytes && this.#cutBytes > 0;
+  }
+
+  #cut(upTo: Revision): void {
+    this.#cutBytes = this.#writer.length;
+    this.#cutChanges = this.#revisions.length;
+    while (this.#uncut.length > 0) {
+      const change = this.#uncut.shift()!;
+      if (this.#cutKeys.length < MAX_NAMED_KEYS) this.#cutKeys.push(Buffer.from(keyOf(change)).toString());
+    }
+    this.#cutNewest = this.#newest;
+    if (upTo > this.#cutUpTo) this.#cutUpTo = upTo;
+  }
+
+  #sealChanges(): Batch {
+    const revision = bugPlanted('feed-revision-ahead') ? this.#newest : Math.min(this.#cutNewest, this.#cutUpTo);
+    return this.#seal({ revision: this.#cutUpTo, batchRevision: revision, stateFrom: null }, revision, this.#cutNewest);
+  }
+
+  /** Makes a batch of what lies before the cut, and moves the rest to the begin of the buffer. */
+  #seal(position: Position, revision: Revision, newest: Revision): Batch {
+    const writer = this.#writer;
+    const written = writer.view();
+    const after = this.#position.stateFrom === null ? this.#position.batchRevision : 0;
+    const body = this.#format.body(written.subarray(0, this.#cutBytes), { after, revision, newest });
+    const revisions = this.#revisions.splice(0, this.#cutChanges);
+    const batch = { body, revisions, keys: this.#cutKeys.splice(0), position, isAmid: newest > position.revision };
+    const restBytes = written.length - this.#cutBytes;
+    writer.reset();
+    writer.room(restBytes).set(written.subarray(this.#cutBytes));
+    writer.length = restBytes;
+    this.#cutBytes = this.#cutChanges = 0;
+    this.#position = position;
+    return batch;
+  }
+
+  #tooLarge(revision: Revision): CairnError {
+    const expected = `expected the changes of one revision to take at most ${this.#maxRevisionBytes} bytes`;
+    return new CairnError('too_large', `${expected}, found more at ${revision}; to skip them, resume since it`);
+  }
+}
+
+function keyOfItem({ key, keyStart, keyLength }: ItemView): Buffer {
+  return Buffer.from(key.subarray(keyStart, keyStart + keyLength));
+}

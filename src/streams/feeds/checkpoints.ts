@@ -1,0 +1,91 @@
+// How far each feed has got. The checkpoints change every second, so they are a setting of their
+// own, without the filters and secrets of the definitions.
+//
+// A former owner of the job may still report at any time. Its report is true, as the sink has
+// confirmed it, but it may be about a run that a replay has ended, or about a deleted feed of the
+// same name. So a checkpoint names its feed by id and run, counts only for these, and never goes
+// back (rule feeds-are-fenced).
+import { bugPlanted } from '../../base/mutations.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
+import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
+import type { Feed, FeedDefinitions } from './definition.js';
+
+/** What the sink has confirmed of a run. */
+export interface Position {
+  /** The sink has all changes up to this revision. It also advances while nothing changes. */
+  readonly revision: Revision;
+  /** The revision of the last batch. The name of the next file begins with it. */
+  readonly batchRevision: Revision;
+  /** The key, in hex, from which the first state is still to be sent. Null if nothing of it is. */
+  readonly stateFrom: string | null;
+}
+
+export interface Checkpoint extends Pick<Feed, 'name' | 'id' | 'run'> {
+  readonly position: Position;
+  /** Why the last attempt has failed; null if it has not. */
+  readonly error: string | null;
+}
+
+export interface FeedCheckpoints extends Versioned {
+  /** The epoch of the definitions that the last writer knew. */
+  readonly definitionsEpoch: number;
+  readonly feeds: readonly Checkpoint[];
+}
+
+export const FEED_CHECKPOINTS: SettingDefinition<FeedCheckpoints> = defineSetting<FeedCheckpoints>({
+  name: 'feed-checkpoints',
+  expected: 'the checkpoints of feeds',
+  isValid: ({ definitionsEpoch, feeds }) => Number.isSafeInteger(definitionsEpoch) && feeds.every(isCheckpoint),
+  feature: 'feeds',
+  backup: false,
+});
+
+export function isCheckpoint({ id, run, position }: Checkpoint): boolean {
+  return typeof id === 'string' && [run, position.revision, position.batchRevision].every(Number.isSafeInteger);
+}
+
+/** The checkpoint that is about the feed's current run. */
+export function checkpointOf<T extends Checkpoint>(feed: Feed, all: readonly T[] = []): T | undefined {
+  if (bugPlanted('feed-checkpoint-unfenced')) return all.find(({ name }) => name === feed.name);
+  return all.find(({ id, run }) => id === feed.id && run === feed.run);
+}
+
+/** The furthest position of the feed's current run that any of these lists has, or else its begin. */
+export function positionOf(feed: Feed, ...lists: (readonly Checkpoint[] | undefined)[]): Position {
+  let furthest: Position = { revision: feed.from, batchRevision: feed.from, stateFrom: feed.initial ? '' : null };
+  for (const list of lists) {
+    const found = checkpointOf(feed, list)?.position;
+    if (found !== undefined && isAhead(found, furthest)) furthest = found;
+  }
+  return furthest;
+}
+
+/** Compares two positions of one run. */
+export function isAhead(a: Position, b: Position): boolean {
+  if (b.stateFrom !== null) return a.stateFrom === null || a.stateFrom > b.stateFrom;
+  return a.stateFrom === null && a.revision > b.revision;
+}
+
+export function lagMs({ revision }: Position, now: Revision): number {
+  return Math.max(0, (now - revision) / REVISIONS_PER_MS);
+}
+
+/** The stored checkpoints with an owner's reports. Null if there is nothing to store. */
+export function withReports(
+  stored: FeedCheckpoints | null,
+  definitions: FeedDefinitions,
+  reports: readonly Checkpoint[],
+): Omit<FeedCheckpoints, 'epoch'> | null {
+  // This writer would drop the checkpoints of feeds and runs that it has not heard of.
+  if (definitions.epoch < (stored?.definitionsEpoch ?? 0)) return null;
+  const feeds = definitions.feeds.map((feed): Checkpoint => {
+    const { name, id, run } = feed;
+    const position = positionOf(feed, stored?.feeds, reports);
+    const report = checkpointOf(feed, reports);
+    const newest =
+      report === undefined || isAhead(position, report.position) ? checkpointOf(feed, stored?.feeds) : report;
+    return { name, id, run, position, error: newest?.error ?? null };
+  });
+  const isSame = JSON.stringify(feeds) === JSON.stringify(stored?.feeds ?? []);
+  return isSame ? null : { definitionsEpoch: definitions.epoch, feeds };
+}

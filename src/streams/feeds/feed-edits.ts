@@ -1,0 +1,271 @@
+// What users do to feeds: create, change, pause, resume and delete, from any node.
+//
+// An edit has slow steps, such as taking a timestamp or writing to a bucket. So it is prepared from
+// one version of the feed, and stored only if the feed still has that version. Otherwise it is
+// prepared again. The new version is a random id, by which an edit whose answer was lost finds out
+// that it is stored. So a replay raises `run` by one, however often its write is repeated.
+import type { Authenticator } from '../../database/access/authenticator.js';
+import type { Identity } from '../../database/access/identity.js';
+import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import { requireFeature } from '../../base/versions.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { Setting } from '../../replication/cluster/settings.js';
+import { randomHex } from '../../ports/random.js';
+import type { Sinks, SinkSpec } from '../../ports/sink.js';
+import type { HistoryBegin } from '../../database/reads/history-begin.js';
+import { TimestampPins } from '../../database/reads/timestamp-pins.js';
+import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
+import { positionOf, type FeedCheckpoints, type Position } from './checkpoints.js';
+import {
+  DEFAULT_BATCH_BYTES,
+  feedNamed,
+  MAX_BATCH_BYTES,
+  MAX_FEEDS,
+  withFeed,
+  type Feed,
+  type FeedDefinitions,
+  type FeedRequest,
+  type FeedStart,
+} from './definition.js';
+import { checkFits, checkRequest, checkStart, checkUnchanged } from './feed-request.js';
+import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, userOf } from './rights.js';
+import { claimFolder } from './sinks/file-sender.js';
+import { parseSink } from './sinks/sink-spec.js';
+
+export interface FeedEditsOptions extends ClusterContext {
+  readonly clusterId: string;
+  readonly sinks: Sinks;
+  readonly definitions: Setting<FeedDefinitions>;
+  readonly checkpoints: Setting<FeedCheckpoints>;
+  readonly known: Authenticator;
+  readonly timestamps: ReadTimestamps;
+  readonly historyBegin: HistoryBegin;
+}
+
+/** What a PUT has done. `secret` is one that Cairn has made, and is never shown again. */
+export interface Stored {
+  readonly feed: Feed;
+  readonly isNew: boolean;
+  readonly secret: string | null;
+}
+
+/** Keeps the history from this revision on until the edit is stored, and returns it. Undefined: now. */
+type Pin = (since: Revision | undefined) => Promise<Revision>;
+
+const ID_BYTES = 8;
+const MAX_ATTEMPTS = 8;
+/** Every node keeps the definitions in memory, and each edit writes all of them. */
+const MAX_DEFINITIONS_BYTES = 512 << 10;
+
+export class FeedEdits {
+  readonly #options: FeedEditsOptions;
+  readonly #pins: TimestampPins;
+
+  constructor(options: FeedEditsOptions) {
+    this.#options = options;
+    this.#pins = new TimestampPins(options);
+  }
+
+  async put(by: Identity | null, name: string, request: FeedRequest): Promise<Stored> {
+    checkRequest(name, request);
+    return this.#edit(name, (before, pin) =>
+      before === null ? this.#created(by, name, request, pin) : this.#changed(by, before, request),
+    );
+  }
+
+  async pause(by: Identity | null, name: string): Promise<Feed> {
+    const { feed } = await this.#edit(name, (found) => {
+      const before = controlled(by, name, found);
+      const halt = { state: 'paused', error: null } as const;
+      return Promise.resolve({ feed: before.halt === null ? { ...before, version: this.#newId(), halt } : before });
+    });
+    return feed;
+  }
+
+  /**
+   * Pauses the feeds of a deleted user, and removes the roles that they have from a token's claim. The
+   * check before each batch misses a user who had only such roles, or whose name is reused at once.
+   */
+  async pauseOfDeletedUser(user: string): Promise<void> {
+    const { definitions, logger } = this.#options;
+    const paused = { state: 'paused', error: `its user "${user}" was deleted` } as const;
+    const feeds = (await definitions.read())?.feeds ?? [];
+    for (const { name } of feeds.filter((feed) => userOf(feed) === user)) {
+      await this.#edit(name, (feed) => {
+        if (feed === null || userOf(feed) !== user) return Promise.resolve({ feed });
+        const halt = feed.halt?.state === 'lost' ? feed.halt : paused;
+        return Promise.resolve({ feed: { ...feed, version: this.#newId(), user, claim: undefined, halt } });
+      });
+      logger.error({ feed: name, reason: paused.error }, 'the feed is paused');
+    }
+  }
+
+  /** A feed that is not halted gets a new version too, which ends the pause before a retry. */
+  async resume(by: Identity | null, name: string, start: FeedStart): Promise<Feed> {
+    checkStart(start);
+    const { since, initial = false } = start;
+    const { feed } = await this.#edit(name, async (found, pin) => {
+      const before = controlled(by, name, found);
+      const resumed = { ...before, version: this.#newId(), ...userAfter(this.#options.known, by, before), halt: null };
+      const refusal = readRefusal(this.#options.known, resumed);
+      if (refusal !== null && isDenial(refusal)) {
+        const { revision, stateFrom } = this.#positionOf(before);
+        const begin = stateFrom === null ? `since ${revision}` : 'initial';
+        // If this feed were deleted first, nothing would retain the history that the new feed needs.
+        const remedy = `give the user a role that may read, or create another feed with ${begin} and then delete this one`;
+        throw new CairnError('feed_refused', `the feed "${name}" can not read: ${refusal.message}; ${remedy}`);
+      }
+      checkFits(before, initial);
+      if (since !== undefined || initial) {
+        return { feed: { ...resumed, run: before.run + 1, from: await pin(since), initial } };
+      }
+      if (before.halt?.state === 'lost') await pin(this.#positionOf(before).revision);
+      return { feed: resumed };
+    });
+    return feed;
+  }
+
+  async delete(by: Identity | null, name: string): Promise<void> {
+    await this.#edit(name, (found) => {
+      controlled(by, name, found);
+      return Promise.resolve({ feed: null });
+    });
+  }
+
+  async #created(by: Identity | null, name: string, request: FeedRequest, pin: Pin): Promise<Stored> {
+    const { prefix, filter = null, prev = false, keysOnly = false, since, initial = false } = request;
+    if (prefix === undefined || request.sink === undefined) {
+      const missing = prefix === undefined ? 'prefix (an empty one is all keys)' : 'sink';
+      throw new CairnError(
+        'invalid_request',
+        `expected prefix and sink for the new feed "${name}", found no ${missing}`,
+      );
+    }
+    const refusal = by && prefixRefusal(by, { prefix });
+    if (refusal !== null) throw refusal;
+    const { spec: sink, newSecret: secret } = this.#parseSink(request.sink, null);
+    checkFits({ sink, prev, keysOnly }, initial);
+    const { maxBytes = sink.type === 'files' ? MAX_BATCH_BYTES : DEFAULT_BATCH_BYTES } = request;
+    const id = this.#newId();
+    const feed: Feed = {
+      ...{ name, id, version: id, prefix, filter, prev, keysOnly, maxBytes, sink },
+      ...userAfter(this.#options.known, by, { user: null }),
+      asked: { since: since ?? null, initial },
+      run: 1,
+      from: await pin(since),
+      initial,
+      halt: null,
+    };
+    await this.#admit(feed);
+    return { feed, isNew: true, secret };
+  }
+
+  async #changed(by: Identity | null, before: Feed, request: FeedRequest): Promise<Stored> {
+    mustControl(by, before);
+    checkUnchanged(before, request);
+    const { maxBytes = before.maxBytes } = request;
+    const kept = { ...before, version: this.#newId(), ...userAfter(this.#options.known, by, before), maxBytes };
+    if (request.sink === undefined) return { feed: kept, isNew: false, secret: null };
+    const { spec: sink, newSecret: secret } = this.#parseSink(request.sink, before.sink);
+    const feed = { ...kept, sink };
+    checkFits(feed, this.#positionOf(before).stateFrom !== null);
+    await this.#admit(feed);
+    return { feed, isNew: false, secret };
+  }
+
+  #parseSink(json: unknown, before: SinkSpec | null): ReturnType<typeof parseSink> {
+    const { random, host } = this.#options;
+    return parseSink(json, { before, random, nowMs: host.clusterClocks.wallMs });
+  }
+
+  /** The last step before a feed is stored, as it leaves a mark in a folder. */
+  async #admit(feed: Feed): Promise<void> {
+    const { sinks, clusterId, definitions, features } = this.#options;
+    const { name, sink } = feed;
+    if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
+    if (sink.type === 'files' && sink.sse) requireFeature(features, 's3-encryption', 'server-side encryption');
+    withinLimits(definitions.current, name, feed);
+    await sinks.check(sink, !definitions.current?.feeds.some((stored) => stored.name === name));
+    if (sink.type === 'files') await claimFolder(sinks, sink, { clusterId, feed: name });
+  }
+
+  async #edit<T extends { readonly feed: Feed | null }>(
+    name: string,
+    prepare: (before: Feed | null, pin: Pin) => Promise<T>,
+  ): Promise<T> {
+    const { features, definitions } = this.#options;
+    requireFeature(features, 'feeds', 'a feed');
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+      const pinned: { release(): void }[] = [];
+      try {
+        const before = feedNamed(await definitions.read(), name);
+        const result = await prepare(before, async (since) => {
+          const pin = await this.#pin(since);
+          pinned.push(pin);
+          return pin.revision;
+        });
+        if (await this.#replace(name, before, result.feed)) return result;
+      } finally {
+        for (const pin of pinned) pin.release();
+      }
+    }
+    throw new CairnError('unavailable', `the feed "${name}" is being changed by others at the same time; retry`);
+  }
+
+  /** Resolves with false if somebody else has changed the feed. */
+  async #replace(name: string, before: Feed | null, after: Feed | null): Promise<boolean> {
+    let isStored = false;
+    await this.#options.definitions.update((current) => {
+      const found = feedNamed(current, name);
+      const isDone = after === null ? found?.id !== before?.id : found?.version === after.version;
+      const isSame = found?.version === before?.version && found?.halt?.state === before?.halt?.state;
+      isStored = isDone || isSame;
+      return !isDone && isSame ? withinLimits(current, name, after) : null;
+    });
+    return isStored;
+  }
+
+  /** Rejects with `history_gone`, or with `invalid_request` for a revision in the future. */
+  async #pin(since: Revision | undefined): ReturnType<TimestampPins['pin']> {
+    const { host, historyBegin } = this.#options;
+    const partitions = host.groups.map(({ partition }) => partition);
+    if (since === undefined) return this.#pins.pin(0, partitions);
+    // Revision 1 means the empty store. As a checkpoint it would be a lag of years.
+    const from = Math.max(await historyBegin.since(Math.max(1, since)), historyBegin.revision);
+    if (from > host.now()) await this.#pins.untilPast('since', from, partitions);
+    return this.#pins.pin(from, partitions);
+  }
+
+  #positionOf(feed: Feed): Position {
+    return positionOf(feed, this.#options.checkpoints.current?.feeds);
+  }
+
+  #newId(): string {
+    return randomHex(this.#options.random, ID_BYTES);
+  }
+}
+
+export function noFeed(name: string): CairnError {
+  return new CairnError('name_not_found', `there is no feed ${JSON.stringify(name.slice(0, 100))}`);
+}
+
+/** Returns the feed if it exists and the caller may change it. */
+export function controlled(by: Identity | null, name: string, feed: Feed | null): Feed {
+  if (feed === null) throw noFeed(name);
+  mustControl(by, feed);
+  return feed;
+}
+
+/** The definitions with this feed. Throws `feed_refused` if it is one too many, or too large. */
+function withinLimits(current: FeedDefinitions | null, name: string, feed: Feed | null): ReturnType<typeof withFeed> {
+  const next = withFeed(current, name, feed);
+  if (next.feeds.length > MAX_FEEDS) {
+    throw new CairnError('feed_refused', `a cluster has at most ${MAX_FEEDS} feeds; delete one first`);
+  }
+  // Only filters and sinks count, so that a pause or a resume is never refused.
+  const bytes = Buffer.byteLength(JSON.stringify(next.feeds.map(({ filter, sink }) => [filter, sink])));
+  if (bytes <= MAX_DEFINITIONS_BYTES) return next;
+  const expected = `expected the filters and sinks of all feeds to take at most ${MAX_DEFINITIONS_BYTES} bytes`;
+  throw new CairnError('feed_refused', `${expected}, found ${bytes}; shorten the filter, or delete a feed`);
+}

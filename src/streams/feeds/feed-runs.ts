@@ -1,0 +1,153 @@
+// The job of the feeds on its owner: one `FeedRun` for each feed, and the storing of what they
+// have reached.
+//
+// All feeds share one singleton job, whose plan never changes. So a change of one feed restarts
+// only that feed's run, and one entry a second has the checkpoints of all.
+import type { Access } from '../../database/access/access.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { everyWhenIdle, type JobRun } from '../../replication/cluster/jobs.js';
+import type { Setting } from '../../replication/cluster/settings.js';
+import type { Timer } from '../../ports/clock.js';
+import { checkpointOf, isAhead, lagMs, positionOf, withReports, type FeedCheckpoints } from './checkpoints.js';
+import { feedNamed, withFeed, type Feed, type FeedDefinitions, type Halt } from './definition.js';
+import { FeedRun, lostAt, type FeedRunOptions } from './feed-run.js';
+import type { FeedReport, SkipRequest } from './requests.js';
+import { isDenial } from './rights.js';
+
+export interface FeedRunsOptions extends FeedRunOptions, Pick<ClusterContext, 'host' | 'engine' | 'others'> {
+  readonly definitions: Setting<FeedDefinitions>;
+  readonly checkpoints: Setting<FeedCheckpoints>;
+  readonly access: Pick<Access, 'latest'>;
+}
+
+export class FeedRuns implements JobRun {
+  readonly done: Promise<void>;
+  readonly #options: FeedRunsOptions;
+  /** By the id of the feed. The run of a paused feed stays, as it knows the last position. */
+  readonly #runs = new Map<string, FeedRun>();
+  readonly #timer: Timer;
+  #end!: () => void;
+  #isStopped = false;
+
+  constructor(options: FeedRunsOptions) {
+    this.#options = options;
+    this.done = new Promise((resolve) => (this.#end = resolve));
+    this.#timer = everyWhenIdle(options, options.tuning.checkpointMs, () => this.#store());
+    this.reconcile();
+  }
+
+  get reports(): FeedReport[] {
+    return Array.from(this.#runs.values(), ({ checkpoint, isIdle, halt, failedBatch }) => ({
+      ...checkpoint,
+      error: halt?.error ?? checkpoint.error,
+      isIdle,
+      failedBatch,
+    }));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer.cancel();
+    for (const run of this.#runs.values()) run.stop();
+    this.#end();
+  }
+
+  /** Starts and stops runs as the definitions say. */
+  reconcile(): void {
+    if (this.#isStopped) return;
+    const { definitions, tuning } = this.#options;
+    const feeds = definitions.current?.feeds ?? [];
+    for (const [id, run] of this.#runs) {
+      const feed = feeds.find((each) => each.id === id);
+      if (feed === undefined) {
+        run.stop();
+        this.#runs.delete(id);
+      } else if (feed.halt !== null || feed.version !== run.feed.version) run.stop(tuning.graceMs);
+    }
+    for (const feed of feeds) {
+      if (feed.halt === null && feed.version !== this.#runs.get(feed.id)?.feed.version) this.#start(feed);
+    }
+  }
+
+  /** Resolves when the checkpoint behind the batch is stored, so that the next owner does not repeat the batch. */
+  async skip({ feedId, batchId }: SkipRequest): Promise<void> {
+    const run = this.#runs.get(feedId);
+    if (run?.skip(batchId) === true) return this.#storeCheckpoints();
+    const found = run?.failedBatch ? `the batch ${run.failedBatch.id}` : 'no failed batch';
+    const expected = `expected the feed to be retrying the batch ${JSON.stringify(batchId)}`;
+    throw new CairnError('feed_refused', `${expected}, found ${found}; \`cairn feed show\` has its current state`);
+  }
+
+  #start(feed: Feed): void {
+    const stored = this.#options.checkpoints.current?.feeds;
+    this.#runs.set(feed.id, new FeedRun(this.#options, feed, stored, this.#runs.get(feed.id)));
+  }
+
+  async #storeCheckpoints(): Promise<void> {
+    const { definitions, checkpoints } = this.#options;
+    const next = (stored: FeedCheckpoints | null): ReturnType<typeof withReports> =>
+      withReports(stored, definitions.current!, this.reports);
+    if (next(checkpoints.current) !== null) await checkpoints.update(next);
+  }
+
+  async #store(): Promise<void> {
+    const { definitions, checkpoints } = this.#options;
+    for (const run of this.#runs.values()) run.checkRights();
+    await this.#storeCheckpoints();
+    for (const feed of definitions.current!.feeds) {
+      const run = this.#runs.get(feed.id);
+      if (feed.halt?.state !== 'lost' && this.#isBeyondSaving(feed)) {
+        await this.#halt(feed, lostAt(feed, positionOf(feed, checkpoints.current?.feeds).revision));
+      } else if (feed.halt === null && run?.fatal) await this.#settle(run);
+      else if (run?.failedBatch) this.#restartIfPassed(run);
+    }
+  }
+
+  /** A new owner may start a run before it has read the checkpoint behind a batch that was skipped. */
+  #restartIfPassed(run: FeedRun): void {
+    if (!isAhead(positionOf(run.feed, this.#options.checkpoints.current?.feeds), run.checkpoint.position)) return;
+    run.stop();
+    this.#start(run.feed);
+  }
+
+  /** Halts the feed of a run that has ended, unless the run has only failed by what it did not know. */
+  async #settle(run: FeedRun): Promise<void> {
+    const { definitions, checkpoints, access, refusal } = this.#options;
+    const { feed, fatal, checkpoint } = run;
+    const [stored] = await Promise.all([checkpoints.latest(), access.latest()]);
+    // Another owner has gone on, and the holds have followed it.
+    const isOvertaken = isAhead(positionOf(feed, stored?.feeds), checkpoint.position);
+    const isVoid = isDenial(fatal) ? !isDenial(refusal(feed)) : isOvertaken;
+    if (!isVoid) return this.#halt(feed, run.halt!);
+    const current = feedNamed(definitions.current, feed.name);
+    if (!this.#isStopped && current?.version === feed.version && current.halt === null) this.#start(current);
+  }
+
+  /**
+   * A feed that is paused or retries reads nothing, so it would not notice that its history has
+   * gone. While its hold counts, the history that this node lacks may still be on another one.
+   */
+  #isBeyondSaving(feed: Feed): boolean {
+    const { checkpoints, host, engine, others, tuning } = this.#options;
+    const { reports } = this;
+    if (feed.halt === null && !checkpointOf(feed, reports)?.error) return false;
+    const position = positionOf(feed, checkpoints.current?.feeds, reports);
+    if (position.revision >= engine.historyFloor) return false;
+    return lagMs(position, host.now()) > tuning.historyMs || (feed.halt !== null && others().length === 0);
+  }
+
+  /** A user may have resumed or replaced the feed meanwhile (rule feeds-are-fenced). */
+  async #halt({ name, version }: Feed, halt: Halt): Promise<void> {
+    const { definitions, logger } = this.#options;
+    await definitions.update((current) => {
+      const feed = feedNamed(current, name);
+      if (feed === null || (feed.version !== version && !bugPlanted('feed-halt-unfenced'))) return null;
+      if (feed.halt?.state === 'lost' || feed.halt?.state === halt.state) return null;
+      return withFeed(current, name, { ...feed, halt });
+    });
+    if (feedNamed(definitions.current, name)?.halt?.error !== halt.error) return;
+    logger.error({ feed: name, reason: halt.error }, `the feed is ${halt.state}`);
+  }
+}

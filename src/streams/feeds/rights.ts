@@ -1,0 +1,75 @@
+import type { Authenticator } from '../../database/access/authenticator.js';
+import type { Identity } from '../../database/access/identity.js';
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { rolesField, userField } from '../../base/principal.js';
+import { rangeOf, type Feed } from './definition.js';
+
+type FeedUser = Pick<Feed, 'user' | 'claim'>;
+
+/**
+ * Why the feed may not deliver now, or null (rule feeds-read-as-their-user). `unavailable` means
+ * that this node's rights may be stale.
+ */
+export function readRefusal(known: Authenticator, feed: Feed): CairnError | null {
+  if (bugPlanted('feed-rights-unchecked')) return null;
+  if (feed.user !== null) {
+    const ended = whyClaimEnded(known, feed);
+    const refusal = prefixRefusal(known.ofUser(ended === null ? feed.user : userOf(feed)!), feed);
+    if (ended === null || !isDenial(refusal)) return refusal;
+    const text = `the roles from the token of user "${userOf(feed)}" no longer count, as ${ended}`;
+    return new CairnError('unauthenticated', `${text}; resume the feed with a valid token of this user`);
+  }
+  if (!known.isEnabled) return known.problem;
+  const remedy = 'an administrator who resumes it becomes its user';
+  return new CairnError('unauthenticated', `the feed has no user, and authentication was turned on; ${remedy}`);
+}
+
+/** A feed outlives the expiry of the token whose claim gave it roles, but not a withdrawal of that trust. */
+function whyClaimEnded(known: Authenticator, { user, claim }: Feed): string | null {
+  if (user === null || rolesField(user) === null) return null;
+  const name = userField(user)!;
+  if (!known.takesClaimsOf(name)) return 'this node has no --jwt-roles-claim for its issuer';
+  if (claim?.wasUserStored === true && !isStored(known, name)) return 'the user was deleted';
+  return known.set?.revoked.some(({ id }) => id === claim?.tokenId) ? 'the token was revoked' : null;
+}
+
+function isStored(known: Authenticator, user: string): boolean {
+  return known.set?.users.some(({ name }) => name === user) === true;
+}
+
+export function prefixRefusal(identity: Identity, feed: Pick<Feed, 'prefix'>): CairnError | null {
+  const { startKey: start, endKey: end } = rangeOf(feed);
+  return identity.rangeRefusal('read', { start, end });
+}
+
+/** Whether the error is a verdict on the user, which no retry changes. */
+export function isDenial(error: CairnError | null): boolean {
+  return error?.code === 'forbidden' || error?.code === 'unauthenticated';
+}
+
+export function userOf({ user }: FeedUser): string | null {
+  return userField(user ?? undefined);
+}
+
+/** Throws `forbidden` unless the caller is the feed's user or an administrator. */
+export function mustControl(by: Identity | null, feed: Feed): void {
+  if (by === null || by.user === userOf(feed)) return;
+  const refusal = by.clusterRefusal('admin');
+  if (refusal === null) return;
+  if (refusal.code !== 'forbidden') throw refusal;
+  const who = feed.user === null ? 'an administrator' : `user "${userOf(feed)}" or an administrator`;
+  throw new CairnError('forbidden', `user "${by.user}" may not change the feed "${feed.name}": only ${who} may`, {
+    extra: { user: by.user, right: 'admin' },
+  });
+}
+
+/**
+ * As whom the feed reads after this caller has changed it. Its own user brings the roles of a newer
+ * token, and a feed without a user gets one.
+ */
+export function userAfter(known: Authenticator, by: Identity | null, feed: FeedUser): FeedUser {
+  if (by === null || (feed.user !== null && by.user !== userOf(feed))) return { user: feed.user, claim: feed.claim };
+  const claim = { tokenId: by.proof.tokenId, wasUserStored: isStored(known, by.user) };
+  return { user: by.principal, claim: rolesField(by.principal) === null ? undefined : claim };
+}

@@ -1,0 +1,106 @@
+// A feed to files writes the incremental files of a backup (backup/FORMAT.md), for its own keys.
+// Their names say nothing about the keys. So a restore would take them for all changes, and two
+// feeds in one folder would overwrite each other's files. Therefore a feed creates the backup's
+// marker file, with a content that no backup accepts: of all who want a folder, only one gets it.
+// The marker also tells the folder from the empty one that a missing mount leaves.
+import { objectIn } from '../../backup/format/file-reader.js';
+import { changesName, MARKER } from '../../backup/format/names.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { folderText, parseSinkAddress } from '../../../base/sink-address.js';
+import type { Revision } from '../../../base/times.js';
+import { SinkError, type FileSink, type FilesSpec, type Sinks } from '../../../ports/sink.js';
+import { NewestChange, type Selection } from './newest-change.js';
+
+export interface FolderOwner {
+  readonly clusterId: string;
+  readonly feed: string;
+}
+
+/** Gives the folder to this feed. Rejects with `feed_refused` if it is taken or can't be written. */
+export async function claimFolder(sinks: Sinks, spec: FilesSpec, owner: FolderOwner): Promise<void> {
+  await refuseBackupAbove(sinks, spec);
+  const sink = sinks.openFolder(spec);
+  try {
+    const marker = Buffer.from(JSON.stringify({ feed: owner.feed, clusterId: owner.clusterId }));
+    if (!(await sink.create(MARKER, marker))) await checkMarker(sink, owner);
+  } catch (error) {
+    throw new CairnError('feed_refused', errorOrThrow(error).message);
+  } finally {
+    sink.close();
+  }
+}
+
+/** Looks at the folders above, as far as they are allowed and can be read. */
+async function refuseBackupAbove(sinks: Sinks, spec: FilesSpec): Promise<void> {
+  const address = parseSinkAddress(spec.address)!;
+  for (let depth = address.segments.length - 1; depth >= 0; depth--) {
+    const above = sinks.openFolder({
+      ...spec,
+      address: folderText({ ...address, segments: address.segments.slice(0, depth) }),
+    });
+    const marker = await above.read(MARKER).catch(errorOrThrow);
+    above.close();
+    if (marker instanceof CairnError) return;
+    if (marker === null || objectIn(marker)?.['feed'] !== undefined) continue;
+    const text = `${spec.address} is inside ${above.address}, which has a backup; choose another folder or prefix`;
+    throw new CairnError('feed_refused', text);
+  }
+}
+
+async function checkMarker(sink: FileSink, owner: FolderOwner): Promise<void> {
+  const marker = await sink.read(MARKER);
+  if (marker === null) {
+    const update = `cairn feed update ${owner.feed} --to ${sink.address}`;
+    const advice = `mount it on this node, or begin anew there with \`${update}\``;
+    throw new SinkError(`${sink.address}: expected the feed's marker file ${MARKER}, found none; ${advice}`);
+  }
+  const { feed, clusterId } = objectIn(marker) ?? {};
+  if (feed === owner.feed && clusterId === owner.clusterId) return;
+  const whose = feed === owner.feed ? 'a feed of another cluster' : 'another feed';
+  const content = feed === undefined ? 'a backup' : `the files of ${whose}`;
+  throw new SinkError(`${sink.address} has ${content}; choose another folder or prefix`);
+}
+
+/** Writes the files of one feed. */
+export class FileSender {
+  readonly #sink: FileSink;
+  readonly #compressor: Sinks['compressor'];
+  readonly #owner: FolderOwner;
+  readonly #newest: NewestChange;
+  #hasTriedFolder = false;
+
+  constructor(sinks: Sinks, spec: FilesSpec, owner: FolderOwner, selection: Selection) {
+    this.#sink = sinks.openFolder(spec);
+    this.#compressor = sinks.compressor;
+    this.#owner = owner;
+    this.#newest = new NewestChange(this.#sink, selection);
+  }
+
+  /**
+   * Makes one attempt to store the lines of the changes above `from` up to `to`. Rejects with a
+   * `SinkError`. The memory of `lines` may be reused when the call has ended.
+   */
+  async send(lines: Uint8Array, from: Revision, to: Revision, revisions: readonly Revision[]): Promise<void> {
+    await this.#readFolder();
+    this.#newest.check(from, to, revisions);
+    // The record comes first, so that a crash leaves no file that it does not cover.
+    await this.#newest.advance(to);
+    await this.#sink.write(changesName(from, to), await this.#compressor.gzip(lines));
+  }
+
+  /** A folder that can't be read does not stop a feed without changes. The next `send` checks it. */
+  async checkUnchanged(from: Revision, to: Revision): Promise<void> {
+    if (!this.#hasTriedFolder) await this.#readFolder().catch(errorOrThrow);
+    this.#newest.check(from, to, []);
+  }
+
+  close(): void {
+    this.#sink.close();
+  }
+
+  async #readFolder(): Promise<void> {
+    this.#hasTriedFolder = true;
+    await checkMarker(this.#sink, this.#owner);
+    await this.#newest.load();
+  }
+}

@@ -1,0 +1,241 @@
+// Stores changes of the source in one partition, with the source's revisions.
+//
+// A change may come twice: a new follower begins at the mark, and the old one may still be sending.
+// But a row must never go below the newest version of its key. So each partition has a row with the
+// highest source revision in it. A change above that is new. For any other the step reads the key,
+// and skips the change unless it is newer.
+//
+// The same row has a *generation*. A copy and a promotion each begin a new one in all partitions, and
+// from then on the steps of earlier followers are refused. A late step could otherwise bring back a
+// key that the copy has found deleted, or change the data of the new source.
+
+import { readUint53, writeUint53 } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import { applyChange, maxChangeBytes, staleRowsOf } from '../../database/commands/apply-change.js';
+import type { Outcome } from '../../database/commands/command.js';
+import { EXPIRY_KEY_BYTES, writeExpiryKey } from '../../database/commands/expiry-rows.js';
+import type { IndexSet } from '../../database/commands/index-set.js';
+import { hashKey, keyName, systemKey, type Key } from '../../database/commands/key.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type ValueToStore } from '../../database/commands/state.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Group } from '../../replication/groups/group.js';
+import { RowReader, type RowWriter } from '../../replication/groups/rows.js';
+import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
+import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import { Step, type Evaluation } from '../../database/writes/step.js';
+import { readRows } from './row-list.js';
+
+interface SourceChange {
+  readonly key: Key;
+  readonly revision: Revision;
+  /** Null deletes the key. */
+  readonly value: ValueToStore | null;
+  readonly expiresAt: Revision;
+}
+
+/** What the steps of one request have in common. */
+export interface Application {
+  /** A list of rows (row-list.ts). The changes of one key are in the order of their revisions. */
+  readonly changes: Uint8Array;
+  readonly partitionCount: number;
+  readonly generation: number;
+  /** The entries get revisions above this one. */
+  readonly above: Revision;
+  /** The partition has rows up to this revision that no step has stored. */
+  readonly highest: Revision;
+  /** The steps belong to one term. So if the last one commits, all have. */
+  readonly term: number;
+  /** The mirror has everything up to this revision, and compactions may have dropped tombstones there. */
+  readonly doneUpTo: () => Revision;
+  /** The revision of the comparing copy that has these rows, or 0. */
+  readonly copyRevision?: Revision;
+  readonly indexSet: () => IndexSet;
+}
+
+/** The engine reserves the worst case for each row of an entry, so entries stay small. */
+const MAX_STEP_CHANGES = 256;
+const MAX_STEP_BYTES = 256 << 10;
+const MAX_STEP_INDEX_ROWS = 2000;
+/** An entry keeps this much room for the partition's row, and for what the writer adds. */
+const SPARE_BYTES = 128;
+
+const reader = new RowReader();
+
+/** Its payload is the generation and the highest source revision, each u64 little endian. */
+const PARTITION_ROW = systemKey(Buffer.from('mirror'));
+
+/** Returns the partition's generation and its highest source revision. Both are 0 before the first step. */
+export function readPartitionRow(state: State): { generation: number; highest: Revision } | NeedsFetch {
+  const row = state.read(PARTITION_ROW, CLUSTER_DATA);
+  if (row === NOT_HERE) return 'needs-fetch';
+  if (row === null) return { generation: 0, highest: 0 };
+  const payload = payloadOf(row);
+  return { generation: readUint53(payload, 0), highest: readUint53(payload, 8) };
+}
+
+/** The highest source revision that a replica has applied. */
+export async function highestRevisionIn(engine: Pick<Engine, 'read'>, { replicaId }: Group): Promise<Revision> {
+  const found = await engine.read(spaceOf(replicaId, CLUSTER_DATA), PARTITION_ROW.bytes, PARTITION_ROW.hash, LATEST);
+  return found === null ? 0 : readUint53(found.record, recordPayloadStart(found.record, 0, found.record.length) + 8);
+}
+
+/** Returns the highest revision of the rows that have a record. Throws a CorruptionError. */
+export function checkRows(bytes: Uint8Array): Revision {
+  let highest = 0;
+  for (const rows = readRows(bytes); rows.next();) {
+    if (rows.recordLength === 0) continue;
+    recordPayloadStart(bytes, rows.recordStart, rows.recordLength);
+    highest = Math.max(highest, rows.revision);
+  }
+  return highest;
+}
+
+function changeAt(row: RowReader, partitionCount: number): SourceChange {
+  const { bytes, keyStart, recordStart, recordLength, revision } = row;
+  const payload = bytes.subarray(recordPayloadStart(bytes, recordStart, recordLength), recordStart + recordLength);
+  const contentType = recordContentType(bytes, recordStart);
+  return {
+    key: hashKey(bytes.subarray(keyStart, recordStart), partitionCount),
+    revision,
+    value: isTombstone(bytes, recordStart) ? null : { value: payload, contentType },
+    expiresAt: recordExpiresAt(bytes, recordStart),
+  };
+}
+
+/** No other row follows from such a put, so it goes into the entry as it came. */
+function isPlainPut({ bytes, namespace, keyStart, recordStart, recordLength }: RowReader, indexes: IndexSet): boolean {
+  if (namespace !== USER_DATA || recordLength === 0) return false;
+  if (isTombstone(bytes, recordStart) || recordExpiresAt(bytes, recordStart) > 0) return false;
+  return indexes.all.length === 0 || indexes.covering(bytes.subarray(keyStart, recordStart)).length === 0;
+}
+
+/** A blind deletion leaves the expiry row of a value behind. The value comes again if its prefix is added again. */
+function hasExpiryRow(state: State, { key, revision, expiresAt }: SourceChange): boolean | NeedsFetch {
+  if (expiresAt <= revision) return false;
+  const expiryKey = new Uint8Array(EXPIRY_KEY_BYTES);
+  writeExpiryKey(expiryKey, key, expiresAt, revision);
+  return state.read(systemKey(expiryKey), EXPIRIES) === NOT_HERE ? 'needs-fetch' : state.lastChange > 0;
+}
+
+/** `applyChange` would store the expiry row a second time at one revision, which the engine does not allow. */
+function putWithoutExpiryRow(rows: RowWriter, state: State, { key, revision, value, expiresAt }: SourceChange): void {
+  rows.put(USER_DATA, key, value!.value, expiresAt, value!.contentType, revision);
+  state.indexes.change(rows, key, value, expiresAt, revision, revision);
+}
+
+/** Takes as many changes as fit one entry. Without changes it only begins the generation. */
+export class ApplyStep extends Step {
+  /** After the evaluation: where the changes begin that it has left for the next step. */
+  next: number;
+  /** After the evaluation: the highest source revision in the partition. */
+  highest: Revision = 0;
+  readonly #application: Application;
+  readonly #first: number;
+  readonly #onAppended: () => void;
+
+  constructor(application: Application, first: number, onAppended: () => void) {
+    super();
+    this.#application = application;
+    this.next = this.#first = first;
+    this.#onAppended = onAppended;
+  }
+
+  override get above(): Revision {
+    return this.#application.above;
+  }
+
+  override refusal({ raft, name }: Group): CairnError | null {
+    return raft.term === this.#application.term ? null : new CairnError('not_ready', `${name} has a new leader`);
+  }
+
+  evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
+    const { state, rows, limits, revision } = evaluation;
+    const { generation } = this.#application;
+    const stored = readPartitionRow(state);
+    if (stored === 'needs-fetch') return stored;
+    if (stored.generation > generation) {
+      return new CairnError('mirror_refused', `expected generation ${stored.generation} or later, found ${generation}`);
+    }
+    // The size of index rows is known only when they are written.
+    for (let most = MAX_STEP_CHANGES; ;) {
+      const taken = this.#take(evaluation, most, stored.highest);
+      if (taken === 'needs-fetch') return taken;
+      if (rows.length + SPARE_BYTES <= limits.maxEntryBytes || taken <= 1) break;
+      most = taken - 1;
+      rows.clear();
+      state.indexes.dropped();
+    }
+    const payload = new Uint8Array(16);
+    writeUint53(payload, 0, generation);
+    writeUint53(payload, 8, this.highest);
+    rows.put(CLUSTER_DATA, PARTITION_ROW, payload, 0, '');
+    return { revision };
+  }
+
+  /** Writes at most so many changes, and returns how many it has passed. */
+  #take({ state, rows, limits }: Evaluation, most: number, storedHighest: Revision): number | NeedsFetch {
+    const { partitionCount, copyRevision = 0 } = this.#application;
+    const indexes = this.#application.indexSet();
+    const doneUpTo = this.#application.doneUpTo();
+    // The values of an added prefix may have any age. Until the mark reaches the copy, no later deletion can exist.
+    const wantedAbove = doneUpTo < copyRevision ? 0 : doneUpTo;
+    const maxBytes = Math.min(MAX_STEP_BYTES, limits.maxEntryBytes - SPARE_BYTES);
+    // Index rows follow from the value before the entry, so an indexed key changes once in each.
+    const indexed = new Set<string>();
+    let isWhole = true;
+    let taken = 0;
+    this.highest = Math.max(storedHighest, this.#application.highest);
+    for (this.next = this.#first; taken < most; taken++) {
+      taken += this.#copyPlainPuts(rows, most - taken, Math.max(doneUpTo, storedHighest), maxBytes);
+      const row = this.#rowsLeft();
+      if (taken === most || !row.next()) break;
+      if (row.recordLength > 0 && row.revision > wantedAbove) {
+        const change = changeAt(row, partitionCount);
+        const { key, revision, value, expiresAt } = change;
+        const isFull = rows.length + maxChangeBytes(key, value, expiresAt > 0) > maxBytes;
+        if (rows.count > 0 && (isFull || state.indexes.rowCount > MAX_STEP_INDEX_ROWS)) break;
+        const isIndexed = indexes.covering(key.bytes).length > 0;
+        if (isIndexed && indexed.size === indexed.add(keyName(key.bytes)).size) break;
+        const mayBeOld = revision <= storedHighest;
+        const hasExpiry = mayBeOld && copyRevision > 0 && hasExpiryRow(state, change);
+        // As on the source, a value that may replace one with an expiry looks for that in memory.
+        const version = mayBeOld || expiresAt > 0 || value === null ? state.read(key) : null;
+        if (hasExpiry === 'needs-fetch' || (mayBeOld && version === NOT_HERE)) isWhole = false;
+        else if (!mayBeOld || state.lastChange < revision) {
+          if (hasExpiry) putWithoutExpiryRow(rows, state, change);
+          else applyChange(rows, state.indexes, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
+          this.highest = Math.max(this.highest, revision);
+        }
+      }
+      this.next = row.recordStart + row.recordLength;
+    }
+    return isWhole ? taken : 'needs-fetch';
+  }
+
+  /** Copies the next changes in one piece, as long as they are plain puts above `newAbove`. Returns their number. */
+  #copyPlainPuts(rows: RowWriter, most: number, newAbove: Revision, maxBytes: number): number {
+    const indexes = this.#application.indexSet();
+    const start = this.next;
+    let count = 0;
+    for (const row = this.#rowsLeft(); count < most && row.next(); count++) {
+      const end = row.recordStart + row.recordLength;
+      if (row.revision <= newAbove || rows.length + end - start > maxBytes || !isPlainPut(row, indexes)) break;
+      this.highest = Math.max(this.highest, row.revision);
+      this.next = end;
+    }
+    if (count === 0) return 0;
+    rows.reserve(this.next - start + SPARE_BYTES);
+    rows.putEncoded(this.#application.changes.subarray(start, this.next), count);
+    return count;
+  }
+
+  #rowsLeft(): RowReader {
+    const { changes } = this.#application;
+    return reader.open(changes, this.next, changes.length - this.next, 0);
+  }
+
+  override appended(): void {
+    this.#onAppended();
+  }
+}

@@ -1,0 +1,107 @@
+// Only the follower talks to the source about time. Every node of the mirror asks the leader of its meta
+// group, where that runs: for the instant of a linearizable read, and now and then for the newest
+// instant and for whether the source answers.
+
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
+import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import { nextTurn } from '../../ports/slice.js';
+import type { Follower } from './follower.js';
+import type { Staleness } from './staleness.js';
+
+export interface ContactOptions extends ClusterContext {
+  readonly staleness: Staleness;
+  /** The follower on this node, or why there is none. */
+  readonly follower: () => Follower | string;
+}
+
+type ContactRequest = { readonly kind: 'instant' } | { readonly kind: 'news' };
+
+interface ContactResponse {
+  /** Why the source is out of reach, or null. */
+  readonly error: string | null;
+  /** The source had nothing above the revision this long before the response. */
+  readonly instant: { readonly revision: Revision; readonly ageMs: number } | null;
+}
+
+const MIRROR_CONTACT = jsonRpc<ContactRequest, ContactResponse>(peerWire.Rpc.MIRROR_CONTACT, 'the source', {
+  instant: () => true,
+  news: () => true,
+});
+
+/** So many questions are under way at most. Later reads share the next one. */
+const MAX_QUESTIONS = 4;
+const NEWS_MS = 2000;
+
+export class Contact {
+  /** Why the source was out of reach when this node last asked, or null. */
+  error: string | null = 'this node has not heard of its source since it started';
+  readonly #options: ContactOptions;
+  readonly #endpoint: RpcEndpoint<ContactRequest, ContactResponse>;
+  readonly #questions = new Set<Promise<unknown>>();
+  /** The question that has not been sent yet. */
+  #next: Promise<Revision> | null = null;
+
+  constructor(options: ContactOptions) {
+    this.#options = options;
+    this.#endpoint = new RpcEndpoint(options, MIRROR_CONTACT, options.requestTimeoutMs, (request) =>
+      this.#handle(request),
+    );
+  }
+
+  /** A read timestamp that the source takes during this call. Rejects with `unavailable`. */
+  instant(): Promise<Revision> {
+    return (this.#next ??= this.#askSoon());
+  }
+
+  /** Learns the newest instant, and whether the source answers. It never rejects. */
+  async refresh(): Promise<void> {
+    const { host } = this.#options;
+    try {
+      const leader = host.leaderOf(host.meta);
+      if (leader === null) throw new CairnError('unavailable', 'the nodes of this mirror have no leader');
+      await this.#ask(() => this.#endpoint.call(leader, { kind: 'news' }, NEWS_MS));
+    } catch (error) {
+      this.error = errorOrThrow(error).message;
+    }
+  }
+
+  async #askSoon(): Promise<Revision> {
+    await nextTurn(this.#options.clock);
+    while (this.#questions.size >= MAX_QUESTIONS) await Promise.race(this.#questions);
+    this.#next = null;
+    const asking = this.#ask(() => this.#endpoint.callLeader({ kind: 'instant' })).catch((error: unknown) => ({
+      error: errorOrThrow(error).message,
+      instant: null,
+    }));
+    this.#questions.add(asking);
+    const { error, instant } = await asking.finally(() => this.#questions.delete(asking));
+    if (error === null && instant !== null) return instant.revision;
+    throw new CairnError('unavailable', `${error ?? 'the source does not answer'}; a stale read needs no source`);
+  }
+
+  async #ask(call: () => Promise<ContactResponse>): Promise<ContactResponse> {
+    const { clock, staleness } = this.#options;
+    const sentMs = clock.monotonicMs();
+    const response = await call();
+    const { error, instant } = response;
+    this.error = error;
+    if (instant !== null) staleness.heard({ revision: instant.revision, asOfMs: sentMs - instant.ageMs });
+    return response;
+  }
+
+  async #handle({ kind }: ContactRequest): Promise<ContactResponse> {
+    const { host, clock, staleness } = this.#options;
+    if (!host.meta.isServing) throw host.notServing(host.meta);
+    const follower = this.#options.follower();
+    if (typeof follower === 'string') return { error: follower, instant: null };
+    if (kind === 'instant' && follower.error === null) {
+      return { error: null, instant: { revision: await follower.instant(), ageMs: 0 } };
+    }
+    const { newest } = staleness;
+    const instant = newest && { revision: newest.revision, ageMs: clock.monotonicMs() - newest.asOfMs };
+    return { error: follower.error ?? (newest === null ? 'this mirror is connecting to its source' : null), instant };
+  }
+}

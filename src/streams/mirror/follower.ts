@@ -1,0 +1,325 @@
+// The leader of the mirror's meta group follows the source. It beats once a second, which tells it the
+// source's history, settings and time, and it has the source's pages stored (page-store.ts). After any
+// failure it connects again and goes on from what the meta group has stored. Only that leader can
+// store anything there, so a follower that was replaced without knowing it moves no mark.
+
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { Position } from '../../replication/cluster/timelines.js';
+import { backOffMs, sleep } from '../../ports/backoff.js';
+import { followingProblem } from './link-errors.js';
+import type { SourceConnection, SourceLink } from './link.js';
+import type { PageQueue } from './page-queue.js';
+import { PageStore } from './page-store.js';
+import type { Partitions } from './partitions.js';
+import { isBlankEdge, takePrefixes } from './prefix-change.js';
+import type { Role } from './role.js';
+import type { Staleness } from './staleness.js';
+import type { Fencing } from './standby/stages.js';
+import type { History, MirrorState } from './state.js';
+import { divergedMark, whyDiverged, whyRewound } from './succession.js';
+
+export interface FollowerOptions extends ClusterContext {
+  readonly role: Role;
+  readonly link: SourceLink;
+  readonly partitions: Partitions;
+  readonly staleness: Staleness;
+  /** Stores the users and schemas of the source, unless `isCurrent` has become false. */
+  readonly adoptSettings: (json: string, isCurrent: () => boolean) => Promise<void>;
+}
+
+interface Pulse {
+  readonly instant: Revision;
+  readonly asOfMs: number;
+  readonly history: History;
+  /** See `MirrorState.timeline`. */
+  readonly timeline: string | undefined;
+  /** How much the source has of the timeline that the mirror has stored. Null if that has not ended. */
+  readonly timelineEnd: Position | null;
+  /** See `MirrorState.revisionsAheadMs`. */
+  readonly aheadMs: number;
+  readonly settingsTag: string;
+  /** Empty if the mirror has them. */
+  readonly settings: string;
+  /** The history for which the source is fenced, or ''. */
+  readonly successorId: string;
+  /** The beat has asked for the settings. */
+  readonly hasSettings: boolean;
+}
+
+const BEAT_MS = 1000;
+/** Nobody can write until a promotion has heard of the source's last revision. */
+const FENCING_BEAT_MS = 50;
+/** Revisions are a few seconds ahead after each crash of the source. That is not worth an entry. */
+const MIN_AHEAD_CHANGE_MS = 5000;
+const PAUSES_MS = [100, 2000] as const;
+
+/** Follows until it is stopped. */
+export class Follower {
+  /** Why the last attempt has failed. Null while the source answers, and before the first attempt has ended. */
+  error: string | null = null;
+  readonly #options: FollowerOptions;
+  #session: Session | null = null;
+  #failures = 0;
+  #isStopped = false;
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+    void this.#run();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#session?.end(new CairnError('not_leader', 'this node does not follow the source any more'));
+  }
+
+  /** Has the source take a read timestamp now. Rejects with `not_ready` while no session has begun. */
+  instant(): Promise<Revision> {
+    const session = this.#session;
+    if (session?.hasBegun === true) return session.instant();
+    return Promise.reject(new CairnError('not_ready', 'this mirror is connecting to its source; retry'));
+  }
+
+  beatNow(): void {
+    this.#session?.wake();
+  }
+
+  async #run(): Promise<void> {
+    const { link, role, partitions, clock, random, logger } = this.#options;
+    while (!this.#isStopped) {
+      try {
+        await takePrefixes(role, partitions, link.prefixes);
+        const connection = await link.connect();
+        if (this.#isStopped) return;
+        this.#session = new Session(this.#options, connection);
+        await this.#session.run(() => this.#connected(connection));
+      } catch (error) {
+        const message = followingProblem(errorOrThrow(error), role.state.isStandby);
+        if (this.#isStopped) return;
+        if (this.error !== message) logger.warn({ reason: message }, 'the mirror does not follow its source');
+        this.error = message;
+      }
+      this.#session = null;
+      await sleep(clock, backOffMs(random, ...PAUSES_MS, ++this.#failures));
+    }
+  }
+
+  #connected({ endpoint }: SourceConnection): void {
+    this.#options.logger.info({ endpoint }, 'the mirror follows its source');
+    this.error = null;
+    this.#failures = 0;
+  }
+}
+
+/** Follows over one connection, until something fails. */
+class Session {
+  /** The source has the mirror's history, and the mirror has its settings. */
+  hasBegun = false;
+  /** Ends the pause between two beats. */
+  wake: () => void = () => {};
+  readonly #options: FollowerOptions;
+  readonly #connection: SourceConnection;
+  #generation = 0;
+  #settingsTag = '';
+  #queue: PageQueue | null = null;
+  #ending: CairnError | null = null;
+
+  constructor(options: FollowerOptions, connection: SourceConnection) {
+    this.#options = options;
+    this.#connection = connection;
+  }
+
+  /** Always rejects in the end. `onFollowing` is called when the first page was stored. */
+  async run(onFollowing: () => void): Promise<void> {
+    try {
+      this.#generation = (await this.#options.role.latest()).generation;
+      // Another node of the source may have a copy of its settings that is a moment older.
+      const pulse = await this.#beat(true, true);
+      await this.#meet(pulse);
+      await this.#take(pulse);
+      this.hasBegun = true;
+      void this.#keepBeating();
+      const session = {
+        generation: () => this.#generation,
+        change: this.#change,
+        open: this.#open,
+        fail: (error: CairnError) => this.end(error),
+        onFollowing,
+      };
+      await new PageStore({ ...this.#options, ...session }).run();
+    } catch (error) {
+      const reason = this.#ending ?? errorOrThrow(error);
+      this.end(reason);
+      this.#connection.end();
+      throw reason;
+    }
+  }
+
+  end(reason: CairnError): void {
+    this.#ending ??= reason;
+    this.hasBegun = false;
+    this.#queue?.stop(reason);
+  }
+
+  async instant(): Promise<Revision> {
+    const pulse = await this.#beat(true, false);
+    await this.#take(pulse);
+    if (pulse.successorId !== '') {
+      throw new CairnError('not_ready', 'the source is fenced, as a standby takes over; retry');
+    }
+    return pulse.instant;
+  }
+
+  async #keepBeating(): Promise<void> {
+    try {
+      for (await this.#pause(); this.#ending === null; await this.#pause()) {
+        await this.#take(await this.#beat(false, true));
+      }
+    } catch (error) {
+      this.end(errorOrThrow(error));
+    }
+  }
+
+  #pause(): Promise<void> {
+    const { clock, role } = this.#options;
+    return new Promise((resolve) => {
+      clock.setTimer(role.state.promotion?.stage === 'fencing' ? FENCING_BEAT_MS : BEAT_MS, resolve);
+      this.wake = resolve;
+    });
+  }
+
+  async #beat(isFresh: boolean, withSettings: boolean): Promise<Pulse> {
+    const { clock, role, features, requestTimeoutMs } = this.#options;
+    const sentMs = clock.monotonicMs();
+    const { history, mark, copy } = role.state;
+    const neededFrom = copy?.revision || mark?.revision || 0;
+    // The source can't be put back while the connection lasts, so only the first beat needs the check.
+    const timeline = this.hasBegun ? '' : (role.state.timeline ?? '');
+    const beat = {
+      timeline,
+      isFresh,
+      withSettings,
+      settingsTag: this.#settingsTag,
+      mark: mark?.revision ?? 0,
+      neededFrom,
+    };
+    // A beat without settings serves reads, whose clients do not wait. Its failure ends no session.
+    const isPatient = withSettings;
+    const { pulse } = await this.#connection.call({ historyId: history?.id ?? '', beat }, requestTimeoutMs, isPatient);
+    if (!pulse?.historyId) throw new CairnError('protocol_error', 'expected the answer to a beat, found another');
+    const ancestors = (pulse.ancestors ?? []).map(({ id, lastRevision, nextRevision }) => ({
+      id: id ?? '',
+      lastRevision: lastRevision ?? 0,
+      nextRevision: nextRevision ?? 0,
+    }));
+    return {
+      instant: pulse.instant ?? 0,
+      asOfMs: sentMs - (pulse.ageMs ?? 0),
+      history: { id: pulse.historyId, beganAt: pulse.beganAt ?? 0, ancestors },
+      // A node of an earlier release would follow without replacing the stored token.
+      timeline: (features.has('timelines') && pulse.timeline) || undefined,
+      timelineEnd: pulse.timelineEnd
+        ? { lastChange: pulse.timelineEnd.lastChange ?? 0, revision: pulse.timelineEnd.revision ?? 0 }
+        : null,
+      aheadMs: (pulse.aheadSeconds ?? 0) * 1000,
+      settingsTag: pulse.settingsTag ?? '',
+      settings: pulse.settings ?? '',
+      successorId: pulse.successorId ?? '',
+      hasSettings: withSettings,
+    };
+  }
+
+  async #take(pulse: Pulse): Promise<void> {
+    const { history, instant, asOfMs, aheadMs, settings, settingsTag, successorId, hasSettings } = pulse;
+    const { role, staleness, adoptSettings } = this.#options;
+    if (this.#ending !== null) throw this.#ending;
+    if (history.id !== role.state.history?.id)
+      throw new CairnError('unavailable', 'the source has begun a new history');
+    if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
+    if (settings !== '') {
+      await adoptSettings(settings, () => this.#isCurrent(role.state));
+      this.#settingsTag = settingsTag;
+    }
+    const isAheadNew = Math.abs(aheadMs - (role.state.revisionsAheadMs ?? 0)) >= MIN_AHEAD_CHANGE_MS;
+    if (isAheadNew && hasSettings && successorId === '') await this.#change(() => ({ revisionsAheadMs: aheadMs }));
+    if (successorId === '') staleness.heard({ revision: instant, asOfMs });
+    else if (hasSettings) await this.#noteEnd(successorId, instant);
+  }
+
+  /** Tells the promotion where the fenced source ends. The mirror has its last settings. */
+  async #noteEnd(successorId: string, lastRevision: Revision): Promise<void> {
+    const awaited = ({ promotion }: MirrorState): Fencing | null =>
+      promotion?.stage === 'fencing' && promotion.id === successorId && promotion.lastRevision === 0 ? promotion : null;
+    if (awaited(this.#options.role.state) === null) return;
+    await this.#change((state) => {
+      const fencing = awaited(state);
+      return fencing === null ? {} : { promotion: { ...fencing, lastRevision } };
+    });
+  }
+
+  /** Takes the history of a source that is new to this mirror, or stores that the two have diverged. */
+  async #meet({ history, timeline, timelineEnd }: Pulse): Promise<void> {
+    const { role } = this.#options;
+    const own = role.state.history;
+    if (own?.id === history.id) return this.#checkTimeline(timelineEnd);
+    if (own === null) return this.#change(() => ({ history }));
+    // An earlier source that was not fenced yet may answer too. Its successor is still to be found.
+    if (own.ancestors.some(({ id }) => id === history.id)) {
+      throw new CairnError('unavailable', `${this.#connection.endpoint} is a former source that is not fenced yet`);
+    }
+    const highest = await this.#highestRevision();
+    // An edge that was first started with the address of another cluster has nothing to lose.
+    const isBlank = highest === 0 && isBlankEdge(role.state);
+    const divergence = isBlank ? null : whyDiverged(role.state, history, highest);
+    if (divergence === null)
+      return this.#change(({ copy }) => ({
+        history,
+        timeline,
+        fence: undefined,
+        copy: copy && { ...copy, revision: 0 },
+      }));
+    await this.#diverge(divergence, history);
+  }
+
+  /** Rule readers-notice-a-rewind. */
+  async #checkTimeline(end: Position | null): Promise<void> {
+    if (end === null) return;
+    const highest = await this.#highestRevision();
+    const divergence = whyRewound(this.#options.role.state, end, highest);
+    if (divergence !== null) await this.#diverge(divergence);
+  }
+
+  /** Shuts out the rows that earlier followers have under way, and returns the highest stored revision. */
+  async #highestRevision(): Promise<Revision> {
+    await this.#change(({ generation }) => ({ generation: generation + 1 }));
+    const sealed = await this.#options.partitions.seal(this.#generation);
+    return Math.max(...sealed.map((partition) => partition.highest));
+  }
+
+  async #diverge(divergence: string, found?: History): Promise<never> {
+    this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
+    await this.#change((state) => ({ divergence, ...(found && { mark: divergedMark(state, found) }) }));
+    throw new CairnError('mirror_refused', divergence);
+  }
+
+  #isCurrent({ role, generation }: MirrorState): boolean {
+    return this.#ending === null && role === 'mirror' && generation === this.#generation;
+  }
+
+  /** Changes members of the state, unless this session or its generation is over. */
+  readonly #change = async (next: (state: MirrorState) => Partial<MirrorState>): Promise<void> => {
+    const stored = await this.#options.role.setting.change((state) => {
+      if (state !== null && this.#isCurrent(state)) return { ...state, ...next(state) };
+      throw this.#ending ?? new CairnError('not_ready', 'the role of this cluster has changed');
+    });
+    this.#generation = stored!.generation;
+  };
+
+  readonly #open = (follow: Parameters<SourceConnection['follow']>[2]): PageQueue => {
+    if (this.#ending !== null) throw this.#ending;
+    // The stored prefixes count, as the nodes of an edge may have been started with different ones.
+    const { history, prefixes } = this.#options.role.state;
+    return (this.#queue = this.#connection.follow(history!.id, prefixes, follow));
+  };
+}

@@ -1,0 +1,122 @@
+// A mirror executes no write. It sends each one to the source, once, with its user and its idempotency
+// key or session. While the source is out of reach, writes are refused and nothing is queued.
+//
+// The client must be able to trust the error: `unavailable` means that nothing was executed, and a
+// write that may have arrived is `deadline_exceeded`. What the source has against the mirror itself is
+// `unavailable` too, as the client can do nothing about it but ask another node.
+
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { decodeResponse } from '../../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../encoding/codec/frame.js';
+import { encodeCommandFrame, outcomeOf } from '../../database/commands/command-codec.js';
+import type { Command, Done, Outcome } from '../../database/commands/command.js';
+import type { Clock } from '../../ports/clock.js';
+import { ONLY_ID, unknownOutcome } from '../../database/service/routing/routed-call.js';
+import type { SourceConnection, SourceLink } from './link.js';
+import type { MirrorState } from './state.js';
+
+export interface ForwardingOptions {
+  readonly role: { readonly state: Pick<MirrorState, 'history' | 'divergence'> };
+  /** Null if the node was started without `--mirror-from`. */
+  readonly link: Pick<SourceLink, 'ready' | 'connect'> | null;
+  readonly clock: Pick<Clock, 'setTimer'>;
+  readonly requestTimeoutMs: number;
+}
+
+/** The writes under way share their connection with the beats, which must not wait long behind them. */
+export const MAX_FORWARDED_WRITES = 4096;
+export const MAX_FORWARDED_BYTES: number = 32 << 20;
+/** A write waits this long for a connection at most. */
+const MAX_CONNECT_WAIT_MS = 3000;
+/** The source gives up after its own request timeout, and knows then whether it has executed the write. */
+const ANSWER_GRACE_MS = 1000;
+
+export class Forwarding {
+  readonly #options: ForwardingOptions;
+  #writes = 0;
+  #bytes = 0;
+
+  constructor(options: ForwardingOptions) {
+    this.#options = options;
+  }
+
+  write(command: Command, done: Done): void {
+    const write = encodeCommandFrame(ONLY_ID, command).subarray(FRAME_HEADER_BYTES);
+    const isFull = this.#writes >= MAX_FORWARDED_WRITES || this.#bytes + write.length > MAX_FORWARDED_BYTES;
+    if (isFull && this.#writes > 0) {
+      const text = `${this.#writes} writes with ${this.#bytes} bytes are on their way to the source; retry`;
+      return queueMicrotask(() => done(new CairnError('overloaded', text)));
+    }
+    this.#writes++;
+    this.#bytes += write.length;
+    const end = (outcome: Outcome): void => {
+      this.#writes--;
+      this.#bytes -= write.length;
+      done(outcome);
+    };
+    this.#send(command, write).then(end, (error: unknown) => end(errorOrThrow(error)));
+  }
+
+  /** The bytes of `command` are not valid any more. The answer is decoded by its kind and its length alone. */
+  async #send(command: Command, write: Uint8Array): Promise<Outcome> {
+    const { link, role, requestTimeoutMs } = this.#options;
+    if (link === null) throw noSource();
+    const { history, divergence } = role.state;
+    if (divergence !== null) throw new CairnError('unavailable', `this mirror forwards no writes: ${divergence}`);
+    const connection = link.ready ?? (await this.#connect(link));
+    // Rights decide what a mirror may write, so its list of prefixes need not travel with each write.
+    const fields = { historyId: history?.id ?? '', prefixes: [''], write };
+    return connection.call(fields, requestTimeoutMs + ANSWER_GRACE_MS).then(
+      ({ written }) => decodeOutcome(command, written),
+      (error: unknown) => forClient(errorOrThrow(error), connection),
+    );
+  }
+
+  /** A connection that comes too late sends nothing, so the refusal stays true. */
+  #connect(link: Pick<SourceLink, 'connect'>): Promise<SourceConnection> {
+    const { clock, requestTimeoutMs } = this.#options;
+    const waitMs = Math.min(MAX_CONNECT_WAIT_MS, requestTimeoutMs);
+    return new Promise((resolve, reject) => {
+      const timer = clock.setTimer(waitMs, () =>
+        reject(new CairnError('unavailable', `this mirror has not reached its source within ${waitMs} ms`)),
+      );
+      void link
+        .connect()
+        .then(resolve, reject)
+        .finally(() => timer.cancel());
+    });
+  }
+}
+
+function decodeOutcome(command: Command, written: Uint8Array | null | undefined): Outcome {
+  try {
+    const outcome = written ? outcomeOf(command, decodeResponse(written, 0, written.length)) : null;
+    return outcome ?? unknownOutcome('the source gave an answer of another kind');
+  } catch (error) {
+    return unknownOutcome(`the source gave an unreadable answer (${errorOrThrow(error).message})`);
+  }
+}
+
+/**
+ * How the source says that it does not accept the client's user. With its true code, the error would
+ * end the mirror's connection.
+ */
+export function ofUnknownClient({ message }: CairnError): CairnError {
+  return new CairnError('forbidden', message, { extra: { isUnknownClient: true } });
+}
+
+function forClient(error: CairnError, connection: SourceConnection): CairnError {
+  const { code, message, extra } = error;
+  if (extra?.['isUnknownClient'] === true) return new CairnError('unauthenticated', message);
+  const lacksRight = code === 'forbidden' && (extra?.['right'] === 'mirror' || extra?.['right'] === 'standby');
+  const isOfToken = code === 'unauthenticated' || lacksRight;
+  if (!isOfToken && code !== 'read_only' && code !== 'mirror_refused' && code !== 'shutting_down') return error;
+  // The next write reads the token again, and looks for the source.
+  connection.end();
+  const what = isOfToken ? "refuses this mirror's own token" : 'takes no writes of this mirror';
+  return new CairnError('unavailable', `the source ${connection.endpoint} ${what}: ${message}`);
+}
+
+export function noSource(): CairnError {
+  return new CairnError('unavailable', 'this cluster is a mirror, and the node was started without --mirror-from');
+}

@@ -1,0 +1,40 @@
+// The source words its refusals for clients, which send a header or log in. The operator of a mirror has
+// options instead, so these errors name them.
+
+import { CairnError } from '../../base/errors.js';
+
+/** The source was reached, and does not accept the mirror's token or user. */
+class Refusal extends Error {}
+
+/** Why one endpoint gave no connection. The message has the address once. */
+export function failureAt(endpoint: string, cause: Error, hasToken: boolean): Error {
+  const refusal = cause instanceof CairnError ? refusalText(cause, hasToken) : null;
+  if (refusal !== null) return new Refusal(`${endpoint}: ${refusal}`, { cause });
+  const message = cause.message.includes(endpoint) ? cause.message : `${endpoint}: ${cause.message}`;
+  const isUntrusted = /self-signed certificate|unable to (?:verify|get local issuer)|certificate signature/.test(
+    message,
+  );
+  return new Error(isUntrusted ? `${message} (--mirror-ca must be the CA of the source)` : message, { cause });
+}
+
+/** All nodes of a source know the same users, so one refusal says more than any other failure. */
+export function noConnection(failures: readonly Error[]): CairnError {
+  const refusal = failures.find((failure) => failure instanceof Refusal);
+  if (refusal !== undefined) return new CairnError('unavailable', `the source refuses this mirror: ${refusal.message}`);
+  const reasons = failures.map(({ message }) => message).join('; ');
+  return new CairnError('unavailable', `this mirror can't reach its source: ${reasons}`);
+}
+
+/** Why a mirror that was connected has stopped following. */
+export function followingProblem({ code, message, extra }: CairnError, isStandby: boolean): string {
+  if (code !== 'forbidden' || extra?.['right'] !== 'read') return message;
+  const other = isStandby ? '' : ', or name other keys with --mirror-prefix';
+  return `the source refuses this mirror: ${message}. Add that right to its role at the source${other}`;
+}
+
+function refusalText({ code, message }: CairnError, hasToken: boolean): string | null {
+  if (code === 'forbidden') return `${message}. Add that right to its role at the source`;
+  if (code !== 'unauthenticated') return null;
+  if (hasToken) return `the token of --mirror-token-file does not count: ${message}`;
+  return 'expected a token, found none. Give --mirror-token-file, for a user with the right "mirror" or "standby"';
+}

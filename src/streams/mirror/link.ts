@@ -1,0 +1,243 @@
+// The connection of one node to the source. It speaks the binary protocol of clients, with the request
+// `Mirror`. An edge may list the nodes of both clusters of a pair, so a connection counts only when
+// its node has said that it is a source.
+
+import { CairnError } from '../../base/errors.js';
+import { Channel } from '../../client/channel.js';
+import type { Endpoint } from '../../client/first-channel.js';
+import {
+  encodeRequestFrame,
+  errorFromWire,
+  type RequestFields,
+  type ResponseFields,
+} from '../../encoding/codec/client-protocol.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Network } from '../../ports/network.js';
+import { failureAt, noConnection } from './link-errors.js';
+import { PageQueue } from './page-queue.js';
+
+/** How a mirror reaches its source, and what it follows there. */
+export interface MirrorFrom {
+  /** Client ports. */
+  readonly endpoints: readonly Endpoint[];
+  readonly network: Network;
+  /** It is called for each new connection, and gives '' for none. */
+  readonly token: () => Promise<string>;
+  /** The empty prefix stands for all keys. */
+  readonly prefixes: readonly string[];
+  /** The name of a standby, or '' for an edge. */
+  readonly standby: string;
+  /** Infinity sets no limit. */
+  readonly maxStalenessMs: number;
+}
+
+export type MirrorFields = NonNullable<RequestFields['mirror']>;
+export type MirrorAnswer = NonNullable<ResponseFields['mirror']>;
+
+const CONNECT_MS = 5000;
+/** An endpoint is tried alone for this long. One in a lost region would cost the whole timeout. */
+const HEAD_START_MS = 250;
+/** A silent source gets a ping after this time, and is given up after the same time again. */
+const SILENCE_MS = 2500;
+/** After all endpoints have failed, callers get that error at once for this long. */
+const OFFLINE_MS = 200;
+
+export class SourceConnection {
+  readonly #channel: Channel;
+  readonly #clock: Clock;
+  /** What each request says about the mirror. */
+  readonly #caller: MirrorFields;
+
+  constructor(channel: Channel, clock: Clock, caller: MirrorFields) {
+    this.#channel = channel;
+    this.#clock = clock;
+    this.#caller = caller;
+  }
+
+  get endpoint(): string {
+    return this.#channel.endpoint;
+  }
+
+  get isUsable(): boolean {
+    return this.#channel.usable;
+  }
+
+  /**
+   * Rejects with the source's error, with `unavailable` if nothing was executed, or with `deadline_exceeded`.
+   * On a slow link the answer may be behind megabytes of pages. With `isPatient` the timeout therefore
+   * begins again if anything has arrived meanwhile.
+   */
+  call(fields: MirrorFields, timeoutMs: number, isPatient = false): Promise<MirrorAnswer> {
+    const channel = this.#channel;
+    return new Promise((resolve, reject) => {
+      if (!channel.usable) throw new CairnError('unavailable', `the connection to ${this.endpoint} has ended`);
+      const end = (result: MirrorAnswer | CairnError): void => {
+        timer.cancel();
+        channel.forget(id);
+        if (result instanceof CairnError) reject(result);
+        else resolve(result);
+      };
+      const id = send(channel, {
+        encode: (requestId) => encodeRequestFrame({ id: requestId, mirror: { ...this.#caller, ...fields } }),
+        answered: ({ error, mirror }) => end(error ? errorFromWire(error) : (mirror ?? {})),
+        lost: (executed, { message }) => end(lost(`the connection to ${this.endpoint} was lost: ${message}`, executed)),
+      });
+      let { receivedBytes } = channel;
+      const late = (): void => {
+        if (!isPatient || channel.receivedBytes <= receivedBytes)
+          return end(lost(`${this.endpoint} has not answered within ${timeoutMs} ms`, 'unknown'));
+        ({ receivedBytes } = channel);
+        timer = this.#clock.setTimer(timeoutMs, late);
+      };
+      let timer = this.#clock.setTimer(timeoutMs, late);
+    });
+  }
+
+  /** Opens a stream of pages. The caller must `stop` it. */
+  follow(historyId: string, prefixes: readonly string[], follow: NonNullable<MirrorFields['follow']>): PageQueue {
+    return new PageQueue(this.#channel, { ...this.#caller, historyId, prefixes: [...prefixes], follow });
+  }
+
+  /** Takes no more calls, and closes when those under way are answered. */
+  end(): void {
+    this.#channel.end();
+  }
+
+  destroy(): void {
+    this.#channel.destroy(new Error('the node shuts down'));
+  }
+}
+
+export class SourceLink {
+  readonly #from: MirrorFrom;
+  readonly #clock: Clock;
+  readonly #clientName: string;
+  readonly #attempts = new Set<(cause: Error) => void>();
+  #connection: SourceConnection | null = null;
+  #connecting: Promise<SourceConnection> | null = null;
+  #failure: { readonly error: CairnError; readonly untilMs: number } | null = null;
+  /** The endpoint to try first. */
+  #first = 0;
+  #isClosed = false;
+
+  constructor(from: MirrorFrom, clock: Clock, nodeId: string) {
+    this.#from = from;
+    this.#clock = clock;
+    this.#clientName = `mirror ${from.standby || nodeId}`;
+  }
+
+  /** Those of `--mirror-prefix` on this node. */
+  get prefixes(): readonly string[] {
+    return this.#from.prefixes;
+  }
+
+  /** The connection, if it can be used at once. */
+  get ready(): SourceConnection | null {
+    return this.#connection?.isUsable === true ? this.#connection : null;
+  }
+
+  /** Rejects with `unavailable`, and names the reason for each endpoint. */
+  connect(): Promise<SourceConnection> {
+    const { ready } = this;
+    if (ready !== null) return Promise.resolve(ready);
+    if (this.#failure !== null && this.#clock.monotonicMs() < this.#failure.untilMs) {
+      return Promise.reject(this.#failure.error);
+    }
+    return (this.#connecting ??= this.#tryAll().finally(() => (this.#connecting = null)));
+  }
+
+  /** Sends a call to every endpoint, over connections of its own, whether the node there is a source or not. */
+  callEach(fields: MirrorFields, timeoutMs: number): { endpoint: string; answer: Promise<MirrorAnswer> }[] {
+    return this.#from.endpoints.map((endpoint) => ({
+      endpoint: `${endpoint.host}:${endpoint.port}`,
+      answer: this.#open(endpoint, fields, timeoutMs).then(
+        ({ connection, answer }) => {
+          connection.end();
+          return answer;
+        },
+        (error: unknown) => Promise.reject(new CairnError('unavailable', (error as Error).message)),
+      ),
+    }));
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const cancel of this.#attempts) cancel(new Error('the node shuts down'));
+    this.#connection?.destroy();
+  }
+
+  async #tryAll(): Promise<SourceConnection> {
+    const { endpoints } = this.#from;
+    const first = this.#first;
+    let winner: SourceConnection | null = null;
+    let before: Promise<unknown> = Promise.resolve();
+    const attempts = endpoints.map((_, i) => {
+      const position = (first + i) % endpoints.length;
+      const turn = before;
+      const attempt = turn.then(async () => {
+        if (winner !== null) return winner;
+        const { connection } = await this.#open(endpoints[position]!, {}, CONNECT_MS);
+        if (winner === null) this.#first = position + 1;
+        else connection.end();
+        return (winner ??= connection);
+      });
+      const ended = attempt.catch(() => undefined);
+      before = turn.then(() => Promise.race([ended, sleep(this.#clock, HEAD_START_MS)]));
+      return attempt;
+    });
+    try {
+      return (this.#connection = await Promise.any(attempts));
+    } catch (failures) {
+      const error = noConnection((failures as AggregateError).errors as Error[]);
+      this.#failure = { error, untilMs: this.#clock.monotonicMs() + OFFLINE_MS };
+      throw error;
+    }
+  }
+
+  /** Resolves when the first call is answered. */
+  async #open(
+    { host, port }: Endpoint,
+    first: MirrorFields,
+    timeoutMs: number,
+  ): Promise<{ connection: SourceConnection; answer: MirrorAnswer }> {
+    const { network, prefixes, standby } = this.#from;
+    const clock = this.#clock;
+    let connection: SourceConnection | null = null;
+    let token = '';
+    try {
+      token = await this.#from.token();
+      if (this.#isClosed) throw new Error('the node shuts down');
+      const silence = { silenceMs: SILENCE_MS, isOnly: false, onSilence: () => {} };
+      const names = { host, port, token, clientName: this.#clientName };
+      const connecting = Channel.connect({ network, clock, connectTimeoutMs: CONNECT_MS, ...names, ...silence });
+      const cancel = (cause: Error): void => (connection === null ? connecting.cancel(cause) : connection.destroy());
+      this.#attempts.add(cancel);
+      try {
+        const channel = await connecting.channel;
+        // A source with users wants to know its mirror, even while other clients need no token.
+        const caller = { prefixes: [...prefixes], standby, ...(channel.server.hasUser !== true && { token }) };
+        connection = new SourceConnection(channel, clock, caller);
+        return { connection, answer: await connection.call(first, timeoutMs) };
+      } finally {
+        this.#attempts.delete(cancel);
+      }
+    } catch (error) {
+      connection?.end();
+      throw failureAt(`${host}:${port}`, error as Error, token !== '');
+    }
+  }
+}
+
+function send(channel: Channel, call: Parameters<Channel['send']>[0]): number {
+  try {
+    return channel.send(call);
+  } catch (error) {
+    throw new CairnError('too_large', `the source takes no such request: ${(error as Error).message}`);
+  }
+}
+
+function lost(message: string, executed: 'no' | 'unknown'): CairnError {
+  if (executed === 'no') return new CairnError('unavailable', message);
+  return new CairnError('deadline_exceeded', message, { extra: { outcome: 'unknown' } });
+}

@@ -1,0 +1,371 @@
+// The service of a node. Any cluster can become a mirror while it runs, and a standby can become a
+// source, so each call asks for the role. On a source it goes on unchanged. On a mirror a read gets
+// a timestamp of the source, the mark or a new one, and a write goes to the source.
+
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { xxHash32 } from '../../base/hash.js';
+import { without, type KeyRange } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { partitionOf } from '../../base/placement.js';
+import { revisionToMs, type Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
+import { ownCommand, specOf } from '../../database/commands/command-table.js';
+import type { Command, Done } from '../../database/commands/command.js';
+import type { Key } from '../../database/commands/key.js';
+import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { AnyRequest } from '../../encoding/json/query/request.js';
+import { isAbsentAt } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import { decodeQueryCursor } from '../../database/queries/query-cursor.js';
+import type { QueryOptions } from '../../database/queries/query-options.js';
+import { rangeOf } from '../../database/queries/replica-reads.js';
+import { noMark, type Mark, type MirrorView } from '../../database/reads/mirror-view.js';
+import { readVersion } from '../../database/reads/read-version.js';
+import { RecordView } from '../../database/reads/record-view.js';
+import type {
+  MultiGetResult,
+  ReadOptions,
+  Scan,
+  ScanOptions,
+  VersionsOptions,
+  VersionsPage,
+} from '../../database/reads/scan.js';
+import type { RoutedService } from '../../database/service/routing/routed-service.js';
+import type { NodeStatus, Readiness, Service } from '../../database/service/service.js';
+import { isInRanges } from '../../database/watch/range-index.js';
+import type { Watch } from '../../database/watch/watch.js';
+import type { WatchOptions } from '../../database/watch/watches.js';
+import type { Forwarding } from './forwarding.js';
+import { servedPrefixes } from './prefix-change.js';
+import type { Role } from './role.js';
+import type { Staleness } from './staleness.js';
+
+export interface MirrorServiceOptions extends Pick<ClusterContext, 'host' | 'engine'> {
+  readonly routed: RoutedService;
+  readonly role: Role;
+  readonly mirrorView: MirrorView;
+  readonly staleness: Staleness;
+  readonly forwarding: Forwarding;
+  readonly maxStalenessMs: number;
+}
+
+type Wishes = Pick<ReadOptions, 'consistency' | 'minRevision'>;
+
+/** A timestamp that was chosen here may fall behind the history floor, when a copy ends. */
+const MAX_ATTEMPTS = 3;
+
+export class MirrorService implements Service {
+  readonly nodeId: string;
+  stalenessMs = 0;
+  readonly #options: MirrorServiceOptions;
+  readonly #routed: RoutedService;
+  readonly #role: Role;
+  readonly #found = new RecordView();
+  #triedPartition = 0;
+
+  constructor(options: MirrorServiceOptions) {
+    this.nodeId = options.routed.nodeId;
+    this.#options = options;
+    this.#routed = options.routed;
+    this.#role = options.role;
+  }
+
+  get routing(): RoutedService['routing'] {
+    return this.#routed.routing;
+  }
+
+  get partitionCount(): number {
+    return this.#routed.partitionCount;
+  }
+
+  get found(): VersionView {
+    return this.#role.isSource ? this.#routed.found : this.#found;
+  }
+
+  get triedPartition(): number {
+    return this.#role.isSource ? this.#routed.triedPartition : this.#triedPartition;
+  }
+
+  tryGet(
+    key: Uint8Array,
+    start: number,
+    length: number,
+    isStale?: boolean,
+    minRevision = 0,
+    arrivedMs?: number,
+  ): 'found' | 'absent' | 'blocked' {
+    if (!this.#role.isSource) return this.#tryAtMark(key, start, length, isStale === true, minRevision, arrivedMs);
+    this.stalenessMs = 0;
+    return this.#routed.tryGet(key, start, length);
+  }
+
+  /** The hot path of an edge. It needs no pin, as it ends within this step. `get` gives the reasons for 'blocked'. */
+  #tryAtMark(
+    key: Uint8Array,
+    start: number,
+    length: number,
+    isStale: boolean,
+    minRevision: Revision,
+    arrivedMs: number | undefined,
+  ): 'found' | 'absent' | 'blocked' {
+    const { host, engine } = this.#options;
+    const hash = xxHash32(key, start, length);
+    const partition = partitionOf(key, start, length, hash, host.groups.length);
+    this.#triedPartition = partition;
+    const group = host.groups[partition]!;
+    const mark =
+      isStale && isInRanges(this.#role.ranges, key, start, length)
+        ? this.#markHere(group, minRevision, arrivedMs)
+        : null;
+    if (mark === null) return 'blocked';
+    const at = bugPlanted('mirror-reads-above-mark') ? LATEST : mark.revision;
+    const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, at);
+    if (code === BLOCKED) return 'blocked';
+    const { hit } = engine;
+    const now = bugPlanted('mirror-expiry-by-own-clock') ? host.now() : mark.revision;
+    if (code === ABSENT || isAbsentAt(hit.bytes, hit.start, now)) return 'absent';
+    this.#found.set(hit.bytes, hit.start, hit.length, hit.revision);
+    return 'found';
+  }
+
+  /** Returns the mark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
+  #markHere({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Mark | null {
+    const { engine, staleness, maxStalenessMs } = this.#options;
+    const { mark } = this.#role.state;
+    if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
+    if (appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return null;
+    this.stalenessMs = nowMs === undefined ? staleness.ms : staleness.msAt(nowMs);
+    return this.stalenessMs > maxStalenessMs ? null : mark;
+  }
+
+  get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    if (this.#role.isSource) {
+      return isOfPast(options.at, options) ? this.#getPast(key, options) : this.#routed.get(key, atSource(options));
+    }
+    const { host, engine } = this.#options;
+    const group = host.groups[key.partition]!;
+    const isPlain = options.consistency === 'stale' && options.at === 0 && this.#keyRefusal([key.bytes]) === null;
+    const mark = isPlain ? this.#markHere(group, options.minRevision ?? 0) : null;
+    if (mark === null) return this.#getAnywhere(key, options);
+    // This read has only missed the cache. It needs no pin, as it checks afterwards that the history was kept.
+    options.onStaleness?.(this.stalenessMs);
+    return readVersion(engine, group, key.bytes, mark.revision).catch(() => this.#getAnywhere(key, options));
+  }
+
+  #getPast(key: Key, { onStaleness, ...options }: ReadOptions): Promise<StoredVersion | null> {
+    onStaleness?.(this.#ageOf(options.at));
+    return this.#routed.get(key, atSource(options));
+  }
+
+  #getAnywhere(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    return this.multiGet([key.bytes], options).then(({ versions, stalenessMs = 0 }) => {
+      options.onStaleness?.(stalenessMs);
+      return versions[0]!;
+    });
+  }
+
+  versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+    if (this.#role.isSource) return this.#routed.versions(key, options);
+    return this.#admit(this.#keyRefusal([key.bytes])).then(() => this.#routed.versions(key, options));
+  }
+
+  multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
+    if (this.#role.isSource && !isOfPast(options.at, options)) return this.#routed.multiGet(keys, atSource(options));
+    // The keys are views that last only for this call.
+    const own = keys.map((key) => Uint8Array.from(key));
+    return this.#read(
+      () => this.#keyRefusal(own),
+      options.at,
+      options,
+      async (at, stale) => ({
+        ...(await this.#routed.multiGet(own, { ...options, at })),
+        ...stale,
+      }),
+    );
+  }
+
+  openScan(options: ScanOptions): Promise<Scan> {
+    if (this.#role.isSource && !isOfPast(options.at, options)) return this.#routed.openScan(atSource(options));
+    const { startKey, endKey, groups } = options;
+    const own = {
+      ...options,
+      startKey: Uint8Array.from(startKey),
+      endKey: endKey && Uint8Array.from(endKey),
+      ...(groups && { groups: { ...groups, delimiter: Uint8Array.from(groups.delimiter) } }),
+    };
+    return this.#read(
+      () => this.#rangeRefusal([own]),
+      options.at,
+      options,
+      async (at, stale) => Object.assign(await this.#routed.openScan({ ...own, at }), stale),
+    );
+  }
+
+  query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
+    if (this.#role.isSource && options.consistency !== 'stale') return this.#routed.query(request, options);
+    return this.#query(request, options);
+  }
+
+  async #query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
+    const cursor = request.kind === 'query' && request.cursor !== null && decodeQueryCursor(request.cursor, request);
+    const at = cursor ? cursor.revision : (request.at ?? 0);
+    return this.#read(
+      () => this.#rangeRefusal([rangeOf(request)]),
+      at,
+      options,
+      (instant, { stalenessMs }) => {
+        if (stalenessMs !== undefined) options.onStaleness?.(stalenessMs);
+        return this.#routed.query(request, { ...options, instant });
+      },
+    );
+  }
+
+  async openWatch(options: WatchOptions): Promise<Watch> {
+    if (this.#role.isSource) return this.#routed.openWatch(options);
+    await this.#admit(this.#rangeRefusal(options.ranges) ?? this.stalenessRefusal());
+    const watch = await this.#routed.openWatch(options);
+    const dropped = this.#rangeRefusal(options.ranges);
+    if (dropped === null) return watch;
+    watch.close();
+    throw dropped;
+  }
+
+  write(command: Command, done: Done): void {
+    if (this.#role.isSource) return this.#routed.write(command, done);
+    if (!this.#role.isKnown) {
+      const own = ownCommand(command);
+      return void this.#role.latest().then(
+        () => this.write(own, done),
+        (error: unknown) => done(new CairnError('unavailable', errorOrThrow(error).message)),
+      );
+    }
+    const keys = specOf(command).keys(command);
+    const refusal = this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#noMarkRefusal();
+    if (refusal === null) this.#options.forwarding.write(command, done);
+    else queueMicrotask(() => done(refusal));
+  }
+
+  readiness(): Readiness {
+    const readiness = this.#routed.readiness();
+    if (!this.#role.isMirror) return readiness;
+    // Without `--mirror-from` a source that was fenced by force never finds out that it has diverged.
+    const parted = this.#role.state.divergence ?? this.#role.jobHold.reason;
+    const problem = parted ?? this.#noMarkRefusal()?.message ?? this.stalenessRefusal()?.message ?? null;
+    const check = { name: 'mirror', ok: problem === null, detail: problem ?? 'has a copy of its source' };
+    return { ready: readiness.ready && check.ok, checks: [...readiness.checks, check] };
+  }
+
+  status(): NodeStatus {
+    const status = this.#routed.status();
+    return this.#role.isMirror ? { ...status, revision: this.#options.mirrorView.revision } : status;
+  }
+
+  /** Why the mark is too old to be read, or null. */
+  stalenessRefusal(): CairnError | null {
+    const { staleness, maxStalenessMs, mirrorView } = this.#options;
+    if (mirrorView.position.mark === null || staleness.ms <= maxStalenessMs) return null;
+    const text = `this mirror may be ${staleness.ms} ms behind its source, and --mirror-max-staleness is ${maxStalenessMs} ms`;
+    const { divergence, fence } = this.#role.state;
+    const isLasting = divergence !== null || fence?.isForced === true;
+    return new CairnError('unavailable', isLasting ? `${text}; to read its data, start it without that option` : text);
+  }
+
+  /** Calls `read` with a timestamp, which is 0 if the cluster has turned out to be a source. */
+  async #read<T>(
+    refusal: () => CairnError | null,
+    at: Revision,
+    wishes: Wishes,
+    read: (at: Revision, stale: { readonly stalenessMs?: number }) => Promise<T>,
+  ): Promise<T> {
+    const { mirrorView, staleness } = this.#options;
+    await this.#admit(refusal());
+    // An edge may drop a prefix while a read waits for its timestamp.
+    const readIfServed: typeof read = (...timestamp) => {
+      const dropped = refusal();
+      return dropped === null ? read(...timestamp) : Promise.reject(dropped);
+    };
+    if (at !== 0) {
+      // The limit also bounds how long an offline mirror honours rights that were taken away.
+      const tooStale = this.#role.isSource ? null : this.stalenessRefusal();
+      if (tooStale !== null) throw tooStale;
+      return read(at, isOfPast(at, wishes) ? { stalenessMs: this.#ageOf(at) } : {});
+    }
+    for (let attempt = 1; ; attempt++) {
+      if (this.#role.isSource) return read(0, {});
+      try {
+        if (wishes.consistency !== 'stale') return await readIfServed(await mirrorView.latest(), {});
+        await this.#reach(wishes.minRevision ?? 0);
+        const tooStale = this.stalenessRefusal();
+        if (tooStale !== null) throw tooStale;
+        return await readIfServed(mirrorView.mark.revision, { stalenessMs: staleness.ms });
+      } catch (error) {
+        if (this.#role.isSource && attempt < MAX_ATTEMPTS) continue;
+        const { code, message } = errorOrThrow(error);
+        if (code !== 'history_gone') throw error;
+        if (attempt === MAX_ATTEMPTS) throw new CairnError('unavailable', `${message}; retry`, { cause: error });
+      }
+    }
+  }
+
+  /** How far the state at a revision is behind the newest one. Revisions are times of the source. */
+  #ageOf(at: Revision): number {
+    const { host, mirrorView, staleness } = this.#options;
+    const [newest, lagMs] = this.#role.isSource ? [host.now(), 0] : [mirrorView.revision, staleness.ms];
+    return lagMs + Math.max(0, revisionToMs(newest) - revisionToMs(at));
+  }
+
+  async #reach(minRevision: Revision): Promise<void> {
+    const latest = await this.#options.mirrorView.reach(minRevision);
+    if (latest >= minRevision) return;
+    throw new CairnError('unavailable', `minRevision: the source has not reached ${minRevision}; it is at ${latest}`);
+  }
+
+  async #admit(refusal: CairnError | null): Promise<void> {
+    if (!this.#role.isKnown) await this.#role.latest();
+    const problem = refusal ?? this.#noMarkRefusal();
+    if (problem !== null) throw problem;
+  }
+
+  /** Before its first copy a mirror may not have the source's users either. */
+  #noMarkRefusal(): CairnError | null {
+    return this.#role.isMirror && this.#role.state.mark === null ? noMark() : null;
+  }
+
+  #keyRefusal(keys: readonly Uint8Array[]): CairnError | null {
+    const outside = keys.find((key) => !isInRanges(this.#role.ranges, key, 0, key.length));
+    if (outside === undefined) return null;
+    return this.#notMirrored(`the key ${JSON.stringify(Buffer.from(outside).toString().slice(0, 200))}`);
+  }
+
+  #rangeRefusal(ranges: readonly KeyRange[]): CairnError | null {
+    const isOutside = (range: KeyRange): boolean => !isEmpty(range) && without(range, this.#role.ranges).length > 0;
+    return ranges.some(isOutside) ? this.#notMirrored('a range that has other keys') : null;
+  }
+
+  #notMirrored(found: string): CairnError {
+    const prefixes = servedPrefixes(this.#role.state);
+    const named = prefixes.slice(0, 5).map((prefix) => JSON.stringify(prefix.slice(0, 100)));
+    const list = named.join(', ') + (prefixes.length > named.length ? ', ...' : '');
+    const served = list === '' ? 'no complete prefix yet' : `only the prefixes ${list}`;
+    return new CairnError('not_mirrored', `this edge has ${served}, found ${found}; ask its source`);
+  }
+}
+
+/** A stale read that names its revision, as a later page does. It admits the age of that revision. */
+function isOfPast(at: Revision, { consistency }: Wishes): boolean {
+  return at !== 0 && consistency === 'stale';
+}
+
+/** A source has every revision, but a replica there may not. So it reads linearizably. */
+function atSource<Options extends Wishes>(options: Options): Options {
+  if (options.minRevision === undefined) return options;
+  const { consistency: _, ...linearizable } = options;
+  return linearizable as Options;
+}
+
+function isEmpty({ startKey, endKey }: KeyRange): boolean {
+  return endKey !== null && compareBytes(startKey, endKey) >= 0;
+}

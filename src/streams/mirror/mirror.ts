@@ -1,0 +1,258 @@
+// Puts the parts of mirroring together on one node, and starts and stops them as the role changes. A
+// source that nobody follows runs none of them.
+
+import type { Access } from '../../database/access/access.js';
+import { CairnError } from '../../base/errors.js';
+import type { MirrorStateName, MirrorStatusJson } from '../../base/mirror-json.js';
+import type { PromotionJson } from '../../base/promotion-json.js';
+import { every, everyWhenIdle } from '../../replication/cluster/jobs.js';
+import type { PartitionMap } from '../../replication/cluster/partition-map.js';
+import type { Timelines } from '../../replication/cluster/timelines.js';
+import type { Timer } from '../../ports/clock.js';
+import type { HistoryBegin } from '../../database/reads/history-begin.js';
+import { TimestampPins } from '../../database/reads/timestamp-pins.js';
+import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
+import type { RoutedService } from '../../database/service/routing/routed-service.js';
+import type { Watches } from '../../database/watch/watches.js';
+import { Contact } from './contact.js';
+import { CopiedSettings, type CopiedSettingsOptions } from './copied-settings.js';
+import { Follower } from './follower.js';
+import { Forwarding, noSource } from './forwarding.js';
+import { SourceLink, type MirrorFrom } from './link.js';
+import { MirrorService } from './mirror-service.js';
+import { searchForOwnSource } from './own-source.js';
+import { Partitions, type PartitionsOptions } from './partitions.js';
+import { servedPrefixes } from './prefix-change.js';
+import { PrefixChanger } from './prefix-changer.js';
+import type { Role } from './role.js';
+import { SourceTime } from './source-time.js';
+import { Source } from './source.js';
+import { Staleness } from './staleness.js';
+import { SourceCheck } from './standby/source-check.js';
+import { isSealing } from './standby/stages.js';
+import type { StandbyList } from './standby/standby-list.js';
+import { Switchover } from './standby/switchover.js';
+import { TaskRunner } from './standby/task-runner.js';
+import type { MirrorState } from './state.js';
+
+export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions {
+  readonly role: Role;
+  readonly standbys: StandbyList;
+  readonly map: PartitionMap;
+  readonly mirrorFrom?: MirrorFrom | undefined;
+  readonly dataDir: string;
+  readonly access: Access;
+  readonly routed: RoutedService;
+  readonly timestamps: ReadTimestamps;
+  readonly historyBegin: HistoryBegin;
+  readonly timelines: Timelines;
+  readonly watches: Pick<Watches, 'endAll'>;
+}
+
+/** How soon a new leader of the meta group begins to follow. */
+const TICK_MS = 200;
+const NEWS_MS = 250;
+const PLAIN_COPY =
+  'the source encrypts its data at rest, but this node stores it in plain text. Make a key with `cairn key new`, and start the node with --encryption-key-file';
+
+export class Mirror {
+  readonly role: Role;
+  readonly service: MirrorService;
+  readonly source: Source;
+  readonly partitions: Partitions;
+  readonly link: SourceLink | null;
+  readonly #options: MirrorOptions;
+  readonly #staleness: Staleness;
+  readonly #contact: Contact;
+  readonly #copied: CopiedSettings;
+  readonly #switchover: Switchover;
+  readonly #sourceCheck: SourceCheck;
+  readonly #prefixChanger: PrefixChanger;
+  readonly #sourceSearch: TaskRunner;
+  #hasLoggedPlainCopy = false;
+  #follower: { readonly term: number; readonly running: Follower } | null = null;
+  #timers: readonly Timer[] = [];
+  #isRunning = false;
+
+  /** Throws `configuration` if `mirrorFrom` does not fit what the cluster has stored. */
+  constructor(options: MirrorOptions) {
+    const { role, mirrorFrom, mirrorView, host, clock, nodeId, access } = options;
+    if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options.dataDir);
+    const staleness = new Staleness(clock);
+    const link = mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId);
+    const pins = new TimestampPins(options);
+    const allPartitions = host.groups.map(({ partition }) => partition);
+    this.#options = options;
+    this.#staleness = staleness;
+    this.role = role;
+    this.link = link;
+    this.#copied = new CopiedSettings(options);
+    this.partitions = new Partitions(options);
+    this.#contact = new Contact({ ...options, staleness, follower: () => this.#followerHere() });
+    const beatNow = (): void => this.#follower?.running.beatNow();
+    this.#switchover = new Switchover({ ...options, link, partitions: this.partitions, beatNow });
+    role.jobHold = this.#sourceCheck = new SourceCheck({ ...options, link });
+    options.standbys.onChanged = () => this.#sourceCheck.reconcile(this.#isRunning);
+    const restartFollower = (): void => {
+      this.#stopFollower();
+      this.#reconcileFollower();
+    };
+    this.#prefixChanger = new PrefixChanger({ ...options, restartFollower });
+    this.#sourceSearch = new TaskRunner(options, () => searchForOwnSource(role, link));
+    this.source = new Source({
+      ...options,
+      fences: this.#switchover.fences,
+      known: access.known,
+      async takeInstant() {
+        const timestamp = await pins.pin(0, allPartitions);
+        timestamp.release();
+        return timestamp.revision;
+      },
+      exportSettings: (isStandby) => this.#copied.export(isStandby),
+    });
+    const forwarding = new Forwarding({ ...options, link });
+    const maxStalenessMs = mirrorFrom?.maxStalenessMs ?? Infinity;
+    this.service = new MirrorService({ ...options, staleness, forwarding, maxStalenessMs });
+    mirrorView.askSource = () => this.#contact.instant();
+    const sourceTime = new SourceTime(clock, staleness);
+    access.known.sourceNowMs = () => sourceTime.nowMs(role.state);
+    let hadMark = role.state.mark !== null;
+    role.onChanged = () => {
+      this.#reconcile();
+      // A mirror is ready with its first mark, and must not judge its first requests by its own clock.
+      if (hadMark !== (role.state.mark !== null)) access.known.tick();
+      hadMark = role.state.mark !== null;
+    };
+    this.#reconcile();
+  }
+
+  start(): void {
+    this.#isRunning = true;
+    this.role.start();
+    this.#reconcile();
+  }
+
+  close(): void {
+    this.#isRunning = false;
+    this.role.close();
+    this.#reconcile();
+    this.link?.close();
+  }
+
+  status(): MirrorStatusJson {
+    const { host, mirrorFrom, standbys } = this.#options;
+    const { isStandby, mark, divergence, unfenced } = this.role.state;
+    const warnings = this.#warnings();
+    const notes = { ...(unfenced && { unfencedSource: true }), ...(warnings.length > 0 && { warnings }) };
+    if (!this.role.isMirror) return { role: 'source', revision: host.now(), standbys: standbys.status(), ...notes };
+    const error = divergence ?? this.#contact.error;
+    return {
+      role: isStandby ? 'standby' : 'edge',
+      state: this.#stateName(),
+      revision: mark?.revision ?? 0,
+      ...(mark !== null && { stalenessMs: this.#staleness.ms }),
+      ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes: servedPrefixes(this.role.state) }),
+      ...(error !== null && { error }),
+      ...notes,
+    };
+  }
+
+  /** Makes this standby the source. Rejects with `mirror_refused` if nothing was changed. */
+  promote({ force }: { readonly force: boolean }): Promise<PromotionJson> {
+    return this.#switchover.promote(force);
+  }
+
+  /** Ends the hold of a standby on this source's history. Rejects with `name_not_found`. */
+  forgetStandby(name: string): Promise<void> {
+    return this.#options.standbys.forget(name);
+  }
+
+  /** Ends the attempts to fence what a forced promotion has left behind. Rejects with `name_not_found`. */
+  forgetFormerSource(): Promise<void> {
+    return this.#switchover.formerSources.forget();
+  }
+
+  #warnings(): string[] {
+    const plainCopy = this.#isPlainCopy ? PLAIN_COPY : null;
+    return [this.#sourceCheck.replacement, this.#prefixChanger.warning, plainCopy].filter((text) => text !== null);
+  }
+
+  get #isPlainCopy(): boolean {
+    return this.role.isMirror && this.role.state.isSourceEncrypted === true && !this.#copied.isEncryptedHere;
+  }
+
+  #stateName(): MirrorStateName {
+    const { divergence, copy, mark } = this.role.state;
+    if (divergence !== null) return 'diverged';
+    if (this.#contact.error !== null) return 'offline';
+    return copy !== null || mark === null ? 'copying' : 'following';
+  }
+
+  #followerHere(): Follower | string {
+    this.#reconcileFollower();
+    if (this.#follower !== null) return this.#follower.running;
+    if (this.role.state.divergence !== null) return this.role.state.divergence;
+    if (this.role.isSource) return 'this cluster has just become the source';
+    if (this.link === null) return noSource().message;
+    throw new CairnError('not_ready', 'the role of this cluster is changing; retry');
+  }
+
+  #reconcile(): void {
+    const { clock, mirrorView, watches, logger } = this.#options;
+    const { mark, divergence } = this.role.state;
+    this.#staleness.marked(mirrorView.position.isOn ? mark : null, divergence !== null);
+    this.#reconcileFollower();
+    this.#switchover.reconcile(this.#isRunning);
+    this.#sourceCheck.reconcile(this.#isRunning);
+    this.#sourceSearch.reconcile(this.#isRunning);
+    this.#prefixChanger.reconcile(this.#isRunning);
+    if (this.#isPlainCopy && !this.#hasLoggedPlainCopy) logger.warn({}, PLAIN_COPY);
+    this.#hasLoggedPlainCopy = this.#isPlainCopy;
+    const isTicking = this.#isRunning && this.role.isMirror;
+    if (isTicking === this.#timers.length > 0) return;
+    for (const timer of this.#timers) timer.cancel();
+    const tick = (): void => {
+      this.#reconcileFollower();
+      const tooStale = this.service.stalenessRefusal();
+      if (tooStale !== null) watches.endAll(tooStale);
+    };
+    const refresh = (): Promise<void> => this.#contact.refresh();
+    this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#options, NEWS_MS, refresh)] : [];
+  }
+
+  #stopFollower(): void {
+    this.#follower?.running.stop();
+    this.#follower = null;
+  }
+
+  async #adoptSettings(json: string, isCurrent: () => boolean): Promise<void> {
+    const { role } = this;
+    const { isEncrypted } = await this.#copied.adopt(json, role.state.isStandby, isCurrent);
+    if (isEncrypted === role.state.isSourceEncrypted) return;
+    await role.setting.change((state) => (isCurrent() ? { ...state!, isSourceEncrypted: isEncrypted } : null));
+  }
+
+  #reconcileFollower(): void {
+    const { meta } = this.#options.host;
+    const { role, link, partitions } = this;
+    const { epoch, divergence, fence, mark, promotion } = role.state;
+    const isSwitching = (fence !== undefined && mark === null) || isSealing(promotion);
+    const isWanted =
+      this.#isRunning && role.isMirror && epoch > 0 && divergence === null && !isSwitching && meta.isServing;
+    if (!isWanted || this.#follower?.term !== meta.raft.term) this.#stopFollower();
+    if (!isWanted || link === null || this.#follower !== null) return;
+    const adoptSettings = (json: string, isCurrent: () => boolean): Promise<void> =>
+      this.#adoptSettings(json, isCurrent);
+    const running = new Follower({ ...this.#options, link, partitions, staleness: this.#staleness, adoptSettings });
+    this.#follower = { term: meta.raft.term, running };
+  }
+}
+
+function mustFit({ standby }: MirrorFrom, state: MirrorState, dataDir: string): void {
+  const wrong = (text: string): CairnError => new CairnError('configuration', `${dataDir} ${text}`);
+  if (standby === '' && state.role === 'source') {
+    throw wrong('belongs to a cluster that is no mirror. An edge needs an empty --data-dir');
+  }
+  if (standby === '' && state.isStandby) throw wrong('belongs to a standby: start it with --standby');
+  if (standby !== '' && !state.isStandby) throw wrong("belongs to an edge, which can't become a standby");
+}

@@ -1,0 +1,98 @@
+// The mirror's end of a stream of pages. The source sends some pages ahead, so a long link stays busy
+// while the mirror stores what it has. Credits bound the memory that they take.
+
+import { CairnError } from '../../base/errors.js';
+import type { Revision } from '../../base/times.js';
+import type { Channel } from '../../client/channel.js';
+import {
+  encodeRequestFrame,
+  errorFromWire,
+  wire,
+  type RequestFields,
+  type ResponseFields,
+} from '../../encoding/codec/client-protocol.js';
+import { NO_ROWS } from './row-list.js';
+
+export interface Page {
+  readonly kind: 'changes' | 'copy' | 'copy-end';
+  /** See row-list.ts. */
+  readonly rows: Uint8Array;
+  /** The revision of a copy, or that up to which all changes were sent. */
+  readonly revision: Revision;
+}
+
+export const PAGE_KINDS: Readonly<Record<Page['kind'], number>> = {
+  changes: wire.MirrorPageKind.CHANGES,
+  copy: wire.MirrorPageKind.COPY,
+  'copy-end': wire.MirrorPageKind.COPY_END,
+};
+
+const CREDITS = 32;
+/** The pages that are stored together have about this size at most. */
+const MAX_TAKEN_BYTES = 2 << 20;
+
+export class PageQueue {
+  readonly #channel: Channel;
+  readonly #id: number;
+  readonly #pages: Page[] = [];
+  #error: CairnError | null = null;
+  #wake: (() => void) | null = null;
+
+  constructor(channel: Channel, fields: NonNullable<RequestFields['mirror']>) {
+    this.#channel = channel;
+    const mirror = { ...fields, follow: { ...fields.follow, credits: CREDITS } };
+    if (!channel.usable) throw new CairnError('unavailable', `the connection to ${channel.endpoint} has ended`);
+    this.#id = channel.send({
+      encode: (id) => encodeRequestFrame({ id, mirror }),
+      answered: (response) => this.#receive(response),
+      lost: (_, { message }) =>
+        this.#end(new CairnError('unavailable', `the connection to ${channel.endpoint} was lost: ${message}`)),
+    });
+  }
+
+  /**
+   * Waits for a page, and returns it with the following ones that have come. They end with the last
+   * page of a copy. Throws the error that has ended the stream.
+   */
+  async take(): Promise<readonly Page[]> {
+    while (this.#pages.length === 0) {
+      if (this.#error !== null) throw this.#error;
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+    let count = 0;
+    for (let bytes = 0; count < this.#pages.length && bytes < MAX_TAKEN_BYTES;) {
+      const { kind, rows } = this.#pages[count++]!;
+      bytes += rows.length;
+      if (kind === 'copy-end') break;
+    }
+    if (this.#error === null) {
+      this.#channel.tell(encodeRequestFrame({ id: this.#id, rangeMore: { rangeId: this.#id, credits: count } }));
+    }
+    return this.#pages.splice(0, count);
+  }
+
+  /** Drops the pages that wait. `take` then throws the reason. */
+  stop(reason: CairnError): void {
+    this.#pages.length = 0;
+    if (this.#error === null)
+      this.#channel.tell(encodeRequestFrame({ id: this.#id, rangeStop: { rangeId: this.#id } }));
+    this.#end(reason);
+  }
+
+  #receive({ error, mirror }: ResponseFields): void {
+    if (error) return this.#end(errorFromWire(error));
+    const { kind: number, rows, revision } = mirror?.page ?? {};
+    const kind = (['changes', 'copy', 'copy-end'] as const).find((each) => PAGE_KINDS[each] === (number ?? 0));
+    if (!mirror?.page || kind === undefined) {
+      return this.stop(new CairnError('protocol_error', 'expected a page from the source, found something else'));
+    }
+    this.#pages.push({ kind, rows: rows ?? NO_ROWS, revision: revision ?? 0 });
+    this.#wake?.();
+  }
+
+  #end(error: CairnError): void {
+    if (this.#error === null) this.#channel.forget(this.#id);
+    this.#error ??= error;
+    this.#wake?.();
+  }
+}

@@ -1,0 +1,109 @@
+// The source's end of a stream: it turns a watch into pages of rows. Records go as they are stored,
+// because an expiry in milliseconds would be rounded. Keys that expire by themselves are left out: the
+// mirror finds them by its own expiry rows.
+
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { keyOf, type Change } from '../../database/watch/change.js';
+import type { Watch } from '../../database/watch/watch.js';
+import type { Page } from './page-queue.js';
+import { NO_ROWS, readRows, RowList } from './row-list.js';
+
+const PAGE_BYTES = 256 << 10;
+const PAGE_KEYS = 4000;
+
+export class PageSource {
+  /** The copy is later than the source's last write, so with this token the mirror would take a restart for a rewind. */
+  withheldTimeline: string | null = null;
+  readonly #watch: Watch;
+  readonly #valuesAbove: Revision;
+  readonly #isOfHistory: () => boolean;
+  readonly #pageBytes: number;
+  #isCopying: boolean;
+  /** The changes of the last event that no page has taken yet. */
+  #changes: readonly Change[] = [];
+  #next = 0;
+  /** The pages of the last packed changes that were not taken yet. */
+  #packed: Page[] = [];
+
+  /** `valuesAbove` is null without a copy. Otherwise the mirror has the values up to that revision. */
+  constructor(watch: Watch, valuesAbove: Revision | null, isOfHistory: () => boolean, pageBytes: number = PAGE_BYTES) {
+    this.#isOfHistory = isOfHistory;
+    this.#pageBytes = pageBytes;
+    this.#watch = watch;
+    this.#isCopying = valuesAbove !== null;
+    this.#valuesAbove = valuesAbove ?? 0;
+  }
+
+  /** Waits for the next page, whose rows last until the next call. Null after `close`. Rejects as `Watch.next` does. */
+  async next(): Promise<Page | null> {
+    const page = await this.#nextPage();
+    // A watch goes on across a promotion. A mirror that took those changes for the old history's would diverge.
+    if (page === null || this.#isOfHistory()) return page;
+    throw new CairnError('unavailable', 'the source has begun a new history');
+  }
+
+  async #nextPage(): Promise<Page | null> {
+    if (this.#isCopying) return this.#copyPage();
+    while (this.#next === this.#changes.length && this.#packed.length === 0) {
+      const before = this.#watch.deliveredRevision;
+      const event = await this.#watch.next();
+      if (event === null) return null;
+      if (event.kind === 'progress')
+        this.#packed = this.#pagesOf(event.packed?.rows ?? NO_ROWS, before, event.revision);
+      if (event.kind === 'changes') [this.#changes, this.#next] = [event.changes, 0];
+    }
+    return this.#packed.shift() ?? this.#changesPage();
+  }
+
+  /** The rows are in the order of their partitions, so no revision is whole before the last page. */
+  #pagesOf(bytes: Uint8Array, before: Revision, upTo: Revision): Page[] {
+    const pages: Page[] = [];
+    const revision = bugPlanted('mirror-packed-page-whole') ? upTo : before;
+    let start = 0;
+    for (const row = readRows(bytes); bytes.length - start > this.#pageBytes && row.next();) {
+      const end = row.recordStart + row.recordLength;
+      if (end - start < this.#pageBytes || end === bytes.length) continue;
+      pages.push({ kind: 'changes', rows: bytes.subarray(start, end), revision });
+      start = end;
+    }
+    return [...pages, { kind: 'changes', rows: bytes.subarray(start), revision: upTo }];
+  }
+
+  /** The mirror waits for this revision, so it hears at once when everything up to there was sent. */
+  hurry(revision: Revision): void {
+    this.#watch.hurry(revision);
+  }
+
+  close(): void {
+    this.#watch.close();
+  }
+
+  async #copyPage(): Promise<Page | null> {
+    const { state, from } = this.#watch;
+    const rows = new RowList();
+    await state?.read(PAGE_KEYS, this.#pageBytes, ({ key, keyStart, keyLength, bytes, start, length, revision }) => {
+      const record = revision > this.#valuesAbove ? bytes.subarray(start, start + length) : NO_ROWS;
+      rows.add(key.subarray(keyStart, keyStart + keyLength), revision, record);
+    });
+    // A closed scan calls itself done.
+    if (this.#watch.isClosed) return this.#watch.next().then(() => null);
+    this.#isCopying = state !== null && !state.done;
+    return { kind: this.#isCopying ? 'copy' : 'copy-end', rows: rows.bytes, revision: from };
+  }
+
+  #changesPage(): Page {
+    const changes = this.#changes;
+    const rows = new RowList();
+    while (this.#next < changes.length && rows.length < this.#pageBytes) {
+      const change = changes[this.#next++]!;
+      const { bytes, recordStart, recordLength, revision, place } = change;
+      if (place === null) rows.add(keyOf(change), revision, bytes.subarray(recordStart, recordStart + recordLength));
+    }
+    const following = changes[this.#next];
+    if (following === undefined) [this.#changes, this.#next] = [[], 0];
+    const revision = following === undefined ? this.#watch.deliveredRevision : following.revision - 1;
+    return { kind: 'changes', rows: rows.bytes, revision };
+  }
+}

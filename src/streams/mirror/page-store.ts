@@ -1,0 +1,193 @@
+// Stores the pages of the source, and moves the mark behind them (rule mirrors-show-the-source).
+//
+// Rows are committed in their partitions first. Only then does the mark name their revision, with the
+// log indexes that have them. A crash in between leaves rows above the mark, which nobody sees, and
+// which come again.
+//
+// Without the history behind its mark, the mirror copies the source's state at one revision R. Reads go
+// on at the old mark meanwhile. The rows of a copy are not in the order of revisions, so it never turns
+// back into a watch: it goes on behind its last key, or begins again at a later R.
+
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { keyBehind } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { sleep } from '../../ports/backoff.js';
+import type { MirrorFields } from './link.js';
+import type { Page, PageQueue } from './page-queue.js';
+import type { Applied, Partitions } from './partitions.js';
+import { prefixesAfterCopy } from './prefix-change.js';
+import type { Role } from './role.js';
+import { readRows } from './row-list.js';
+import type { Staleness } from './staleness.js';
+import type { MirrorState, StoredMark } from './state.js';
+
+export interface PageStoreOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
+  readonly role: Role;
+  readonly partitions: Partitions;
+  readonly staleness: Staleness;
+  readonly generation: () => number;
+  /** Changes members of the state. It rejects once the session is over. */
+  readonly change: (next: (state: MirrorState) => Partial<MirrorState>) => Promise<void>;
+  readonly open: (follow: NonNullable<MirrorFields['follow']>) => PageQueue;
+  /** Ends the session. */
+  readonly fail: (error: CairnError) => void;
+  readonly onFollowing: () => void;
+}
+
+/** Each mark is an entry that all nodes apply and parse. */
+const MIN_MARK_INTERVAL_MS = 20;
+
+export class PageStore {
+  readonly #options: PageStoreOptions;
+  /** All rows up to this revision are committed, at these indexes. */
+  #reached: Revision = 0;
+  #indexes: number[] = [];
+  #hasUnmarkedRows = false;
+  #marking: Promise<void> | null = null;
+  #isFollowing = false;
+
+  constructor(options: PageStoreOptions) {
+    this.#options = options;
+  }
+
+  /** Runs until the session ends, and rejects with the reason. */
+  async run(): Promise<void> {
+    const { role, logger } = this.#options;
+    for (let isHistoryGone = false; ; isHistoryGone = true) {
+      try {
+        const { mark, copy } = role.state;
+        if (isHistoryGone || (copy === null ? mark === null : copy.revision === 0)) await this.#beginCopy();
+        const queue = role.state.copy === null ? this.#open({ since: mark!.revision }) : await this.#copy();
+        await this.#follow(queue);
+      } catch (error) {
+        if (errorOrThrow(error).code !== 'history_gone') throw error;
+        logger.info(
+          { mark: role.state.mark?.revision ?? 0 },
+          'the source no longer has the history, so the mirror copies',
+        );
+      }
+      await this.#marking;
+    }
+  }
+
+  #open(follow: NonNullable<MirrorFields['follow']>): PageQueue {
+    return this.#options.open({ ...follow, partitions: this.#options.host.groups.length });
+  }
+
+  async #beginCopy(): Promise<void> {
+    const { role, change, partitions, generation } = this.#options;
+    await change((state) => ({ generation: state.generation + 1, copy: { revision: 0, from: '', isComparing: true } }));
+    const sealed = await partitions.seal(generation());
+    // Only a comparing copy stores values that are older than the mark.
+    if (role.state.prefixChange !== undefined) return;
+    if (sealed.some(({ highest }) => highest > 0) && !bugPlanted('mirror-copy-keeps-deleted')) return;
+    await change(({ copy }) => ({ copy: { ...copy!, isComparing: false } }));
+  }
+
+  /** Resolves with the stream when the copy has ended. The changes behind it follow there. */
+  async #copy(): Promise<PageQueue> {
+    const { role, change, partitions, generation, clock } = this.#options;
+    const { mark, copy, prefixChange } = role.state;
+    let from: Uint8Array = Buffer.from(copy!.from, 'base64');
+    const currentAtMs = clock.wallMs();
+    const since = bugPlanted('mirror-copy-resumed-later') ? 0 : copy!.revision;
+    const valuesAbove = prefixChange?.stage === 'adding' ? 0 : (mark?.revision ?? 0);
+    const queue = this.#open({ since, isCopy: true, copyFrom: from, valuesAbove });
+    for (;;) {
+      const pages = await queue.take();
+      const { kind, revision } = pages.at(-1)!;
+      if (kind === 'changes' || revision < (mark?.revision ?? 0)) {
+        throw new CairnError('protocol_error', `expected a copy above the mark, found ${kind} at revision ${revision}`);
+      }
+      if (prefixChange !== undefined && revision === mark?.revision) {
+        throw new CairnError('not_ready', 'a change of prefixes needs a revision above the mark; retry');
+      }
+      if (role.state.copy!.revision === 0)
+        await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));
+      const lists = pages.map(({ rows }) => rows);
+      const endKey = kind === 'copy-end' ? null : (keyBehindLast(pages) ?? from);
+      if (copy!.isComparing) await partitions.replace(generation(), lists, { startKey: from, endKey }, revision);
+      else await partitions.apply(generation(), lists);
+      this.#stored();
+      if (endKey === null) {
+        // An earlier follower may have stored a part of the copy, at indexes that this one does not know.
+        const indexes = (await partitions.seal(generation())).map(({ index }) => index);
+        const historyFrom = bugPlanted('mirror-copy-hides-gap') ? 0 : revision;
+        await change((state) => ({
+          ...prefixesAfterCopy(state),
+          copy: null,
+          historyFrom,
+          mark: this.#markAt(revision, indexes, state),
+        }));
+        return queue;
+      }
+      from = endKey;
+      await change((state) => ({ copy: { ...state.copy!, from: Buffer.from(endKey).toString('base64') } }));
+    }
+  }
+
+  async #follow(queue: PageQueue): Promise<void> {
+    const { role, partitions, generation, staleness } = this.#options;
+    this.#reached = role.state.mark!.revision;
+    this.#indexes = [...role.state.mark!.indexes];
+    for (;;) {
+      const pages = await queue.take();
+      const lists = pages.map(({ rows }) => rows);
+      this.#note(await partitions.apply(generation(), lists), pages.at(-1)!.revision);
+      this.#stored();
+      // Progress alone is worth an entry only when somebody has asked the source for its time, or for its end.
+      const { mark, promotion } = role.state;
+      const isAwaited = (staleness.newest?.revision ?? 0) > mark!.revision || promotion?.stage === 'fencing';
+      if (this.#hasUnmarkedRows || isAwaited) this.#marking ??= this.#storeMarks();
+    }
+  }
+
+  #note(applied: readonly Applied[], revision: Revision): void {
+    for (const { partition, index } of bugPlanted('mirror-mark-without-indexes') ? [] : applied)
+      this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
+    this.#hasUnmarkedRows ||= applied.length > 0;
+    this.#reached = Math.max(this.#reached, revision);
+  }
+
+  #stored(): void {
+    if (!this.#isFollowing) this.#options.onFollowing();
+    this.#isFollowing = true;
+  }
+
+  /** Runs beside the next pages, until the mark has caught up. */
+  async #storeMarks(): Promise<void> {
+    const { role, change, clock, fail } = this.#options;
+    try {
+      do {
+        const pause = sleep(clock, MIN_MARK_INTERVAL_MS);
+        if (this.#reached > role.state.mark!.revision) {
+          this.#hasUnmarkedRows = false;
+          await change((state) => ({ mark: this.#markAt(this.#reached, [...this.#indexes], state) }));
+        }
+        await pause;
+      } while (this.#reached > (role.state.mark?.revision ?? Infinity));
+    } catch (error) {
+      fail(errorOrThrow(error));
+    }
+    this.#marking = null;
+  }
+
+  #markAt(revision: Revision, indexes: readonly number[], { mark, copy }: MirrorState): StoredMark {
+    // The last mark of an earlier session may have been committed after this one began.
+    if (mark !== null && mark.revision > revision) return mark;
+    const { staleness, clock } = this.#options;
+    const currentAtMs = staleness.wallMsOf(revision) ?? copy?.currentAtMs ?? mark?.currentAtMs ?? clock.wallMs();
+    return { revision, indexes, currentAtMs };
+  }
+}
+
+function keyBehindLast(pages: readonly Page[]): Uint8Array | null {
+  const page = pages.findLast(({ rows }) => rows.length > 0);
+  if (page === undefined) return null;
+  const rows = readRows(page.rows);
+  while (rows.next());
+  return keyBehind(copyBytes(page.rows, rows.keyStart, rows.keyLength));
+}

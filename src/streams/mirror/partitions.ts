@@ -1,0 +1,189 @@
+// The follower runs on one node, and the leaders of the partitions may be on any. This file has both
+// ends of the request that carries rows to them. It is idempotent, so it is sent until it succeeds.
+
+import { readUint32, writeUint32 } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { retry, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
+import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import type { Outcome } from '../../database/commands/command.js';
+import type { IndexSet } from '../../database/commands/index-set.js';
+import type { Group } from '../../replication/groups/group.js';
+import { jsonCodec, type Rpc } from '../../replication/peers/rpc.js';
+import { Backoff } from '../../ports/backoff.js';
+import type { MirrorView } from '../../database/reads/mirror-view.js';
+import type { OpenRecords } from '../../database/transactions/open-records.js';
+import type { Writer } from '../../database/writes/writer.js';
+import { ApplyStep, checkRows, type Application } from './apply-step.js';
+import { missingKeys } from './missing-keys.js';
+import { byPartition, NO_ROWS } from './row-list.js';
+
+export interface PartitionsOptions extends ClusterContext {
+  readonly calls: LeaderCalls;
+  readonly writer: Pick<Writer, 'execute'>;
+  readonly records: Pick<OpenRecords, 'of' | 'refusal'>;
+  readonly mirrorView: MirrorView;
+  /** The indexes that writes on this node keep. */
+  readonly indexSet: () => IndexSet;
+}
+
+interface RowsRequest {
+  readonly partition: number;
+  readonly generation: number;
+  readonly above?: Revision;
+  readonly highest?: Revision;
+  /** The rows name all keys that this range has at the revision. The bounds are in base64. */
+  readonly whole?: { readonly revision: Revision; readonly from: string; readonly to: string | null };
+  readonly rows: Uint8Array;
+}
+
+/** A partition after a request. */
+export interface Applied {
+  readonly partition: number;
+  /** A replica that has applied this log index has the rows. */
+  readonly index: number;
+  /** The highest source revision in the partition. */
+  readonly highest: Revision;
+  /** The revision of the last entry. */
+  readonly entryRevision: Revision;
+}
+
+const HEAD = jsonCodec<Omit<RowsRequest, 'rows'>>('a request with rows of a source');
+
+/** A request is the length of its head, u32 little endian, the head as JSON, and the rows. */
+const MIRROR_ROWS: Rpc<RowsRequest, Applied> = {
+  number: peerWire.Rpc.MIRROR_ROWS,
+  request: {
+    encode({ rows, ...fields }) {
+      const head = HEAD.encode(fields);
+      const bytes = Buffer.concat([new Uint8Array(4), head, rows]);
+      writeUint32(bytes, 0, head.length);
+      return bytes;
+    },
+    decode(bytes) {
+      const rowsStart = 4 + readUint32(bytes, 0);
+      // The rows are needed for longer than the frame lasts.
+      return { ...HEAD.decode(bytes.subarray(4, rowsStart)), rows: Buffer.from(bytes.subarray(rowsStart)) };
+    },
+  },
+  response: jsonCodec('the index of applied rows'),
+};
+
+const PAUSES_MS = [10, 200] as const;
+
+export class Partitions {
+  readonly #options: PartitionsOptions;
+
+  constructor(options: PartitionsOptions) {
+    this.#options = options;
+    options.serve(MIRROR_ROWS, this.#handle);
+  }
+
+  /** Stores lists of rows. Resolves with the partitions that have got some. */
+  apply(generation: number, lists: readonly Uint8Array[]): Promise<Applied[]> {
+    const parts = byPartition(lists, this.#options.host.groups.length);
+    return this.#send(Array.from(parts, ([partition, rows]) => ({ partition, generation, rows })));
+  }
+
+  /** Stores rows that name all keys of a range at `revision`, and deletes the range's other keys there. */
+  replace(generation: number, lists: readonly Uint8Array[], range: KeyRange, revision: Revision): Promise<Applied[]> {
+    const { groups } = this.#options.host;
+    const parts = byPartition(lists, groups.length);
+    const whole = { revision, from: base64(range.startKey), to: range.endKey && base64(range.endKey) };
+    return this.#send(
+      groups.map(({ partition }) => ({ partition, generation, whole, rows: parts.get(partition) ?? NO_ROWS })),
+    );
+  }
+
+  /**
+   * Begins a generation in all partitions, each as soon as it has no open intent. Their later entries
+   * are above `above`. A former source names its last revision as `highest`. The results are in the
+   * order of the partitions.
+   */
+  seal(
+    generation: number,
+    { above = 0, highest = 0 }: Pick<RowsRequest, 'above' | 'highest'> = {},
+  ): Promise<Applied[]> {
+    const { groups } = this.#options.host;
+    return this.#send(groups.map(({ partition }) => ({ partition, generation, above, highest, rows: NO_ROWS })));
+  }
+
+  /** Rejects after the request timeout, or at once with `mirror_refused` if the generation is over. */
+  #send(requests: readonly RowsRequest[]): Promise<Applied[]> {
+    const { calls, clock, requestTimeoutMs } = this.#options;
+    const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+    return Promise.all(
+      requests.map(async (request) => {
+        const result = await retry(
+          new Backoff(clock, requestTimeoutMs, ...PAUSES_MS),
+          () => calls.ask(request.partition, MIRROR_ROWS, request, this.#handle, deadlineMs),
+          ({ code }) => code !== 'mirror_refused',
+        );
+        if (result instanceof CairnError) throw result;
+        return result;
+      }),
+    );
+  }
+
+  readonly #handle = async (request: RowsRequest): Promise<Applied> => {
+    const { host, records } = this.#options;
+    const { partition, whole, rows } = request;
+    const group = host.groups[partition];
+    if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
+    const refusal = host.refusalFor(group) ?? records.refusal(partition);
+    if (refusal !== null) throw refusal;
+    // A former source may have intents. Their resolves write rows below the revisions of later changes.
+    if (records.of(partition).intents.size > 0) throw new CairnError('not_ready', `${group.name} has open intents`);
+    const { term } = group.raft;
+    if (whole !== undefined) {
+      const range = {
+        startKey: Buffer.from(whole.from, 'base64'),
+        endKey: whole.to === null ? null : Buffer.from(whole.to, 'base64'),
+      };
+      for await (const deletions of missingKeys(this.#options, group, range, whole.revision, rows)) {
+        await this.#append(group, term, request, deletions);
+      }
+    }
+    return this.#append(group, term, request, rows);
+  };
+
+  /** Each step follows as soon as the one before is in the log, so all share one commit. */
+  async #append(group: Group, term: number, request: RowsRequest, changes: Uint8Array): Promise<Applied> {
+    const { host, writer, engine, mirrorView, indexSet } = this.#options;
+    const { partition, generation, above = 0, highest = 0 } = request;
+    const application: Application = {
+      changes,
+      generation,
+      partitionCount: host.groups.length,
+      above: Math.max(checkRows(changes), above, highest),
+      highest,
+      term,
+      // A snapshot may bring a floor above the mark that this node knows.
+      doneUpTo: () => Math.max(mirrorView.revision, engine.historyFloor),
+      copyRevision: request.whole?.revision ?? 0,
+      indexSet,
+    };
+    for (let next = 0; ;) {
+      let appended!: () => void;
+      const inLog = new Promise<null>((resolve) => (appended = () => resolve(null)));
+      const step = new ApplyStep(application, next, appended);
+      const outcome = writer.execute(partition, step);
+      mustSucceed(await Promise.race([inLog, outcome]));
+      next = step.next;
+      if (next < changes.length) continue;
+      const entryRevision = mustSucceed(await outcome);
+      return { partition, index: group.appliedIndex, highest: step.highest, entryRevision };
+    }
+  }
+}
+
+function mustSucceed(outcome: Outcome | null): Revision {
+  if (outcome instanceof CairnError) throw outcome;
+  return outcome?.revision ?? 0;
+}
+
+function base64(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('base64');
+}

@@ -1,0 +1,81 @@
+// An edge takes other prefixes in the data directory that it has (rule edges-serve-whole-prefixes). Before
+// its first copy it only stores them. Later the change has three stages, and each survives a crash:
+//
+// 1. `dropping`: a copy of the new prefixes deletes all other keys. Reads go on at the old mark.
+// 2. `purging`: each node compacts the deleted keys away. Their tombstones are newer than the source's
+//    values, and no row may go below the newest version of its key. So they would keep a prefix from
+//    being added again.
+// 3. `adding`: a copy fetches the values of any age. The added prefixes are served from its mark on.
+//
+// This file computes the states. prefix-changer.ts begins a change, and does the purge.
+
+import { CairnError } from '../../base/errors.js';
+import type { Partitions } from './partitions.js';
+import type { Role } from './role.js';
+import type { MirrorState, PrefixChange } from './state.js';
+
+export function servedPrefixes({ prefixes, prefixChange }: MirrorState): readonly string[] {
+  return prefixChange?.served ?? prefixes;
+}
+
+/** True for an edge to which no source has sent a page. A first copy that begins again looks the same. */
+export function isBlankEdge({ isStandby, mark, copy }: MirrorState): boolean {
+  return !isStandby && mark === null && (copy === null || copy.revision === 0);
+}
+
+/** Equal sets of prefixes have equal texts. */
+export function prefixesText(prefixes: readonly string[]): string {
+  return JSON.stringify([...new Set(prefixes)].sort((a, b) => (a < b ? -1 : 1)));
+}
+
+/** Changes the prefixes of a blank edge, on the leader of the meta group. */
+export async function takePrefixes(role: Role, partitions: Partitions, prefixes: readonly string[]): Promise<void> {
+  if (prefixesText(prefixes) === prefixesText(role.state.prefixes)) return;
+  if (!isBlankEdge(await role.latest())) return;
+  const change = (generation: number, members: Partial<MirrorState>): Promise<unknown> =>
+    role.setting.change((state) => {
+      if (state?.generation === generation && isBlankEdge(state)) return { ...state, ...members };
+      throw new CairnError('not_ready', 'another node has followed the source meanwhile');
+    });
+  const generation = role.state.generation + 1;
+  await change(generation - 1, { generation });
+  // Only the partitions know for certain that there is no row, and they take none of earlier followers now.
+  if ((await partitions.seal(generation)).some(({ highest }) => highest > 0)) return;
+  await change(generation, { prefixes, prefixChange: undefined });
+}
+
+/** The prefixes of the keys that both lists cover. */
+function commonPrefixes(a: readonly string[], b: readonly string[]): string[] {
+  const covered = (prefixes: readonly string[], by: readonly string[]): string[] =>
+    prefixes.filter((prefix) => by.some((other) => prefix.startsWith(other)));
+  return [...new Set([...covered(a, b), ...covered(b, a)])];
+}
+
+/** Begins a change. An unfinished change may have deleted or added any keys, so all stages run after it. */
+export function withPrefixChange(state: MirrorState, prefixes: readonly string[]): MirrorState {
+  const kept = commonPrefixes(state.prefixChange?.kept ?? state.prefixes, prefixes);
+  const onlyAdds = state.prefixChange === undefined && prefixesText(kept) === prefixesText(state.prefixes);
+  return withNewCopy(
+    { ...state, prefixes },
+    { stage: onlyAdds ? 'adding' : 'dropping', served: servedPrefixes(state), kept },
+  );
+}
+
+/** The members that change together with the mark at the end of a copy. */
+export function prefixesAfterCopy({ prefixChange }: MirrorState): Partial<MirrorState> {
+  if (prefixChange === undefined) return {};
+  if (prefixChange.stage === 'adding') return { prefixChange: undefined };
+  return { prefixChange: { ...prefixChange, stage: 'purging', served: prefixChange.kept } };
+}
+
+export function afterPurge(state: MirrorState): MirrorState {
+  const { kept } = state.prefixChange!;
+  if (prefixesText(kept) === prefixesText(state.prefixes)) return { ...state, prefixChange: undefined };
+  return withNewCopy(state, { stage: 'adding', served: kept, kept });
+}
+
+/** The new generation keeps the running follower from moving the mark. */
+function withNewCopy(state: MirrorState, prefixChange: PrefixChange): MirrorState {
+  const copy = { revision: 0, from: '', isComparing: true };
+  return { ...state, prefixChange, copy, generation: state.generation + 1 };
+}

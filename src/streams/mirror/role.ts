@@ -1,0 +1,142 @@
+// Whether this cluster is a source or a mirror, as this node knows it, and what follows from that for
+// the layers below: a mirror takes no writes, reads at its mark, and keeps the history around it.
+
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
+import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.js';
+import { sleep } from '../../ports/backoff.js';
+import type { MirrorView } from '../../database/reads/mirror-view.js';
+import type { Writer } from '../../database/writes/writer.js';
+import type { MirrorFrom } from './link.js';
+import { servedPrefixes } from './prefix-change.js';
+import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState } from './state.js';
+
+export interface RoleOptions extends ClusterContext {
+  readonly settings: Settings;
+  readonly identity: Pick<NodeIdentity, 'mirror' | 'members'>;
+  readonly mirrorView: MirrorView;
+  readonly writer: Pick<Writer, 'readOnly'>;
+  readonly historyWindowMs: number;
+  readonly mirrorFrom?: MirrorFrom | undefined;
+  /** The node has joined its cluster, and may not have received the settings yet. */
+  readonly lacksSettings: () => boolean;
+}
+
+const RETRY_MS = 100;
+/** Callers repeat a write after this code. It may have come from a node that knows of a promotion already. */
+const NO_WRITES = new CairnError('not_ready', 'this cluster is a mirror, and stores only the changes of its source');
+
+export class Role {
+  state: MirrorState;
+  /** The keys that the mirror serves. */
+  ranges: readonly KeyRange[];
+  /** False after a start, while the log has a change of the role that may be committed, or the role may be lost. */
+  isKnown = true;
+  /** The cluster is known to be a source. Each request reads this. */
+  isSource = false;
+  /** Is called after each change of the state. */
+  onChanged: () => void = () => {};
+  /** `Mirror` sets it before any job starts. */
+  jobHold: JobHold = NO_JOB_HOLD;
+  readonly #options: RoleOptions;
+  #setting: Setting<MirrorState> | null = null;
+  #isClosed = false;
+
+  private constructor(options: RoleOptions) {
+    const { mirror } = options.identity;
+    this.#options = options;
+    this.state = mirror === undefined ? SOURCE : { ...SOURCE, ...mirror, role: 'mirror' };
+    this.ranges = rangesOf(this.state.prefixes);
+  }
+
+  static async open(options: RoleOptions): Promise<Role> {
+    const role = new Role(options);
+    const { meta } = options.host;
+    const setting = await options.settings.open(MIRROR_STATE, (state) => role.#take(state));
+    role.#setting = setting;
+    // A damaged log must not stop the writes of a cluster that has never had a mirror.
+    role.isKnown = !isSettingInTail(meta, MIRROR_STATE) || (meta.raft.repairing && setting.current === null);
+    // A node of a former source that has lost the setting would take writes, and drop the history at the
+    // mark. Its snapshots would then take that history from the other replicas too.
+    if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
+    role.#take(role.state);
+    return role;
+  }
+
+  /** A founder stores that it is a mirror, so that nodes that join learn it. */
+  start(): void {
+    if (!this.isKnown || (this.isMirror && this.state.epoch === 0)) void this.#settle();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  get isMirror(): boolean {
+    return this.state.role === 'mirror';
+  }
+
+  /** False on a node that has joined, and has not received the setting. */
+  get isStored(): boolean {
+    return this.state.epoch > 0 || this.#options.identity.members.length > 0;
+  }
+
+  get setting(): Setting<MirrorState> {
+    return this.#setting!;
+  }
+
+  /** Compactions must keep what is visible from this revision on. */
+  get heldFrom(): Revision {
+    const { lacksSettings, historyWindowMs } = this.#options;
+    if (!this.isKnown || lacksSettings()) return 0;
+    const { fence, divergence, mark, prefixChange, historyFrom } = this.state;
+    // The history may have the only copy of lost writes. It does not grow, as such a cluster stores no changes.
+    if (fence !== undefined || divergence !== null) return 0;
+    if (!this.isMirror) return Infinity;
+    const windowFrom = (mark?.revision ?? 0) - historyWindowMs * REVISIONS_PER_MS;
+    return prefixChange?.stage === 'purging' ? Math.max(windowFrom, historyFrom) : windowFrom;
+  }
+
+  /** Reads the state linearizably. Rejects with `unavailable` while the meta group has no leader. */
+  async latest(): Promise<MirrorState> {
+    await this.setting.read();
+    if (!this.isKnown) {
+      this.isKnown = true;
+      this.#take(this.state);
+    }
+    return this.state;
+  }
+
+  async #settle(): Promise<void> {
+    while (!this.#isClosed) {
+      try {
+        const state = await this.latest();
+        if (state.role === 'mirror' && state.epoch === 0)
+          await this.setting.update((stored) => (stored ? null : state));
+        return;
+      } catch (error) {
+        errorOrThrow(error);
+      }
+      await sleep(this.#options.clock, RETRY_MS);
+    }
+  }
+
+  #take(state: MirrorState): void {
+    const { writer, engine, mirrorView } = this.#options;
+    const { role, mark, copy, historyFrom, history } = state;
+    const prefixes = servedPrefixes(state);
+    if (JSON.stringify(prefixes) !== JSON.stringify(servedPrefixes(this.state))) this.ranges = rangesOf(prefixes);
+    this.state = state;
+    const isOn = role === 'mirror';
+    this.isSource = !isOn && this.isKnown;
+    writer.readOnly = this.isSource ? null : NO_WRITES;
+    if (historyFrom > engine.historyFloor) engine.raiseHistoryFloor(historyFrom);
+    const beganAt = history?.beganAt ?? null;
+    mirrorView.move({ isOn, mark: isOn ? mark : null, isCopying: isOn && copy !== null, historyFrom, beganAt });
+    this.onChanged();
+  }
+}

@@ -1,0 +1,284 @@
+// What a source does for its mirrors. It keeps nothing for an edge but its open stream. All beats of a
+// second share one instant and one read of the settings, so many edges cost little more than one.
+
+import type { Authenticator } from '../../database/access/authenticator.js';
+import type { Identity } from '../../database/access/identity.js';
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { revisionToMs, type Revision } from '../../base/times.js';
+import { requireFeature } from '../../base/versions.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { Timelines } from '../../replication/cluster/timelines.js';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
+import { randomHex } from '../../ports/random.js';
+import type { HistoryBegin } from '../../database/reads/history-begin.js';
+import type { MirrorView } from '../../database/reads/mirror-view.js';
+import type { Service } from '../../database/service/service.js';
+import type { Watch } from '../../database/watch/watch.js';
+import type { WatchOptions } from '../../database/watch/watches.js';
+import type { MirrorAnswer, MirrorFields } from './link.js';
+import { PageSource } from './page-source.js';
+import type { Role } from './role.js';
+import type { Fences } from './standby/fence.js';
+import { isSealing } from './standby/stages.js';
+import type { StandbyList } from './standby/standby-list.js';
+import { MAX_PREFIXES, rangesOf, SOURCE, type History } from './state.js';
+import { StreamPlaces } from './stream-places.js';
+
+/** The users and schemas of the source, as a mirror may have them. */
+export interface ExportedSettings {
+  /** It changes whenever the content does. */
+  readonly tag: string;
+  readonly json: () => string;
+}
+
+export interface SourceOptions extends ClusterContext {
+  readonly role: Role;
+  readonly known: Authenticator;
+  readonly historyBegin: HistoryBegin;
+  readonly timelines: Timelines;
+  readonly mirrorView: MirrorView;
+  readonly standbys: StandbyList;
+  readonly fences: Fences;
+  /** The service of the whole cluster, whatever its role is. */
+  readonly routed: Service;
+  /** Takes a read timestamp of all partitions. */
+  readonly takeInstant: () => Promise<Revision>;
+  readonly tuning?: { readonly mirror?: { readonly pageBytes: number } };
+  readonly exportSettings: (isStandby: boolean) => Promise<ExportedSettings>;
+}
+
+/** A mirror whose request was admitted. */
+export interface MirrorCaller {
+  /** Null if the cluster has no users. */
+  readonly identity: Identity | null;
+  readonly prefixes: readonly string[];
+  /** The name of a standby, or '' for an edge. */
+  readonly standby: string;
+  /** The history that the mirror has, or ''. */
+  readonly historyId: string;
+}
+
+const SHARED_MS = 900;
+const STANDBY_NAME = /^[\w.-]{1,64}$/;
+
+/** The result of a read that callers share for a while. */
+class Shared<T> {
+  #last: { readonly result: Promise<T>; readonly beganMs: number } | null = null;
+
+  /** Begins a read, unless the last one began at `sinceMs` or later and has not failed. */
+  since(sinceMs: number, nowMs: number, read: () => Promise<T>): { result: Promise<T>; beganMs: number } {
+    if (this.#last !== null && this.#last.beganMs >= sinceMs) return this.#last;
+    const last = { result: read(), beganMs: nowMs };
+    last.result.catch(() => {
+      if (this.#last === last) this.#last = null;
+    });
+    return (this.#last = last);
+  }
+}
+
+export class Source {
+  readonly #options: SourceOptions;
+  readonly #instant = new Shared<Revision>();
+  readonly #settings = { edge: new Shared<ExportedSettings>(), standby: new Shared<ExportedSettings>() };
+  readonly #places = { edge: new StreamPlaces('edges'), standby: new StreamPlaces('standbys') };
+  #streams = 0;
+
+  constructor(options: SourceOptions) {
+    this.#options = options;
+  }
+
+  /** See `Store` in proto/client.proto. */
+  get store(): { readonly beganAt: Revision; readonly isMirrored: boolean } {
+    const { role, historyBegin } = this.#options;
+    const { history } = role.state;
+    // A new mirror has not heard of its source's begin yet, and a node that has joined may not know its role.
+    const mayBeMirror = !role.isSource;
+    const beganAt = history?.beganAt ?? (mayBeMirror ? 0 : historyBegin.revision);
+    return { beganAt, isMirrored: history !== null || mayBeMirror };
+  }
+
+  /** Checks who sends a request. `connected` is the user of its connection. Throws a CairnError. */
+  admit(connected: Identity | null, { token, prefixes, standby, historyId }: MirrorFields): MirrorCaller {
+    const { known, features } = this.#options;
+    requireFeature(features, 'mirrors', 'a mirror of this cluster');
+    // A mirror gets the users and roles, so it needs a user as soon as there is one.
+    const identity = connected ?? (known.needsUser(true) ? known.identify(token ?? '') : null);
+    const caller = { identity, prefixes: prefixes ?? [], standby: standby ?? '', historyId: historyId ?? '' };
+    const isRightOfStandby = caller.standby !== '' || identity?.clusterRefusal('standby') === null;
+    const refusal = identity?.clusterRefusal(isRightOfStandby ? 'standby' : 'mirror') ?? problemOf(caller);
+    if (refusal !== null) throw refusal;
+    return caller;
+  }
+
+  /** Resolves with the history of this source. Rejects with `read_only` on a mirror. */
+  async history(): Promise<History> {
+    const { role, random, historyBegin } = this.#options;
+    if (!role.isKnown) await role.latest();
+    if (!role.isMirror && role.state.history === null) {
+      await role.latest();
+      const history = { id: randomHex(random, 16), beganAt: historyBegin.revision, ancestors: [] };
+      await role.setting.update((state) => (state === null ? { ...SOURCE, history } : null));
+    }
+    if (role.isMirror) throw new CairnError('read_only', 'this cluster is a mirror itself, and nobody can follow it');
+    return role.state.history!;
+  }
+
+  /** Rejects unless the caller can follow this cluster. */
+  async probe({ standby }: MirrorCaller): Promise<void> {
+    if (!this.#isFencedFor(standby)) await this.history();
+  }
+
+  fence(caller: MirrorCaller, fence: NonNullable<MirrorFields['fence']>): Promise<MirrorAnswer> {
+    return this.#options.fences.answer(caller, fence);
+  }
+
+  /** A source that a planned promotion has fenced serves its successor alone, up to its last revision. */
+  #isFencedFor(standby: string, historyId = this.#options.role.state.history?.id): boolean {
+    const { fence, history, promotion } = this.#options.role.state;
+    return fence?.successor === standby && !fence.isForced && history!.id === historyId && !isSealing(promotion);
+  }
+
+  async #lastBeat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
+    const { role, mirrorView, exportSettings } = this.#options;
+    await mirrorView.whenMarked(1);
+    // A shared read of the settings may be from before the fence.
+    const settings = beat.withSettings === true ? await exportSettings(true) : undefined;
+    if (!this.#isFencedFor(caller.standby, caller.historyId)) throw roleChanged();
+    const { fence, history } = role.state;
+    const last = { instant: fence!.lastRevision, successorId: fence!.successorId };
+    return { pulse: { ...last, ...pulseOf(history!, settings, beat) } };
+  }
+
+  async beat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
+    const { timelines } = this.#options;
+    if (!timelines.isStored) await timelines.renew().catch(unlessDiskFull);
+    const timelineEnd = await timelines.endOf(beat.timeline ?? '');
+    const { pulse } = await this.#pulse(caller, beat, timelineEnd === null);
+    return { pulse: { ...pulse, timeline: timelines.token, timelineEnd } };
+  }
+
+  /** The mark of a standby is not trusted while the standby may have changes that this source has lost. */
+  async #pulse(
+    caller: MirrorCaller,
+    beat: NonNullable<MirrorFields['beat']>,
+    isMarkTrusted: boolean,
+  ): Promise<MirrorAnswer> {
+    const { clock, host, takeInstant, exportSettings, standbys } = this.#options;
+    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
+    const receivedMs = clock.monotonicMs();
+    const before = await this.history();
+    if (isMarkTrusted && caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
+      await standbys.heard(
+        { name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 },
+        takeInstant,
+      );
+    }
+    const nowMs = clock.monotonicMs();
+    const sinceMs = beat.isFresh === true ? Infinity : nowMs - SHARED_MS;
+    const isStandby = caller.standby !== '';
+    const instant = this.#instant.since(sinceMs, nowMs, takeInstant);
+    const shared = this.#settings[isStandby ? 'standby' : 'edge'];
+    const exporting = beat.withSettings === true ? shared.since(sinceMs, nowMs, () => exportSettings(isStandby)) : null;
+    const [revision, settings] = await Promise.all([instant.result, exporting?.result]);
+    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
+    const history = await this.history();
+    if (history.id !== before.id) throw roleChanged();
+    const ageMs = Math.max(0, Math.ceil(receivedMs - instant.beganMs));
+    const aheadSeconds = Math.max(0, Math.floor((revisionToMs(revision) - host.clusterClocks.wallMs) / 1000));
+    return { pulse: { instant: revision, ageMs, aheadSeconds, ...pulseOf(history, settings, beat) } };
+  }
+
+  /** The caller must `close` the result. Rejects with `history_gone` if the mirror has to copy, or with `overloaded`. */
+  async follow(caller: MirrorCaller, follow: NonNullable<MirrorFields['follow']>): Promise<PageSource> {
+    const stateFrom = copyBytes(follow.copyFrom ?? new Uint8Array(0));
+    if (!this.#isFencedFor(caller.standby, caller.historyId)) await this.mustHaveHistory(caller);
+    const { identity, prefixes } = caller;
+    const { routed, known } = this.#options;
+    const isCopy = follow.isCopy === true;
+    const options: WatchOptions = {
+      ranges: rangesOf(prefixes),
+      since: follow.since ?? 0,
+      withState: isCopy,
+      stateFrom,
+      stored: true,
+      withPrevious: false,
+      consumer: `mirror/${++this.#streams}`,
+      isPrompt: true,
+      isPacked: caller.standby !== '' && follow.partitions === routed.partitionCount,
+    };
+    const places = this.#places[caller.standby === '' ? 'edge' : 'standby'];
+    const watch = await places.take(() => (identity?.over(routed) ?? routed).openWatch(options));
+    const refusal = (): CairnError | null =>
+      identity === null
+        ? known.strangerRefusal(true)
+        : identity.clusterRefusal('standby') && identity.clusterRefusal(caller.standby === '' ? 'mirror' : 'standby');
+    known.follow({ watch, refusal });
+    const isProvable = !isCopy || (await this.#writeBehindCopy(watch));
+    const isOfHistory = (): boolean =>
+      this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
+    const pageBytes = this.#options.tuning?.mirror?.pageBytes;
+    const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
+    if (!isProvable) pages.withheldTimeline = this.#options.timelines.token;
+    return pages;
+  }
+
+  /**
+   * A copy does not show when keys were deleted, so the mirror takes the revision of the copy for that
+   * of its last change. This source must then have a write at or above that revision. Returns false
+   * if its disk is full.
+   */
+  async #writeBehindCopy(watch: Watch): Promise<boolean> {
+    try {
+      await this.#options.timelines.renew();
+      return true;
+    } catch (error) {
+      if (errorOrThrow(error).code === 'disk_full') return false;
+      watch.close();
+      throw error;
+    }
+  }
+
+  /** Rejects unless this cluster is the source of the caller's history. */
+  async mustHaveHistory({ standby, historyId }: MirrorCaller): Promise<void> {
+    // After `read_only` the successor would end the connection on which it takes the last changes.
+    if (this.#isFencedFor(standby, historyId)) {
+      throw new CairnError('unavailable', 'the source is fenced, as a standby takes over; retry');
+    }
+    const { id } = await this.history();
+    if (id === historyId) return;
+    throw new CairnError('mirror_refused', `expected a mirror of history ${id}, found one of ${historyId || 'none'}`);
+  }
+}
+
+function pulseOf(
+  { id: historyId, beganAt, ancestors }: History,
+  settings: ExportedSettings | undefined,
+  { settingsTag }: NonNullable<MirrorFields['beat']>,
+): NonNullable<MirrorAnswer['pulse']> {
+  const changed = settings && settings.tag !== settingsTag && { settingsTag: settings.tag, settings: settings.json() };
+  return { historyId, beganAt, ancestors: [...ancestors], ...changed };
+}
+
+/** Mirrors go on following a source that can't write. */
+function unlessDiskFull(error: unknown): void {
+  if (errorOrThrow(error).code !== 'disk_full') throw error;
+}
+
+function roleChanged(): CairnError {
+  return new CairnError('unavailable', 'the role of this cluster has changed; retry');
+}
+
+function problemOf({ prefixes, standby }: MirrorCaller): CairnError | null {
+  const wrong = (text: string): CairnError => new CairnError('invalid_request', text);
+  if (prefixes.length === 0 || prefixes.length > MAX_PREFIXES) {
+    return wrong(`expected 1 to ${MAX_PREFIXES} prefixes to follow, found ${prefixes.length}`);
+  }
+  if (prefixes.some((prefix) => Buffer.byteLength(prefix) > MAX_USER_KEY_BYTES)) {
+    return wrong(`expected prefixes of at most ${MAX_USER_KEY_BYTES} bytes, found a longer one`);
+  }
+  if (standby === '') return null;
+  if (!STANDBY_NAME.test(standby)) return wrong('expected up to 64 letters, digits and "._-" as the name of a standby');
+  return prefixes.includes('') ? null : wrong('expected a standby to follow all keys, found only some prefixes');
+}

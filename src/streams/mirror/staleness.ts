@@ -1,0 +1,83 @@
+// Bounds the age of the mark without comparing the clocks of two clusters. The source names an instant
+// that it has taken after the mirror's request was sent, or a known time before. Once the mark has
+// reached that instant, the mirror has everything that the source had then.
+
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Clock } from '../../ports/clock.js';
+import type { StoredMark } from './state.js';
+
+/** The source had nothing above the revision at this time of the monotonic clock. */
+export interface Instant {
+  readonly revision: Revision;
+  readonly asOfMs: number;
+}
+
+/** A mirror that is far behind keeps no more instants. Its bound is then only less tight. */
+const MAX_PENDING = 1000;
+
+export class Staleness {
+  readonly #clock: Clock;
+  readonly #startedMs: number;
+  /** The instants above the mark, oldest first. */
+  #pending: Instant[] = [];
+  #reached: Instant = { revision: 0, asOfMs: -Infinity };
+  /** The time of the mark by the wall clock. It counts only until the source has named an instant. */
+  #estimatedMs = -Infinity;
+  #markRevision: Revision = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#startedMs = clock.monotonicMs();
+  }
+
+  /** The age of the mark. It is meaningless without one. */
+  get ms(): number {
+    return this.msAt(this.#clock.monotonicMs());
+  }
+
+  /** The same at a time of the monotonic clock in this loop turn. */
+  msAt(nowMs: number): number {
+    const { asOfMs } = this.#reached;
+    return Math.ceil(nowMs - (asOfMs === -Infinity ? this.#estimatedMs : asOfMs));
+  }
+
+  /** The newest instant that the source has named. Null if there is none. */
+  get newest(): Instant | null {
+    return this.#pending.at(-1) ?? (this.#reached.asOfMs === -Infinity ? null : this.#reached);
+  }
+
+  /** The wall clock at the newest instant up to this revision, or null. */
+  wallMsOf(revision: Revision): number | null {
+    const { asOfMs } = this.#pending.findLast((instant) => instant.revision <= revision) ?? this.#reached;
+    return asOfMs === -Infinity ? null : Math.floor(this.#clock.wallMs() - (this.#clock.monotonicMs() - asOfMs));
+  }
+
+  heard(instant: Instant): void {
+    if (instant.asOfMs <= (this.newest?.asOfMs ?? -Infinity)) return;
+    if (this.#pending.length >= MAX_PENDING) this.#pending = this.#pending.filter((_, i) => i % 2 === 0);
+    this.#pending.push(instant);
+    this.#advance();
+  }
+
+  /** Null: the cluster has no mark, or is a source. */
+  marked(mark: StoredMark | null, hasDiverged: boolean): void {
+    // The instants of a diverged mirror may come from a source that had been replaced already.
+    if (hasDiverged || (mark === null && this.#markRevision > 0)) {
+      this.#pending = [];
+      this.#reached = { revision: 0, asOfMs: -Infinity };
+    }
+    this.#markRevision = mark?.revision ?? 0;
+    if (mark === null) return;
+    const nowMs = this.#clock.monotonicMs();
+    const ageMs = this.#clock.wallMs() - mark.currentAtMs;
+    // A negative age shows that the wall clock was set back.
+    this.#estimatedMs = ageMs >= 0 && !bugPlanted('mirror-age-from-start') ? nowMs - ageMs : this.#startedMs;
+    this.#advance();
+  }
+
+  #advance(): void {
+    const count = this.#pending.findLastIndex(({ revision }) => revision <= this.#markRevision) + 1;
+    if (count > 0) this.#reached = this.#pending.splice(0, count).at(-1)!;
+  }
+}

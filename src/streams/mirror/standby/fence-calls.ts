@@ -1,0 +1,77 @@
+// A standby's calls to fence its source. They go to all endpoints at once: the list may name several
+// clusters, of which none may be a source any more, and a node in a lost region must delay nothing.
+
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { MirrorFields, SourceLink } from '../link.js';
+import type { ListedStandby } from './standby-list.js';
+
+/** The numbers of `MirrorFenceOutcome` in proto/client.proto, which explains them. */
+export const FENCE_OUTCOMES = { mirror: 0, ready: 1, fenced: 2, taken: 3, superseded: 4, unrelated: 5 } as const;
+
+export type FenceOutcome = keyof typeof FENCE_OUTCOMES;
+
+export interface FenceAnswer {
+  readonly outcome: FenceOutcome;
+  readonly endpoint: string;
+  /** The standby for which the cluster is fenced, or ''. */
+  readonly successor: string;
+  readonly standbys: readonly ListedStandby[];
+}
+
+const OUTCOMES = Object.keys(FENCE_OUTCOMES) as FenceOutcome[];
+/** Only the source of the history answers these. */
+const OF_THE_SOURCE: ReadonlySet<FenceOutcome> = new Set(['ready', 'fenced', 'taken']);
+
+/**
+ * Resolves with the first answer of the source of this history. If there is none, it resolves with what
+ * each endpoint has said.
+ */
+export function callFence(
+  link: Pick<SourceLink, 'callEach'>,
+  historyId: string,
+  fence: NonNullable<MirrorFields['fence']>,
+  timeoutMs: number,
+): Promise<readonly (FenceAnswer | CairnError)[]> {
+  return new Promise((resolve, reject) => {
+    const calls = link.callEach({ historyId, fence }, timeoutMs).map(async ({ endpoint, answer }) => {
+      const fenced = await answer.then((each) => each.fenced ?? {}, errorOrThrow);
+      if (fenced instanceof CairnError) return fenced;
+      const outcome = OUTCOMES[fenced.outcome ?? 0] ?? 'mirror';
+      const standbys = (fenced.standbys ?? []).map(({ name, revision, heldFrom }) => ({
+        name: name ?? '',
+        revision: revision ?? 0,
+        heldFrom: heldFrom ?? 0,
+      }));
+      const result = { outcome, endpoint, successor: fenced.successor ?? '', standbys };
+      if (OF_THE_SOURCE.has(outcome)) resolve([result]);
+      return result;
+    });
+    Promise.all(calls).then(resolve, reject);
+  });
+}
+
+export function answerWith(
+  answers: readonly (FenceAnswer | CairnError)[],
+  ...wanted: FenceOutcome[]
+): FenceAnswer | null {
+  return (
+    answers.find((each): each is FenceAnswer => !(each instanceof CairnError) && wanted.includes(each.outcome)) ?? null
+  );
+}
+
+/** No endpoint belongs to a cluster that has the history. */
+export function isHistoryOver(answers: readonly (FenceAnswer | CairnError)[]): boolean {
+  return answers.every((each) => answerWith([each], 'superseded', 'unrelated') !== null);
+}
+
+/** Says why none of the answers is a confirmation. */
+export function reasonsOf(answers: readonly (FenceAnswer | CairnError)[]): string {
+  return [...new Set(answers.map((each) => (each instanceof CairnError ? each.message : reasonOf(each))))].join('; ');
+}
+
+function reasonOf({ outcome, endpoint, successor }: FenceAnswer): string {
+  if (outcome === 'taken') return `the source is fenced for the standby ${JSON.stringify(successor)} already`;
+  if (outcome === 'superseded') return `${endpoint} has a later history: another cluster was promoted`;
+  if (outcome === 'unrelated') return `${endpoint} has another history: it is another cluster, or was built again`;
+  return `${endpoint} is ${outcome === 'mirror' ? 'a mirror' : 'a source that is not fenced'}`;
+}

@@ -1,0 +1,154 @@
+// The source's side of a promotion (rule planned-promotion-loses-nothing).
+//
+// A standby must not take writes while its source does, and must know the source's last revision. So
+// it *fences* the source: one compare-and-swap makes that a mirror, and names its successor. The leader
+// of the meta group then waits until all nodes know this, chooses a last revision above their clocks,
+// seals the partitions there, and makes it the mark. The successor learns it from its next beat.
+//
+// Whatever can make a planned fence wait is checked by an earlier call that changes nothing. The fence
+// itself is refused only for reasons that last, so a late copy of a refused request fences nothing.
+
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { revisionToMs, type Revision } from '../../../base/times.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import type { ReadTimestamps } from '../../../database/reads/timestamps/read-timestamps.js';
+import type { MirrorAnswer, MirrorFields, MirrorFrom } from '../link.js';
+import type { Partitions } from '../partitions.js';
+import type { Role } from '../role.js';
+import type { MirrorCaller } from '../source.js';
+import type { MirrorState } from '../state.js';
+import { FENCE_OUTCOMES, type FenceOutcome } from './fence-calls.js';
+import type { RollCall } from './roll-call.js';
+import type { Fence } from './stages.js';
+import type { StandbyList } from './standby-list.js';
+
+export interface FencesOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
+  readonly role: Role;
+  readonly partitions: Partitions;
+  readonly rollCall: RollCall;
+  readonly standbys: StandbyList;
+  readonly timestamps: Pick<ReadTimestamps, 'latestClock'>;
+  readonly mirrorFrom?: MirrorFrom | undefined;
+}
+
+const HISTORY_ID = /^[0-9a-f]{1,64}$/;
+
+export class Fences {
+  readonly #options: FencesOptions;
+
+  constructor(options: FencesOptions) {
+    this.#options = options;
+  }
+
+  /** Answers a standby, on any node. A fence that is confirmed is stored, and is completed by `seal`. */
+  async answer(caller: MirrorCaller, request: NonNullable<MirrorFields['fence']>): Promise<MirrorAnswer> {
+    const { role, clock, logger } = this.#options;
+    const { standby: successor, historyId } = caller;
+    const successorId = request.successorId ?? '';
+    if (successor === '' || !HISTORY_ID.test(successorId)) {
+      throw new CairnError('invalid_request', 'expected a fence to name a standby, and the id of its new history');
+    }
+    const before = outcomeOf(await role.latest(), historyId, successorId);
+    if (request.isCheck === true && before === 'ready') return this.#check(successor);
+    const isForced = request.isForced === true;
+    const currentAtMs = isForced ? this.#lastFollowedMs(successor) : clock.wallMs();
+    const fence = { successor, successorId, isForced, lastRevision: 0, currentAtMs };
+    if (request.isCheck !== true) await role.setting.update((state) => state && fenced(state, historyId, fence));
+    const outcome = outcomeOf(role.state, historyId, successorId);
+    if (before === 'ready' && outcome === 'fenced') {
+      logger.warn({ standby: successor, forced: fence.isForced }, 'this source is fenced, as a standby takes over');
+    }
+    return { fenced: { outcome: FENCE_OUTCOMES[outcome], successor: role.state.fence?.successor ?? '' } };
+  }
+
+  /** Completes the fence on the leader of the meta group. After a CairnError it must be called again. */
+  async seal({ generation, fence }: MirrorState): Promise<void> {
+    const { role, partitions, clock, logger } = this.#options;
+    const change = (next: (stored: Fence) => Partial<MirrorState>): Promise<unknown> =>
+      role.setting.change((state) =>
+        state?.fence && state.generation === generation && state.mark === null
+          ? { ...state, ...next(state.fence) }
+          : null,
+      );
+    const { lastRevision: revision, isForced } = fence!;
+    if (revision === 0) {
+      // All seals must name one revision, also those of a leader that was replaced. So it is stored first.
+      const chosen = await this.#lastRevision(isForced);
+      await change((stored) => ({ fence: { ...stored, lastRevision: stored.lastRevision || chosen } }));
+      return;
+    }
+    const sealed = await partitions.seal(generation, { above: revision, highest: revision });
+    await change(({ currentAtMs = clock.wallMs() }) => ({
+      mark: { revision, indexes: sealed.map(({ index }) => index), currentAtMs },
+    }));
+    logger.info({ revision }, 'the fenced source has ended its last writes');
+  }
+
+  /** A forced fence may arrive days after the promotion. This is the last time that is known to be before it. */
+  #lastFollowedMs(successor: string): number {
+    const { role, standbys } = this.#options;
+    const listed = standbys.all.find(({ name }) => name === successor);
+    return listed?.markedAtMs ?? revisionToMs(listed?.heldFrom ?? role.state.history?.beganAt ?? 0);
+  }
+
+  async #lastRevision(isForced: boolean): Promise<Revision> {
+    const { rollCall, timestamps, host } = this.#options;
+    const { clock, silent } = await rollCall.run();
+    if (!isForced && !bugPlanted('fence-skips-silent-nodes')) mustBeNone(silent, 'unavailable');
+    // A read that began before the roll call may have moved a leader's clock after that had answered.
+    return Math.max(clock, await timestamps.latestClock(host.groups.map(({ partition }) => partition)));
+  }
+
+  /** Rejects with `mirror_refused` if a planned fence could not be completed now. */
+  async #check(successor: string): Promise<MirrorAnswer> {
+    const { rollCall, timestamps, host, standbys, mirrorFrom } = this.#options;
+    mustBeNone((await rollCall.run()).silent, 'mirror_refused');
+    await timestamps.latestClock(host.groups.map(({ partition }) => partition)).catch((error: unknown) => {
+      throw new CairnError('mirror_refused', errorOrThrow(error).message);
+    });
+    const own =
+      mirrorFrom === undefined ? [] : [{ name: mirrorFrom.standby, revision: host.now(), heldFrom: host.now() }];
+    const others = standbys.all.filter(({ name }) => name !== successor && name !== mirrorFrom?.standby);
+    return { fenced: { outcome: FENCE_OUTCOMES.ready, standbys: [...own, ...others] } };
+  }
+}
+
+/** Returns the state after this request, or null if it changes nothing. */
+function fenced(state: MirrorState, historyId: string, fence: Fence): MirrorState | null {
+  if (state.history?.id !== historyId && !bugPlanted('fence-of-any-history')) return null;
+  if (state.role === 'source') {
+    return { ...state, role: 'mirror', generation: state.generation + 1, mark: null, fence, promotion: undefined };
+  }
+  const isOwn = state.fence?.successorId === fence.successorId;
+  if (!isOwn && state.fence && bugPlanted('fence-for-two-successors'))
+    return { ...state, fence: { ...state.fence, ...fence } };
+  return isOwn && fence.isForced ? forced(state) : null;
+}
+
+/** Returns the state in which a fence no longer waits for silent nodes, or null if none does. */
+export function forced(state: MirrorState): MirrorState | null {
+  const { fence, mark } = state;
+  return fence && !fence.isForced && mark === null ? { ...state, fence: { ...fence, isForced: true } } : null;
+}
+
+function outcomeOf(
+  { role, history, fence, promotion }: MirrorState,
+  historyId: string,
+  successorId: string,
+): FenceOutcome {
+  if (history?.id !== historyId) {
+    // This standby may still begin that history, so the caller must ask again.
+    if (promotion?.id === historyId && promotion.stage !== 'refused') return 'mirror';
+    return history?.ancestors.some(({ id }) => id === historyId) === true ? 'superseded' : 'unrelated';
+  }
+  if (role === 'source') return 'ready';
+  if (fence === undefined) return 'mirror';
+  return fence.successorId === successorId ? 'fenced' : 'taken';
+}
+
+function mustBeNone(silent: readonly string[], code: 'unavailable' | 'mirror_refused'): void {
+  if (silent.length === 0) return;
+  const text = `expected every node of the source to answer; ${silent.join(', ')} has not, and could go on serving`;
+  throw new CairnError(code, `${text}. Start it, or remove it with \`cairn node remove\``);
+}

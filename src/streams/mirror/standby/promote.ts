@@ -1,0 +1,183 @@
+// The operator's call, on any node of a standby. It checks all that it can without harm to the source,
+// stores that a promotion has begun, and waits for its end. The work is done by the leader of the meta
+// group (promoter.ts), also if this node or the caller is gone.
+
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { PromotionJson } from '../../../base/promotion-json.js';
+import { isoTime, revisionToMs } from '../../../base/times.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import { retry } from '../../../replication/cluster/leader-rpc.js';
+import { Backoff } from '../../../ports/backoff.js';
+import { randomHex } from '../../../ports/random.js';
+import type { MirrorView } from '../../../database/reads/mirror-view.js';
+import type { SourceLink } from '../link.js';
+import type { Partitions } from '../partitions.js';
+import type { Role } from '../role.js';
+import type { MirrorState } from '../state.js';
+import { isSourceRewound } from '../succession.js';
+import { answerWith, callFence, reasonsOf } from './fence-calls.js';
+import { forced } from './fence.js';
+import { sealing } from './promoter.js';
+import type { RollCall } from './roll-call.js';
+import { isSealing, type Promoted } from './stages.js';
+import type { ListedStandby } from './standby-list.js';
+
+export interface PromoteOptions extends Pick<ClusterContext, 'host' | 'clock' | 'random' | 'requestTimeoutMs'> {
+  readonly role: Role;
+  readonly link: SourceLink | null;
+  readonly partitions: Partitions;
+  readonly mirrorView: MirrorView;
+  readonly rollCall: RollCall;
+  /** Why the last step on this node has failed, or null. */
+  readonly failure: () => string | null;
+}
+
+/** The call waits so long for a promotion that has begun. */
+const MAX_WAIT_MS = 15_000;
+/** A follower that has just lost or changed its source connects again within this time. */
+const RECONNECT_MS = 3000;
+/** A source that may be lost gets so long to say that it has another successor. */
+const SUCCESSOR_MS = 1000;
+const PAUSES_MS = [5, 50] as const;
+const FORCE = '`cairn mirror promote --force` does without the source, and loses what this standby lacks';
+const TWO_SOURCES = 'A forced promotion would make two sources, unless that cluster is lost or stopped for good';
+const WAY_BACK =
+  'To switch back, save the writes that the source lacks, start this cluster with empty data directories, and promote it when it follows';
+
+/** Rejects with `mirror_refused` if nothing was changed. After `unavailable` the promotion may go on. */
+export async function promote(options: PromoteOptions, isForced: boolean): Promise<PromotionJson> {
+  const { role, rollCall } = options;
+  if (isForced && (await role.latest()).fence) await completeFence(options);
+  const state = await role.latest();
+  if (state.promotion?.stage !== 'done') {
+    mustBeStandby(state);
+    await (isForced ? beginForced(options) : beginPlanned(options, state));
+  }
+  const promoted = await untilPromoted(options);
+  const { lastRevision: revision, firstRevision, inexactPartitions } = promoted;
+  // The answer means that writes work through any node that runs.
+  await rollCall.run();
+  const time = isoTime(revisionToMs(revision));
+  return {
+    role: 'source',
+    forced: promoted.isForced,
+    revision,
+    time,
+    firstRevision,
+    ...(inexactPartitions && { inexactPartitions }),
+  };
+}
+
+function mustBeStandby({ role, isStandby, mark, fence }: MirrorState): void {
+  if (role === 'source') throw refused('this cluster is a source already');
+  if (!isStandby) throw refused("this is an edge, which can't become a source: only a mirror with --standby can");
+  if (mark === null && !fence) throw refused('this standby has no whole copy of its source yet');
+}
+
+async function beginPlanned(options: PromoteOptions, before: MirrorState): Promise<void> {
+  const { role, random } = options;
+  if (isUnderWay(before)) return;
+  const id = randomHex(random, 16);
+  const checked = await check(options, id).catch(errorOrThrow);
+  // Another call may have begun one meanwhile, which makes these checks fail.
+  if (isUnderWay(await role.latest())) return;
+  if (checked instanceof CairnError)
+    throw refused(`${checked.message}. Nothing was changed. ${adviceFor(role.state, checked)}`);
+  await role.setting.update((state) => {
+    if (isUnderWay(state!) || state!.promotion?.id === id) return null;
+    return { ...state!, promotion: { stage: 'fencing', id, lastRevision: 0, ...checked } };
+  });
+}
+
+/** The source has answered that it has another successor. */
+class OtherSuccessor extends CairnError {}
+
+/** `--force` is the way out only if no other cluster is known to have taken over. */
+function adviceFor({ divergence, fence }: MirrorState, refusal: CairnError): string {
+  if (isSourceRewound({ divergence })) return `The cause: ${divergence}`;
+  if (divergence !== null) return `Another cluster is the source. ${TWO_SOURCES}. ${WAY_BACK}`;
+  if (refusal instanceof OtherSuccessor) return `Another standby has taken over. ${TWO_SOURCES}`;
+  if (fence === undefined) return FORCE;
+  const found = `This cluster is fenced for the standby ${JSON.stringify(fence.successor)}, which may be the source`;
+  return `${found}. ${TWO_SOURCES}. Only then run \`cairn mirror promote --force\``;
+}
+
+/** Rejects if a planned promotion could leave both clusters without writes for long. */
+async function check(
+  { role, link, partitions, mirrorView, clock, requestTimeoutMs }: PromoteOptions,
+  id: string,
+): Promise<{ parentId: string; standbys: readonly ListedStandby[] }> {
+  if (role.state.divergence !== null) throw refused('this standby has diverged from its source');
+  if (link === null) throw refused('this node was started without --mirror-from, so it knows no source');
+  const caughtUp = await retry(new Backoff(clock, RECONNECT_MS, 100, 500), () => mirrorView.latest());
+  const { history, generation } = role.state;
+  const askSource = async (timeoutMs: number): ReturnType<typeof callFence> => {
+    const answers = await callFence(link, history!.id, { successorId: id, isCheck: true }, timeoutMs);
+    if (answerWith(answers, 'taken', 'superseded') === null || answerWith(answers, 'ready') !== null) return answers;
+    throw new OtherSuccessor('mirror_refused', `the source does not confirm: ${reasonsOf(answers)}`);
+  };
+  if (caughtUp instanceof CairnError) {
+    // A source that has handed over to another standby can't be followed, but it is not lost.
+    if (role.state.fence === undefined) await askSource(SUCCESSOR_MS);
+    throw refused(
+      `expected this standby to catch up with its source: ${caughtUp.message.replace(/; (retry|a stale .*)$/, '')}`,
+    );
+  }
+  // An empty step shows that each partition here can commit.
+  await partitions.seal(generation);
+  const answers = await askSource(2 * requestTimeoutMs);
+  const ready = answerWith(answers, 'ready');
+  if (ready === null) throw refused(`the source does not confirm: ${reasonsOf(answers)}`);
+  return { parentId: history!.id, standbys: ready.standbys };
+}
+
+/** A fenced source has a mark only when its fence is complete. */
+async function completeFence(options: PromoteOptions): Promise<void> {
+  await options.role.setting.update((state) => forced(state!));
+  await until(options, ({ mark, fence }) => (mark !== null || !fence ? true : null));
+}
+
+async function beginForced({ role, host, random }: PromoteOptions): Promise<void> {
+  const newId = randomHex(random, 16);
+  await role.setting.update((state) => {
+    const { promotion, fence, history } = state!;
+    if (promotion?.stage === 'done' || isSealing(promotion)) return null;
+    mustBeStandby(state!);
+    if (state!.mark === null) throw refused('this cluster was fenced just now');
+    // The source may be fenced for the id of a planned promotion already.
+    const { id, standbys } = promotion?.stage === 'fencing' ? promotion : { id: newId, standbys: [] };
+    // If this is a fenced source, its successor is the one that may take writes.
+    const unfencedId = fence?.successorId ?? history!.id;
+    return { ...state!, ...sealing(state!, 'undoing', { id, standbys, unfencedId }, host.now()) };
+  });
+}
+
+function untilPromoted(options: PromoteOptions): Promise<Promoted> {
+  return until(options, ({ promotion }) => {
+    if (promotion === undefined) throw refused('this cluster was promoted, and is fenced again already');
+    if (promotion.stage === 'refused') throw refused(promotion.reason);
+    return promotion.stage === 'done' ? promotion : null;
+  });
+}
+
+async function until<T>({ role, clock, failure }: PromoteOptions, found: (state: MirrorState) => T | null): Promise<T> {
+  for (const backoff = new Backoff(clock, MAX_WAIT_MS, ...PAUSES_MS); !backoff.areOver; await backoff.pause()) {
+    const result = found(role.state);
+    if (result !== null) return result;
+  }
+  const { promotion } = role.state;
+  if (!isUnderWay(role.state))
+    throw new CairnError('unavailable', 'the fence of this cluster is not complete yet; retry');
+  const isFencing = promotion?.stage === 'fencing';
+  const reason = failure() ?? (isFencing ? 'it waits for all nodes of the source, and for their last changes' : null);
+  const text = `the promotion has begun, and goes on by itself${reason === null ? '' : ` (${reason})`}`;
+  throw new CairnError('unavailable', `${text}. Repeat the call to wait for it${isFencing ? `. ${FORCE}` : ''}`);
+}
+
+function isUnderWay({ promotion }: MirrorState): boolean {
+  return promotion !== undefined && promotion.stage !== 'refused';
+}
+
+function refused(message: string): CairnError {
+  return new CairnError('mirror_refused', message);
+}

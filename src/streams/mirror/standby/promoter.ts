@@ -1,0 +1,130 @@
+// Takes a promotion from each stage to the next (stages.ts), on the leader of the meta group. A step
+// stores its result only if the stage is still the one that it has found, so a step that was overtaken
+// by `--force` or by another leader changes nothing.
+
+import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import type { Revision } from '../../../base/times.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import type { SourceLink } from '../link.js';
+import type { Partitions } from '../partitions.js';
+import type { Role } from '../role.js';
+import type { MirrorState } from '../state.js';
+import { isSourceRewound } from '../succession.js';
+import { answerWith, callFence, reasonsOf } from './fence-calls.js';
+import type { Fencing, Promotion, Sealing } from './stages.js';
+import type { StandbyList } from './standby-list.js';
+import type { Undo } from './undo.js';
+
+export interface PromoterOptions extends Pick<ClusterContext, 'host' | 'logger' | 'requestTimeoutMs'> {
+  readonly role: Role;
+  readonly link: SourceLink | null;
+  readonly partitions: Partitions;
+  readonly standbys: StandbyList;
+  readonly undo: Undo;
+  /** Has the follower on this node send its next beat at once. */
+  readonly beatNow: () => void;
+}
+
+/** Each beat carries the ancestors. A mirror that has missed more promotions has to start empty. */
+const MAX_ANCESTORS = 32;
+
+export class Promoter {
+  readonly #options: PromoterOptions;
+
+  constructor(options: PromoterOptions) {
+    this.#options = options;
+  }
+
+  /** Has the source fenced. The follower then stores its last revision. */
+  async fence(fencing: Fencing): Promise<void> {
+    const { link, requestTimeoutMs, beatNow } = this.#options;
+    if (link === null)
+      throw new CairnError('unavailable', 'the leader of this standby was started without --mirror-from');
+    const answers = await callFence(link, fencing.parentId, { successorId: fencing.id }, requestTimeoutMs);
+    if (answerWith(answers, 'fenced') !== null) return beatNow();
+    const winner = answerWith(answers, 'taken', 'superseded');
+    if (winner === null)
+      throw new CairnError('unavailable', `the source has not confirmed the fence: ${reasonsOf(answers)}`);
+    await this.refuse(fencing, reasonsOf([winner]));
+  }
+
+  refuse(fencing: Fencing, reason: string): Promise<void> {
+    this.#options.logger.warn({ reason }, 'the promotion is given up');
+    return this.#advance(fencing, () => ({ promotion: { stage: 'refused', id: fencing.id, reason } }));
+  }
+
+  /** The mark has reached the last revision of the fenced source. */
+  stopFollowing(fencing: Fencing): Promise<void> {
+    const attempt = { id: fencing.id, standbys: fencing.standbys, unfencedId: null };
+    return this.#advance(fencing, (state) => sealing(state, 'closing', attempt, this.#options.host.now()));
+  }
+
+  async undo({ generation, historyFrom }: MirrorState, promotion: Sealing): Promise<void> {
+    const { partitions, undo, logger } = this.#options;
+    const sealed = await partitions.seal(generation, { above: promotion.firstRevision });
+    const revision = Math.max(...sealed.map(({ entryRevision }) => entryRevision)) + 1;
+    const plan = { generation, mark: promotion.lastRevision, revision };
+    const { keys, inexactPartitions } = await undo.run(
+      plan,
+      bugPlanted('promotion-keeps-rows-above-mark') ? [] : sealed,
+    );
+    logger.info({ keys, mark: plan.mark }, 'the keys with changes above the mark have their value at the mark again');
+    const inexact = inexactPartitions.length > 0 && { inexactPartitions };
+    if (inexact)
+      logger.error(inexact, 'no replica has the history at the mark, so these partitions may keep later changes');
+    // A new generation shuts out the late requests of this stage, which would undo the writes of users.
+    await this.#advance(promotion, () => ({
+      generation: generation + 1,
+      promotion: { ...promotion, ...inexact, stage: 'closing', firstRevision: Math.max(revision, historyFrom) + 1 },
+    }));
+  }
+
+  async close({ generation }: MirrorState, promotion: Sealing): Promise<void> {
+    const { partitions, standbys, logger } = this.#options;
+    const { id, isForced, lastRevision, nextRevision, firstRevision, unfencedId, inexactPartitions } = promotion;
+    if (!bugPlanted('promotion-unsealed')) await partitions.seal(generation, { above: firstRevision - 1 });
+    await standbys.inherit(id, promotion.standbys);
+    await this.#advance(promotion, ({ history, historyFrom, unfenced = [] }) => {
+      const ancestors = [...history!.ancestors, { id: history!.id, lastRevision, nextRevision }].slice(-MAX_ANCESTORS);
+      return {
+        role: 'source',
+        history: { id, beganAt: history!.beganAt, ancestors },
+        // Below that revision the history has rows that no longer count.
+        historyFrom: isForced && !bugPlanted('promotion-keeps-history') ? firstRevision - 1 : historyFrom,
+        mark: null,
+        copy: null,
+        divergence: null,
+        fence: undefined,
+        revisionsAheadMs: undefined,
+        promotion: { stage: 'done', id, isForced, lastRevision, firstRevision, inexactPartitions },
+        ...(unfencedId !== null && {
+          unfenced: [...unfenced, { historyId: unfencedId, successorId: id }].slice(-MAX_ANCESTORS),
+        }),
+      };
+    });
+    logger.warn({ forced: isForced, revision: lastRevision }, 'this cluster is promoted, and takes writes');
+  }
+
+  async #advance({ id, stage }: Promotion, next: (state: MirrorState) => Partial<MirrorState>): Promise<void> {
+    await this.#options.role.setting.change((state) =>
+      state?.promotion?.id === id && state.promotion.stage === stage ? { ...state, ...next(state) } : null,
+    );
+  }
+}
+
+/** Stops at the mark: the new generation ends the follower. `now` is a revision of this cluster. */
+export function sealing(
+  { generation, mark, divergence }: MirrorState,
+  stage: Sealing['stage'],
+  attempt: Pick<Sealing, 'id' | 'standbys' | 'unfencedId'>,
+  now: Revision,
+): Pick<MirrorState, 'generation' | 'promotion'> {
+  const lastRevision = mark!.revision;
+  // The later the new history begins, the more mirrors of the old one can go on.
+  const firstRevision = Math.max(lastRevision, now) + 1;
+  // But a mirror that has followed a rewound source beyond this mark lacks the writes that the source has lost.
+  const nextRevision = isSourceRewound({ divergence }) ? lastRevision + 1 : firstRevision;
+  const revisions = { lastRevision, nextRevision, firstRevision };
+  return { generation: generation + 1, promotion: { ...attempt, ...revisions, stage, isForced: stage === 'undoing' } };
+}

@@ -1,0 +1,155 @@
+// A source that was down, paused or cut off can't know whether a standby was promoted by force meanwhile.
+// Its feeds, backup and triggers would publish data that no longer counts, such as the expiry of a lease
+// that was renewed at the new source (rule former-sources-hold-their-jobs).
+//
+// So after such an absence each node holds these jobs until all listed standbys follow again. A standby
+// may be dead, so the hold has a timeout, which is long enough for the fence of a promoted standby to
+// arrive. While a standby does not follow, a node with `--mirror-from` also asks those addresses. If a
+// cluster there continues this source's history, the hold has no timeout.
+
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import { every } from '../../../replication/cluster/jobs.js';
+import type { JobHold } from '../../../replication/cluster/mirror-role.js';
+import { sleep, succeedsWithin } from '../../../ports/backoff.js';
+import type { Timer } from '../../../ports/clock.js';
+import type { SourceLink } from '../link.js';
+import type { Role } from '../role.js';
+import { FENCE_OUTCOMES } from './fence-calls.js';
+import type { StandbyList } from './standby-list.js';
+
+export interface SourceCheckOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger' | 'requestTimeoutMs'> {
+  readonly role: Role;
+  readonly standbys: StandbyList;
+  readonly link: SourceLink | null;
+}
+
+const TICK_MS = 1000;
+const POLL_MS = 100;
+/** A node was absent if it has not run, or has known no leader of the meta group, for this long. */
+const MIN_ABSENCE_MS = 3000;
+/** A promoted standby repeats its fence every second, but an attempt to connect may last 5 seconds. */
+const MAX_HOLD_MS = 8000;
+/** A standby counts as following while its listed mark is at most this old. */
+const MAX_LAG_MS = 5000;
+/** A retry waits this long for the answers of the standbys. */
+const ANSWER_TIMEOUT_MS = 1000;
+/** A standby that answers is only behind, and would send its fence itself. So it is asked less often. */
+const ASK_AGAIN_MS = 10_000;
+/** This request changes nothing, and tells whether a cluster continues the caller's history. */
+const QUESTION = { successorId: '0', isCheck: true };
+
+export class SourceCheck implements JobHold {
+  readonly #options: SourceCheckOptions;
+  #timer: Timer | null = null;
+  /** The last tick with a leader. The revision clock, unlike the monotonic one, counts the suspension of a machine. */
+  #presentAt: Revision = 0;
+  /** The end of the last absence. */
+  #returned = { revision: 0, atMs: -Infinity };
+  #answeredMs = -Infinity;
+  /** The address of a cluster that continues this source's history. */
+  #successor: string | null = null;
+  #isRunning = false;
+
+  constructor(options: SourceCheckOptions) {
+    this.#options = options;
+  }
+
+  /** Call it when the node starts or stops, and after a change of the role or the standbys. */
+  reconcile(isRunning: boolean): void {
+    const { host, clock } = this.#options;
+    if (!isRunning || !this.#hasStandbys) {
+      this.#timer?.cancel();
+      this.#timer = this.#successor = null;
+    } else if (this.#timer === null) {
+      // A promotion or a first standby is no absence. A start is, also if the list comes from the log later.
+      if (this.#isRunning) this.#presentAt = host.now();
+      this.#timer = every(clock, TICK_MS, () => this.#tick());
+    }
+    if (isRunning && !this.#isRunning) this.#returned = { revision: host.now(), atMs: clock.monotonicMs() };
+    this.#isRunning = isRunning;
+  }
+
+  get isPossible(): boolean {
+    return this.#hasStandbys || this.replacement !== null;
+  }
+
+  get reason(): string | null {
+    return this.replacement ?? (this.#isWaiting ? 'this source checks whether a standby was promoted' : null);
+  }
+
+  /** Says that a forced promotion has replaced this cluster as the source. Null if none is known. */
+  get replacement(): string | null {
+    const { fence } = this.#options.role.state;
+    if (fence?.isForced === true) {
+      return `the standby ${JSON.stringify(fence.successor)} was promoted by force, so this cluster may have writes that the source lacks`;
+    }
+    if (this.#successor === null) return null;
+    const found = `the standby at ${this.#successor} was promoted, so the feeds, backup and triggers of this cluster wait`;
+    return `${found}. Keep clients away. If this cluster is to stay the source, stop that standby and run \`cairn mirror forget NAME\` here`;
+  }
+
+  async pass(isRetry: boolean): Promise<void> {
+    const { clock } = this.#options;
+    // The attempt before may have failed in an isolation that has ended since the last tick.
+    if (isRetry && this.#isStandbyMissing) await succeedsWithin(clock, this.#ask(), ANSWER_TIMEOUT_MS);
+    while (this.replacement === null && this.#isWaiting) {
+      await sleep(clock, POLL_MS);
+      if (!this.#isRunning) throw new CairnError('shutting_down', 'the node is shutting down');
+    }
+    if (this.replacement !== null) throw new CairnError('unavailable', this.replacement);
+  }
+
+  get #hasStandbys(): boolean {
+    return !this.#options.role.isMirror && this.#options.standbys.all.length > 0;
+  }
+
+  /** After a pause a job may run before the next tick, so the absence is not only detected there. */
+  get #isAbsent(): boolean {
+    return this.#options.host.now() - this.#presentAt > MIN_ABSENCE_MS * REVISIONS_PER_MS;
+  }
+
+  get #isStandbyMissing(): boolean {
+    if (!this.#hasStandbys) return false;
+    const { host, standbys } = this.#options;
+    const expected = Math.max(this.#returned.revision, host.now() - MAX_LAG_MS * REVISIONS_PER_MS);
+    return standbys.all.some(({ revision }) => revision < expected);
+  }
+
+  get #isWaiting(): boolean {
+    if (!this.#hasStandbys) return false;
+    const isRecent = this.#options.clock.monotonicMs() - this.#returned.atMs < MAX_HOLD_MS;
+    return this.#isAbsent || (isRecent && this.#isStandbyMissing);
+  }
+
+  #tick(): void {
+    const { host, clock } = this.#options;
+    if (host.leaderOf(host.meta) === null) return;
+    if (this.#isAbsent) {
+      this.#returned = { revision: host.now(), atMs: clock.monotonicMs() };
+      this.#answeredMs = -Infinity;
+    }
+    this.#presentAt = host.now();
+    if (!this.#isStandbyMissing) this.#successor = null;
+    else if (clock.monotonicMs() - this.#answeredMs >= ASK_AGAIN_MS) void this.#ask();
+  }
+
+  /** Resolves when all addresses have answered or failed. */
+  async #ask(): Promise<void> {
+    const { link, role, clock, logger, requestTimeoutMs } = this.#options;
+    if (link === null || this.#successor !== null) return;
+    const historyId = role.state.history!.id;
+    const calls = link.callEach({ historyId, fence: QUESTION }, requestTimeoutMs).map(async ({ endpoint, answer }) => {
+      const result = await answer.catch(errorOrThrow);
+      if (result instanceof CairnError) return false;
+      const isCurrent = this.#hasStandbys && role.state.history?.id === historyId;
+      if (result.fenced?.outcome === FENCE_OUTCOMES.superseded && isCurrent && this.#successor === null) {
+        this.#successor = endpoint;
+        logger.error({ reason: this.replacement }, 'this source was replaced, and is not fenced yet');
+      }
+      return true;
+    });
+    if ((await Promise.all(calls)).every(Boolean)) this.#answeredMs = clock.monotonicMs();
+  }
+}

@@ -1,0 +1,238 @@
+// A standby that was away for longer than the history window would have to copy everything again, and
+// a source that is lost meanwhile would take all those changes with it. So a source lists its standbys
+// in a setting, with the mark of their last beat, and each node holds the history from there on, within
+// the limits of feeds (rule consumers-keep-their-history).
+
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { StandbyJson } from '../../../base/mirror-json.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import { defineSetting, type Setting, type Settings, type Versioned } from '../../../replication/cluster/settings.js';
+import { DEFAULT_FEED_TUNING, type FeedTuning } from '../../feeds/tuning.js';
+import type { Consumers } from '../../../database/watch/consumer.js';
+
+const MAX_STANDBYS = 8;
+/** A mark is stored at most so often. That is a little less than the time between two beats. */
+const STORE_MS = 900;
+
+/** The clock of this node may be a little behind a mark that has come from another one. */
+const MAX_AHEAD_MS = 1000;
+
+type HoldLimits = Pick<FeedTuning, 'historyMs' | 'minFreeBytes' | 'historyPollMs' | 'warnMs'>;
+
+export interface ListedStandby {
+  readonly name: string;
+  /** Its mark. 0 during its first copy. */
+  readonly revision: Revision;
+  /** The mark, or a later revision from which a copy needs the history. */
+  readonly heldFrom: Revision;
+  /** The time of the mark by the source's wall clock, which revisions may be ahead of. It may be absent. */
+  readonly markedAtMs?: number;
+}
+
+interface StoredList extends Versioned {
+  /** The list counts only while the cluster has this history, so a former source holds nothing. */
+  readonly historyId: string;
+  readonly standbys: readonly ListedStandby[];
+}
+
+const STANDBYS = defineSetting<StoredList>({
+  name: 'standbys',
+  expected: 'the standbys of a source',
+  isValid: ({ historyId, standbys }) => typeof historyId === 'string' && standbys.every(isListedStandby),
+  feature: 'mirrors',
+  backup: false,
+});
+
+function isListedStandby({ name, revision, heldFrom }: ListedStandby): boolean {
+  return typeof name === 'string' && Number.isSafeInteger(revision) && Number.isSafeInteger(heldFrom);
+}
+
+export interface StandbyListOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock' | 'logger'> {
+  readonly settings: Settings;
+  readonly consumers: Consumers;
+  /** The id of this cluster's history, or null if it has none. */
+  readonly historyId: () => string | null;
+  readonly tuning?: { readonly feeds?: Partial<HoldLimits> };
+}
+
+export class StandbyList {
+  /** Is called after each change of the list. */
+  onChanged: () => void = () => {};
+  readonly #options: StandbyListOptions;
+  readonly #limits: HoldLimits;
+  readonly #limitedFromMs: number;
+  /** The names that have a hold on this node. */
+  readonly #holds = new Set<string>();
+  /** By name: when this node began to store a mark last. */
+  readonly #storedMs = new Map<string, number>();
+  #setting!: Setting<StoredList>;
+  #stored: StoredList | null = null;
+
+  private constructor(options: StandbyListOptions) {
+    this.#options = options;
+    this.#limits = { ...DEFAULT_FEED_TUNING, ...options.tuning?.feeds };
+    this.#limitedFromMs = options.clock.monotonicMs() + this.#limits.historyMs;
+  }
+
+  /** Call it before `Consumers.start`. */
+  static async open(options: StandbyListOptions): Promise<StandbyList> {
+    const list = new StandbyList(options);
+    list.#setting = await options.settings.open(STANDBYS, (stored) => {
+      list.#stored = stored;
+      list.#adjustHolds(stored);
+      list.onChanged();
+    });
+    return list;
+  }
+
+  get all(): readonly ListedStandby[] {
+    return this.#valid(this.#stored);
+  }
+
+  status(): StandbyJson[] {
+    return this.all.map(({ name, revision, heldFrom }) => ({
+      name,
+      revision,
+      lagSeconds: this.#ageMs(revision || heldFrom) / 1000,
+    }));
+  }
+
+  /**
+   * Notes the mark of a beat. It waits only for a standby that is not listed yet, and rejects with
+   * `mirror_refused` if the list is full. The held revision never falls, so one that the source has not
+   * reached is `invalid_request`. `takeInstant` takes a read timestamp of all partitions.
+   */
+  async heard(claimed: ListedStandby, takeInstant: () => Promise<Revision>): Promise<void> {
+    const { host, clock, logger } = this.#options;
+    const highest = Math.max(claimed.revision, claimed.heldFrom);
+    const isAhead = (now: Revision): boolean => !(highest <= now + MAX_AHEAD_MS * REVISIONS_PER_MS);
+    if (isAhead(host.now())) {
+      const instant = await takeInstant();
+      const text = `expected a standby at a revision that this source has reached (${instant}), found ${highest}`;
+      if (isAhead(instant)) throw new CairnError('invalid_request', text);
+    }
+    const beat = this.#notAhead(claimed);
+    const { name } = beat;
+    const listed = this.all.find((each) => each.name === name);
+    if (listed === undefined) return this.#store(beat);
+    const isDue = clock.monotonicMs() - (this.#storedMs.get(name) ?? -Infinity) >= STORE_MS;
+    if (!isDue || this.#moved(listed, beat) === listed) return;
+    this.#storedMs.set(name, clock.monotonicMs());
+    this.#store(beat).catch((error: unknown) => {
+      logger.debug({ standby: name, reason: errorOrThrow(error).message }, 'the mark of a standby was not stored');
+    });
+  }
+
+  /** Begins the list of a history that is about to begin, so that its standbys need no copy. */
+  async inherit(historyId: string, standbys: readonly ListedStandby[]): Promise<void> {
+    await this.#setting.change((stored) =>
+      stored?.historyId === historyId ? null : { historyId, standbys: standbys.slice(0, MAX_STANDBYS) },
+    );
+  }
+
+  async forget(name: string): Promise<void> {
+    const others = (stored: StoredList | null): ListedStandby[] =>
+      this.#valid(stored).filter((each) => each.name !== name);
+    if (!this.#valid(await this.#setting.read()).some((each) => each.name === name)) {
+      throw new CairnError('name_not_found', `this cluster lists no standby ${JSON.stringify(name)}`);
+    }
+    await this.#setting.update((stored) =>
+      others(stored).length === this.#valid(stored).length ? null : { ...stored!, standbys: others(stored) },
+    );
+  }
+
+  /** A lower revision only holds more history. */
+  #notAhead({ name, revision, heldFrom }: ListedStandby): ListedStandby {
+    const now = this.#options.host.now();
+    return { name, revision: Math.min(revision, now), heldFrom: Math.min(heldFrom, now) };
+  }
+
+  #store(beat: ListedStandby): Promise<void> {
+    const { name } = beat;
+    const historyId = this.#options.historyId();
+    return this.#setting.update((stored) => {
+      if (historyId === null || historyId !== this.#options.historyId()) return null;
+      const standbys = this.#valid(stored);
+      const listed = standbys.find((each) => each.name === name);
+      if (listed === undefined && standbys.length >= MAX_STANDBYS) {
+        const found = `the source has ${MAX_STANDBYS} standbys already (${standbys.map((each) => each.name).join(', ')})`;
+        throw new CairnError('mirror_refused', `${found}; remove one there with \`cairn mirror forget\``);
+      }
+      const moved = this.#moved(listed ?? { name, revision: 0, heldFrom: 0 }, beat);
+      if (moved === listed) return null;
+      const others = standbys.filter((each) => each !== listed);
+      return { historyId, standbys: [...others, moved].sort((a, b) => (a.name < b.name ? -1 : 1)) };
+    });
+  }
+
+  /** A standby that is new or beyond the limit is about to copy, and needs the history from now on. */
+  #moved(listed: ListedStandby, beat: ListedStandby): ListedStandby {
+    const wanted = Math.max(listed.heldFrom, beat.heldFrom);
+    const heldFrom = wanted > 0 && this.#isWithinLimit(wanted) ? wanted : this.#options.host.now();
+    // The mark falls if the standby was emptied, or put back to an older copy.
+    const { revision } = beat;
+    if (heldFrom === listed.heldFrom && revision === listed.revision) return listed;
+    const markedAtMs = this.#options.clock.wallMs() - this.#ageMs(revision || heldFrom);
+    return { ...listed, revision, heldFrom, markedAtMs };
+  }
+
+  /** The holds of a list that does not count are off, and stay until the list is replaced. */
+  #adjustHolds({ standbys }: StoredList): void {
+    for (const name of this.#holds) {
+      if (standbys.some((each) => each.name === name)) continue;
+      this.#options.consumers.drop(`standby ${name}`);
+      this.#holds.delete(name);
+      this.#storedMs.delete(name);
+    }
+    for (const { name } of standbys) if (!this.#holds.has(name)) this.#hold(name);
+  }
+
+  #hold(name: string): void {
+    const { consumers, clock, logger } = this.#options;
+    const { historyPollMs, minFreeBytes, warnMs } = this.#limits;
+    const heldFrom = (): Revision | null => this.all.find((each) => each.name === name)?.heldFrom ?? null;
+    let warnedMs = -Infinity;
+    this.#holds.add(name);
+    consumers.add({
+      name: `standby ${name}`,
+      isOn: () => {
+        const revision = heldFrom();
+        return revision !== null && this.#isWithinLimit(revision) && !bugPlanted('standby-history-not-held');
+      },
+      fetchCheckpoint: () => {
+        const revision = heldFrom();
+        if (revision !== null && this.#ageMs(revision) >= warnMs && clock.monotonicMs() - warnedMs >= warnMs) {
+          warnedMs = clock.monotonicMs();
+          const text = 'a standby is far behind, and keeps the old versions of all keys: mend or forget it';
+          logger.warn({ standby: name, lagSeconds: Math.round(this.#ageMs(revision) / 1000) }, text);
+        }
+        return Promise.resolve(revision);
+      },
+      pollIntervalMs: historyPollMs,
+      // `isOn` has the limit.
+      maxHistoryMs: Infinity,
+      minFreeBytes,
+    });
+  }
+
+  /**
+   * If the standby was promoted by force, this history has the lost writes. So the time for which the node
+   * was down does not count, and the limit does not apply while such a promotion is suspected or known.
+   */
+  #isWithinLimit(revision: Revision): boolean {
+    const { clock, engine, settings } = this.#options;
+    if (this.#ageMs(revision) <= this.#limits.historyMs) return true;
+    if (engine.historyFloor > revision) return false;
+    return clock.monotonicMs() < this.#limitedFromMs || settings.role.jobHold.reason !== null;
+  }
+
+  #ageMs(revision: Revision): number {
+    return Math.max(0, Math.round((this.#options.host.now() - revision) / REVISIONS_PER_MS));
+  }
+
+  #valid(stored: StoredList | null): readonly ListedStandby[] {
+    return stored !== null && stored.historyId === this.#options.historyId() ? stored.standbys : [];
+  }
+}

@@ -1,0 +1,84 @@
+// Puts fences and promotions together on one node. While the setting `mirror` names unfinished work,
+// the leader of the meta group does its next step, and repeats one that has failed. Otherwise no timer runs.
+
+import { bugPlanted } from '../../../base/mutations.js';
+import type { PromotionJson } from '../../../base/promotion-json.js';
+import type { MirrorState } from '../state.js';
+import { Fences, type FencesOptions } from './fence.js';
+import { FormerSources } from './former-sources.js';
+import { promote, type PromoteOptions } from './promote.js';
+import { Promoter, type PromoterOptions } from './promoter.js';
+import { RollCall, type RollCallOptions } from './roll-call.js';
+import { isSealing } from './stages.js';
+import { TaskRunner, type Task } from './task-runner.js';
+import { Undo, type UndoOptions } from './undo.js';
+
+export type SwitchoverOptions = Omit<
+  FencesOptions & PromoteOptions & PromoterOptions & RollCallOptions & UndoOptions,
+  'rollCall' | 'undo' | 'failure'
+>;
+
+const RETRY_MS = 200;
+const FENCE_AGAIN_MS = 1000;
+
+export class Switchover {
+  readonly fences: Fences;
+  readonly formerSources: FormerSources;
+  readonly #options: SwitchoverOptions;
+  readonly #promoter: Promoter;
+  readonly #rollCall: RollCall;
+  readonly #steps: TaskRunner;
+  /** It has a runner of its own, as it goes on during later fences and promotions. */
+  readonly #fencing: TaskRunner;
+
+  constructor(options: SwitchoverOptions) {
+    this.#options = options;
+    this.#rollCall = new RollCall(options);
+    this.#promoter = new Promoter({ ...options, undo: new Undo(options) });
+    this.fences = new Fences({ ...options, rollCall: this.#rollCall });
+    this.formerSources = new FormerSources(options);
+    this.#steps = new TaskRunner(options, () => this.#taskOf(options.role.state));
+    this.#fencing = new TaskRunner(options, () => this.#fencingOf(options.role.state));
+  }
+
+  promote(isForced: boolean): Promise<PromotionJson> {
+    return promote({ ...this.#options, rollCall: this.#rollCall, failure: () => this.#steps.failure }, isForced);
+  }
+
+  /** Call it after each change of the state, and when the node starts or stops. */
+  reconcile(isRunning: boolean): void {
+    this.#steps.reconcile(isRunning);
+    this.#fencing.reconcile(isRunning);
+  }
+
+  #fencingOf({ unfenced }: MirrorState): Task | null {
+    if (unfenced === undefined) return null;
+    const name = `fence for ${unfenced.at(-1)?.successorId}`;
+    return { name, intervalMs: FENCE_AGAIN_MS, run: () => this.formerSources.fence(unfenced) };
+  }
+
+  #taskOf(state: MirrorState): Task | null {
+    const { fence, mark, promotion, history, divergence } = state;
+    const promoter = this.#promoter;
+    const task = (name: string, run: Task['run'], intervalMs = RETRY_MS): Task => ({
+      name: `${name} ${promotion?.id ?? state.generation}`,
+      intervalMs,
+      run,
+    });
+    if (fence && mark === null)
+      return task(`seal ${fence.lastRevision} ${fence.isForced}`, () => this.fences.seal(state));
+    if (promotion === undefined || promotion.stage === 'refused' || promotion.stage === 'done') return null;
+    if (isSealing(promotion)) {
+      const step = promotion.stage === 'undoing' ? 'undo' : 'close';
+      return task(step, () => promoter[step](state, promotion));
+    }
+    if (divergence !== null || history!.id !== promotion.parentId) {
+      return task('refuse', () => promoter.refuse(promotion, 'another cluster has become the source meanwhile'));
+    }
+    const { lastRevision } = promotion;
+    const hasAll = lastRevision > 0 && (mark!.revision >= lastRevision || bugPlanted('promotion-before-last-revision'));
+    if (hasAll) return task('stop following', () => promoter.stopFollowing(promotion));
+    // It is repeated to learn whether the source has been promoted itself.
+    return task('fence', () => promoter.fence(promotion), FENCE_AGAIN_MS);
+  }
+}

@@ -1,0 +1,64 @@
+// Runs the task that the setting `mirror` asks for on the leader of the meta group, and repeats it until
+// the setting asks for another one. Without a task no timer runs.
+
+import { errorOrThrow } from '../../../base/errors.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import { every } from '../../../replication/cluster/jobs.js';
+import type { Timer } from '../../../ports/clock.js';
+
+export interface Task {
+  /** Tasks with one name do the same work. */
+  readonly name: string;
+  /** It begins again so long after its last begin, until the state asks for something else. */
+  readonly intervalMs: number;
+  readonly run: () => Promise<void>;
+}
+
+type TaskRunnerOptions = Pick<ClusterContext, 'host' | 'clock' | 'logger'>;
+
+const TICK_MS = 100;
+
+export class TaskRunner {
+  readonly #options: TaskRunnerOptions;
+  readonly #wanted: () => Task | null;
+  #timer: Timer | null = null;
+  /** A task that still runs does not delay another one: it may wait for a source that is gone. */
+  #last: { readonly name: string; readonly againMs: number; isBusy: boolean; failure: string | null } | null = null;
+
+  constructor(options: TaskRunnerOptions, wanted: () => Task | null) {
+    this.#options = options;
+    this.#wanted = wanted;
+  }
+
+  /** Why the task has failed last on this node, or null. */
+  get failure(): string | null {
+    return this.#last?.failure ?? null;
+  }
+
+  reconcile(isRunning: boolean): void {
+    const { host, clock, logger } = this.#options;
+    const task = isRunning ? this.#wanted() : null;
+    if (task === null) {
+      this.#timer?.cancel();
+      this.#timer = this.#last = null;
+      return;
+    }
+    this.#timer ??= every(clock, TICK_MS, () => this.reconcile(true));
+    const before = this.#last?.name === task.name ? this.#last : null;
+    const nowMs = clock.monotonicMs();
+    if (!host.meta.isServing || (before !== null && (before.isBusy || nowMs < before.againMs))) return;
+    const last = { name: task.name, againMs: nowMs + task.intervalMs, isBusy: true, failure: before?.failure ?? null };
+    this.#last = last;
+    const failed = (error: unknown): string => {
+      const reason = errorOrThrow(error).message;
+      if (reason !== last.failure && last === this.#last)
+        logger.warn({ reason }, 'a step of a promotion or a prefix change will be repeated');
+      return reason;
+    };
+    // The state changes within the apply of an entry, where nothing may be proposed.
+    void Promise.resolve()
+      .then(task.run)
+      .then(() => null, failed)
+      .then((failure) => Object.assign(last, { failure, isBusy: false }));
+  }
+}

@@ -1,0 +1,237 @@
+// A standby that loses its source may have rows above its mark: parts of transactions, or of a copy. A
+// mirror hides them, but a source shows its newest rows. So a forced promotion writes the value at the
+// mark again for each such key, all at one revision above the rows, as if the source had done that.
+// Repeating this does no harm, as the values at the mark stay the same.
+//
+// This is the disaster path, so it must end. Each node holds the history at the mark (role.ts), and one
+// replica that has it is enough. If none has, a partition with rows above the mark goes back as far as
+// its history allows, and the promotion says so.
+
+import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { xxHash32 } from '../../../base/hash.js';
+import { keyBehind } from '../../../base/key-ranges.js';
+import type { Revision } from '../../../base/times.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js';
+import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
+import { peerWire } from '../../../encoding/codec/peer-protocol.js';
+import { isAbsentAt, TOMBSTONE_RECORD } from '../../../storage/lsm/record.js';
+import { LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
+import { Slice } from '../../../ports/slice.js';
+import { historyGone, mustBeKept } from '../../../database/reads/history-gone.js';
+import type { Applied, Partitions } from '../partitions.js';
+import { NO_ROWS, RowList } from '../row-list.js';
+
+export interface UndoOptions extends ClusterContext {
+  readonly map: PartitionMap;
+  readonly partitions: Partitions;
+}
+
+export interface UndoPlan {
+  readonly generation: number;
+  readonly mark: Revision;
+  /** The revision of the new rows. It is above all others. */
+  readonly revision: Revision;
+}
+
+export interface Undone {
+  /** How many keys were written. */
+  readonly keys: number;
+  /** These may keep changes above the mark, as no replica had the history there. */
+  readonly inexactPartitions: readonly number[];
+}
+
+/** How far one partition has come. */
+interface Progress {
+  /** As in the request. It is null at the end. */
+  from: string | null;
+  keys: number;
+  /** The node that has answered last. It is asked first, so that a silent one delays only one page. */
+  node: string | null;
+  /** Since when no replica that answers has the history at the mark, by the monotonic clock. */
+  goneSinceMs: number | null;
+  isInexact: boolean;
+}
+
+interface UndoRequest extends UndoPlan {
+  readonly kind: 'undo';
+  readonly partition: number;
+  /** The replica must have applied the seal at this log index. */
+  readonly index: number;
+  /** The first key to look at, in base64. */
+  readonly from: string;
+  /** A replica without the history at the mark reads at its history floor. */
+  readonly isInexact: boolean;
+}
+
+interface UndoResponse {
+  readonly keys: number;
+  /** As `from`. It is null at the end of the partition. */
+  readonly next: string | null;
+}
+
+const MIRROR_UNDO = jsonRpc<UndoRequest, UndoResponse>(peerWire.Rpc.MIRROR_UNDO, 'rows above the mark', {
+  undo: ({ partition, index, generation, mark, revision, from }) =>
+    [partition, index, generation, mark, revision].every(Number.isSafeInteger) && typeof from === 'string',
+});
+
+/** One request does no more than this, so that it ends within its timeout. */
+const MAX_PAGE_KEYS = 512;
+const MAX_PAGE_VERSIONS = 100_000;
+const MAX_PAGE_BYTES = 1 << 20;
+const PARTITIONS_AT_ONCE = 8;
+/** A replica that does not answer may be the last one with the history at the mark. It gets so long to return. */
+const SILENT_REPLICA_MS = 30_000;
+const NOT_BEGUN: Readonly<Progress> = { from: '', keys: 0, node: null, goneSinceMs: null, isInexact: false };
+
+export class Undo {
+  readonly #options: UndoOptions;
+  readonly #endpoint: RpcEndpoint<UndoRequest, UndoResponse>;
+  /** A run that has failed leaves this to the next one. Otherwise a long undo might never end between two faults. */
+  #begun: { readonly generation: number; readonly partitions: Map<number, Progress> } | null = null;
+
+  constructor(options: UndoOptions) {
+    this.#options = options;
+    this.#endpoint = new RpcEndpoint(options, MIRROR_UNDO, 2 * options.requestTimeoutMs, (request) =>
+      this.#page(request),
+    );
+  }
+
+  /** After a rejection it must be called again, and goes on where it was. No request is under way then. */
+  async run(plan: UndoPlan, sealed: readonly Applied[]): Promise<Undone> {
+    if (this.#begun?.generation !== plan.generation) {
+      this.#begun = { generation: plan.generation, partitions: new Map() };
+    }
+    const { partitions } = this.#begun;
+    // Any other partition shows the mark as it is, and needs no history.
+    const left = sealed.filter(({ highest }) => highest > plan.mark);
+    const failures: CairnError[] = [];
+    const work = async (): Promise<void> => {
+      for (let one = left.pop(); one !== undefined; one = left.pop()) {
+        const progress = partitions.get(one.partition) ?? { ...NOT_BEGUN };
+        partitions.set(one.partition, progress);
+        await this.#undo(plan, one, progress).catch((error: unknown) => failures.push(errorOrThrow(error)));
+      }
+    };
+    await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, work));
+    if (failures[0] !== undefined) throw failures[0];
+    const all = [...partitions];
+    return {
+      keys: all.reduce((sum, [, { keys }]) => sum + keys, 0),
+      inexactPartitions: all
+        .flatMap(([partition, { isInexact }]) => (isInexact ? partition : []))
+        .sort((a, b) => a - b),
+    };
+  }
+
+  async #undo(plan: UndoPlan, { partition, index }: Applied, progress: Progress): Promise<void> {
+    while (progress.from !== null) {
+      const { from, isInexact } = progress;
+      const page = await this.#ask({ ...plan, kind: 'undo', partition, index, from, isInexact }, progress);
+      progress.keys += page.keys;
+      progress.from = page.next;
+      progress.goneSinceMs = null;
+    }
+  }
+
+  /** Any replica can answer, so each is tried. If they lack the history, the next request does without it. */
+  async #ask(request: UndoRequest, progress: Progress): Promise<UndoResponse> {
+    const { map, nodeId, clock } = this.#options;
+    const { partition } = request;
+    const replicas = new Set([...(map.hasReplica(partition) ? [nodeId] : []), ...map.holdersOf(partition)]);
+    const failures: CairnError[] = [];
+    for (const node of new Set([...[...replicas].filter((each) => each === progress.node), ...replicas])) {
+      try {
+        const page = await this.#endpoint.call(node, request);
+        progress.node = node;
+        return page;
+      } catch (error) {
+        const failure = errorOrThrow(error);
+        if (failure.code === 'mirror_refused') throw failure;
+        failures.push(failure);
+      }
+    }
+    const other = failures.find(({ code }) => code !== 'history_gone');
+    if (failures.some(({ code }) => code === 'history_gone')) {
+      progress.goneSinceMs ??= clock.monotonicMs();
+      progress.isInexact ||= other === undefined || clock.monotonicMs() - progress.goneSinceMs >= SILENT_REPLICA_MS;
+    }
+    throw other ?? failures[0] ?? new CairnError('unavailable', `no replica of partition ${partition} is known`);
+  }
+
+  async #page(request: UndoRequest): Promise<UndoResponse> {
+    const { partition, index, generation, mark, revision, from, isInexact } = request;
+    const { host, engine, partitions } = this.#options;
+    const group = host.groups[partition];
+    if (group?.isCurrent !== true)
+      throw new CairnError('not_ready', `this node has no replica of partition ${partition}`);
+    await host.whenReached(group, index);
+    const { replicaId } = group;
+    const space = spaceOf(replicaId, USER_DATA);
+    if (engine.keptFrom > mark && !isInexact) throw historyGone(mark, engine.keptFrom);
+    // A floor that is only announced has dropped nothing yet.
+    const pin = engine.pinRevision(Math.max(mark, engine.historyFloor));
+    const at = engine.keptFrom > mark ? pin.revision : mark;
+    const rows = new RowList();
+    let count = 0;
+    let next: Uint8Array | null;
+    try {
+      const found = await this.#keysAbove(space, at, Buffer.from(from, 'base64'));
+      next = found.next;
+      for (const key of found.keys) {
+        if (rows.length >= MAX_PAGE_BYTES) break;
+        const version = await engine.read(space, key, xxHash32(key, 0, key.length), at);
+        rows.add(
+          key,
+          revision,
+          version === null || isAbsentAt(version.record, 0, at) ? TOMBSTONE_RECORD : version.record,
+        );
+        count++;
+      }
+      next = found.keys[count] ?? next;
+      mustBeKept(engine, at);
+    } finally {
+      pin.release();
+    }
+    if (!group.isCurrent || group.replicaId !== replicaId || group.appliedIndex < index) {
+      throw new CairnError('not_ready', `the replica of ${group.name} was replaced while it was read`);
+    }
+    await partitions.apply(generation, [rows.bytes]);
+    return { keys: count, next: next && Buffer.from(next).toString('base64') };
+  }
+
+  /** The first keys from `from` on that have a version above the mark, and where the next page begins. */
+  async #keysAbove(
+    space: number,
+    mark: Revision,
+    from: Uint8Array,
+  ): Promise<{ keys: Uint8Array[]; next: Uint8Array | null }> {
+    const { engine, clock } = this.#options;
+    const lower = makeRowKey(space, from);
+    const upper = makeRowKey(space + 1, NO_ROWS);
+    const cursor = engine.cursor({ lower, upper, above: mark });
+    const slice = new Slice(clock);
+    const keys: Uint8Array[] = [];
+    try {
+      while (!cursor.seek(lower, LATEST)) await cursor.load();
+      for (let versions = 1; cursor.valid; versions++) {
+        if (compareRanges(cursor.key, cursor.keyStart, cursor.keyLength, upper, 0, upper.length) >= 0) break;
+        const start = cursor.keyStart + SPACE_BYTES;
+        const length = cursor.keyLength - SPACE_BYTES;
+        const last = keys.at(-1);
+        const isNew = last?.length !== length || !equalRanges(last, 0, cursor.key, start, length);
+        if (cursor.revision > mark && isNew) keys.push(copyBytes(cursor.key, start, length));
+        // The newest version of a key comes first, so the key is done.
+        if (keys.length === MAX_PAGE_KEYS || versions === MAX_PAGE_VERSIONS) {
+          return { keys, next: keyBehind(copyBytes(cursor.key, start, length)) };
+        }
+        while (!cursor.next()) await cursor.load();
+        if (slice.step()) await slice.turn();
+      }
+      return { keys, next: null };
+    } finally {
+      cursor.close();
+    }
+  }
+}

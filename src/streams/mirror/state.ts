@@ -1,0 +1,113 @@
+// All that a cluster knows of its role is one cluster setting. So a mark, a copy and a promotion
+// change together or not at all, and a restart undoes none of them.
+
+import { disjoint, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
+import type { Mark } from '../../database/reads/mirror-view.js';
+import type { Fence, FormerSource, Promotion } from './standby/stages.js';
+
+/** Names one sequence of changes. A source that is built again, or a promoted standby, begins another. */
+export interface History {
+  readonly id: string;
+  /** `HistoryBegin.revision` of the first source. */
+  readonly beganAt: Revision;
+  /** The histories that this one continues, the latest one last. */
+  readonly ancestors: readonly Ancestor[];
+}
+
+export interface Ancestor {
+  readonly id: string;
+  /** Its changes up to this revision are part of the later history, and no others. */
+  readonly lastRevision: Revision;
+  /** The changes of the next history are at or above this revision. */
+  readonly nextRevision: Revision;
+}
+
+export interface StoredMark extends Mark {
+  /** By the mirror's wall clock: when the source had nothing above the mark. Only a restart uses it. */
+  readonly currentAtMs: number;
+}
+
+/** A copy of the source's state at one revision, in the order of the keys. */
+export interface Copy {
+  /** 0 until the source has named it. */
+  readonly revision: Revision;
+  /** As in `StoredMark`, for `revision`. A follower that resumes the copy has heard of no instant that old. */
+  readonly currentAtMs?: number;
+  /** The keys before this one are done. It is in base64. */
+  readonly from: string;
+  /** The mirror had keys before, so some may have to be deleted. */
+  readonly isComparing: boolean;
+}
+
+/** An edge is changing its prefixes. prefix-change.ts explains the stages. */
+export interface PrefixChange {
+  readonly stage: 'dropping' | 'purging' | 'adding';
+  /** The prefixes that are complete at the mark. `MirrorState.prefixes` has the new ones, which the edge follows. */
+  readonly served: readonly string[];
+  /** The part of the new prefixes that the edge has followed without a gap. */
+  readonly kept: readonly string[];
+}
+
+export interface MirrorState extends Versioned {
+  readonly role: 'source' | 'mirror';
+  /** False for an edge. Every source can become a standby. */
+  readonly isStandby: boolean;
+  /** The empty prefix stands for all keys. */
+  readonly prefixes: readonly string[];
+  readonly prefixChange?: PrefixChange | undefined;
+  /** The source node that was followed last encrypts its data directory. */
+  readonly isSourceEncrypted?: boolean | undefined;
+  /** Null until a mirror has met its source, or a source its first mirror. */
+  readonly history: History | null;
+  /** The token by which the source can tell whether it still has what was copied (cluster/timelines.ts). */
+  readonly timeline?: string | undefined;
+  /** Rises when the steps of earlier followers must no longer take effect (apply-step.ts). */
+  readonly generation: number;
+  readonly mark: StoredMark | null;
+  readonly historyFrom: Revision;
+  readonly copy: Copy | null;
+  /** Why the mirror can't follow its source any more, or null. */
+  readonly divergence: string | null;
+  /** By this much the source's revisions are ahead of its wall clocks, because one of those was once wrong. */
+  readonly revisionsAheadMs?: number | undefined;
+  /** This mirror was the source of its history. */
+  readonly fence?: Fence | undefined;
+  /** The last promotion of this cluster, until it is fenced itself. */
+  readonly promotion?: Promotion | undefined;
+  /** This cluster tries to fence them, whichever role it has meanwhile. */
+  readonly unfenced?: readonly FormerSource[] | undefined;
+}
+
+/** A cluster that has never stored the setting, and was not founded as a mirror. */
+export const SOURCE: MirrorState = {
+  epoch: 0,
+  role: 'source',
+  isStandby: true,
+  prefixes: [''],
+  history: null,
+  generation: 0,
+  mark: null,
+  historyFrom: 0,
+  copy: null,
+  divergence: null,
+};
+
+export const MIRROR_STATE: SettingDefinition<MirrorState> = defineSetting({
+  name: 'mirror',
+  expected: 'the role of the cluster as a source or a mirror',
+  isValid: ({ role, prefixes, generation }) =>
+    (role === 'source' || role === 'mirror') && Array.isArray(prefixes) && Number.isSafeInteger(generation),
+  feature: 'mirrors',
+  // A restored cluster has other revisions, so it is another source.
+  backup: false,
+});
+
+export const MAX_PREFIXES = 100;
+
+/** The keys with these prefixes, as sorted ranges that do not overlap. */
+export function rangesOf(prefixes: readonly string[]): readonly KeyRange[] {
+  const starts = prefixes.map((prefix) => Buffer.from(prefix));
+  return disjoint(starts.map((startKey) => ({ startKey, endKey: successorOfPrefix(startKey) })));
+}

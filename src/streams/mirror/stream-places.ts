@@ -1,0 +1,39 @@
+// A stream of pages may hold some megabytes, far more than a client's watch. So a node has a limit of
+// its own for them. Edges and standbys are counted apart, so that no number of edges shuts out a standby.
+
+import { CairnError } from '../../base/errors.js';
+import type { Watch } from '../../database/watch/watch.js';
+
+export const MAX_EDGE_STREAMS = 2000;
+/** The stream of a lost connection stays for a minute or more, so a standby may have several. */
+export const MAX_STANDBY_STREAMS = 64;
+
+/** The streams of one kind of mirror on this node. */
+export class StreamPlaces {
+  readonly #kind: 'edges' | 'standbys';
+  readonly #limit: number;
+  readonly #watches = new Set<Watch>();
+  #opening = 0;
+
+  constructor(kind: 'edges' | 'standbys') {
+    this.#kind = kind;
+    this.#limit = kind === 'edges' ? MAX_EDGE_STREAMS : MAX_STANDBY_STREAMS;
+  }
+
+  /** The watch has its place until it is closed. Rejects with `overloaded` if there is none. */
+  async take(open: () => Promise<Watch>): Promise<Watch> {
+    for (const watch of this.#watches) if (watch.isClosed) this.#watches.delete(watch);
+    if (this.#watches.size + this.#opening >= this.#limit) {
+      const problem = `expected at most ${this.#limit} ${this.#kind} that follow one node of the source, found one more`;
+      throw new CairnError('overloaded', `${problem}; name further nodes in --mirror-from`);
+    }
+    this.#opening++;
+    try {
+      const watch = await open();
+      this.#watches.add(watch);
+      return watch;
+    } finally {
+      this.#opening--;
+    }
+  }
+}

@@ -1,0 +1,69 @@
+// A mirror meets a source with another history after a promotion, or when the source was built again.
+// It may go on only if all that it has is also part of that history. The same holds when the source
+// has begun a new timeline, as it may have started from an older copy of its data directory.
+
+import { REWOUND } from '../../base/mirror-json.js';
+import { shellWord } from '../../base/shell-word.js';
+import { revisionToMs, type Revision } from '../../base/times.js';
+import { isBeyond, type Position } from '../../replication/cluster/timelines.js';
+import { servedPrefixes } from './prefix-change.js';
+import type { History, MirrorState, StoredMark } from './state.js';
+
+/** How the divergence from an unrelated cluster begins. Only its text is stored, so this must not change. */
+export const UNRELATED = 'expected a source with history';
+/** A revision clock that is ahead of the wall clock runs at 15/16 of real time. */
+const MAX_TIME_PER_REVISION_TIME = 16 / 15;
+
+export function isSourceRewound({ divergence }: Pick<MirrorState, 'divergence'>): boolean {
+  return divergence?.startsWith(REWOUND) === true;
+}
+
+/** Returns null if the mirror can follow `found`. `highest` is the highest revision of its rows. */
+export function whyDiverged(state: MirrorState, found: History, highest: Revision): string | null {
+  const [own, mark] = [state.history!, state.mark?.revision ?? 0];
+  const remedy = 'This mirror keeps its data. To follow that source, start it with an empty data directory';
+  const ancestor = found.ancestors.find(({ id }) => id === own.id);
+  if (ancestor === undefined) {
+    const cause = `${UNRELATED} ${own.id}, found ${found.id}: it is another cluster, or was built again`;
+    return `${cause}. If --mirror-from is wrong, correct it. ${remedy}`;
+  }
+  if (highest <= ancestor.lastRevision && mark < ancestor.nextRevision) return null;
+  const position = Math.max(highest, mark);
+  const { lastRevision } = ancestor;
+  const prefixes = servedPrefixes(state)
+    .filter((prefix) => prefix !== '')
+    .map(shellWord);
+  const times = ['--since', lastRevision, '--until', Math.max(mark, lastRevision)];
+  const end = servedPrefixes(state).some((prefix) => prefix.startsWith('-')) ? ['--'] : [];
+  const command = ['cairn watch', ...times, ...end, ...prefixes].join(' ');
+  const rescue = `Save the writes that the source lacks first: \`${command}\` lists them here`;
+  const fallback = `If that history is gone, ${exportCommand(state)} saves the values`;
+  return `the source was promoted at revision ${lastRevision}, and this mirror is at ${position}. ${remedy}. ${rescue}. ${fallback}`;
+}
+
+/** A mirror that has followed a replaced source lacks the successor's writes since the promotion. */
+export function divergedMark({ mark, history, fence }: MirrorState, found: History): StoredMark | null {
+  const ancestor = found.ancestors.find(({ id }) => id === history!.id);
+  // The mark of a fenced source has that age already.
+  if (mark === null || ancestor === undefined || fence !== undefined) return mark;
+  const beyondMs = Math.max(0, revisionToMs(mark.revision) - revisionToMs(ancestor.lastRevision));
+  return { ...mark, currentAtMs: mark.currentAtMs - Math.ceil(beyondMs * MAX_TIME_PER_REVISION_TIME) };
+}
+
+/** An edge rejects an export of keys that it does not have. */
+function exportCommand(state: MirrorState): string {
+  if (servedPrefixes(state).includes('')) return '`cairn export --consistency stale`';
+  return '`cairn export --consistency stale PREFIX` for each prefix';
+}
+
+/** Returns null if the source, which has the mirror's timeline up to `end`, has all that the mirror has. */
+export function whyRewound(state: MirrorState, end: Position, highest: Revision): string | null {
+  const lastChange = Math.max(highest, state.historyFrom, state.copy?.revision ?? 0);
+  if (!isBeyond({ lastChange, revision: state.mark?.revision ?? 0 }, end)) return null;
+  return [
+    `${REWOUND}, and may lack changes that this mirror has`,
+    `This mirror keeps its data, which ${exportCommand(state)} saves`,
+    'To follow the source again, start this mirror with an empty data directory',
+    ...(state.isStandby ? ['To go on with the data here, stop the source and run `cairn mirror promote --force`'] : []),
+  ].join('. ');
+}

@@ -1,9 +1,0 @@
-import type { ConsoleFile } from '../../../src/api/operations/management/console.js';
-
-/** A console of two files. What is compressed differs, to show which one was sent. */
-export const CONSOLE: readonly ConsoleFile[] = ['index.html', 'main-1.js'].map((name) => ({
-  name,
-  bytes: Buffer.from(`plain ${name}`),
-  gzip: name === 'index.html' ? null : Buffer.from(`gzip ${name}`),
-  brotli: Buffer.from(`brotli ${name}`),
-}));

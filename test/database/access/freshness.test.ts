@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { Freshness, type FreshnessOptions } from '../../../src/database/access/freshness.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { SimMachine } from '../../../sim/sim-machine.js';
+import { Prng } from '../../../src/base/prng.js';
+import { peopledAccess } from './memory-access.js';
+
+test('a node asks again at once when the leader changed while it looked for changes of rights', async () => {
+  const { clock, scheduler } = SimMachine.first(new Prng(1));
+  const { known } = peopledAccess({ maxAgeMs: 1900, clock });
+  let isLed = true;
+  const latest = (): Promise<null> =>
+    isLed ? Promise.resolve(null) : Promise.reject(new CairnError('not_leader', 'no leader'));
+  const freshness = new Freshness({
+    known,
+    clock,
+    setting: { latest },
+    others: () => [],
+  } as unknown as FreshnessOptions);
+  freshness.start();
+  await scheduler.runFor(1500);
+  assert.equal(known.problem, null);
+  isLed = false;
+  await scheduler.runFor(600);
+  isLed = true;
+  let refusals = 0;
+  for (let i = 0; i < 300; i++) {
+    await scheduler.runFor(10);
+    // As each request does.
+    if (known.isRequired && known.problem !== null) refusals++;
+  }
+  freshness.close();
+  assert.equal(refusals, 0);
+});
+
+/** How often a node refuses requests that can't reach the leader of the meta group, but another node. */
+async function refusalsBehind(epoch: number): Promise<number> {
+  const { clock, scheduler } = SimMachine.first(new Prng(1));
+  const { known } = peopledAccess({ maxAgeMs: 1900, clock });
+  let isLed = true;
+  const latest = (): Promise<null> =>
+    isLed ? Promise.resolve(null) : Promise.reject(new CairnError('not_leader', 'no leader'));
+  const ask = (): Promise<object> => Promise.resolve({ epoch: known.epoch + epoch, ageMs: 500 });
+  const others = (): string[] => ['n2', 'n3'];
+  const freshness = new Freshness({ known, clock, setting: { latest }, others, ask } as unknown as FreshnessOptions);
+  freshness.start();
+  await scheduler.runFor(1000);
+  isLed = false;
+  let refusals = 0;
+  for (let i = 0; i < 50; i++) {
+    await scheduler.runFor(100);
+    if (known.isRequired && known.problem !== null) refusals++;
+  }
+  freshness.close();
+  return refusals;
+}
+
+test('a node that can not reach the leader of the cluster map learns from others that it knows the newest rights', async () => {
+  assert.equal(await refusalsBehind(0), 0);
+  // The other one knows of a change that this one has not heard of.
+  assert.ok((await refusalsBehind(1)) > 20);
+});

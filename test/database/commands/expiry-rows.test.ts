@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { EXPIRIES, LATEST, spaceOf } from '../../../src/storage/lsm/row-key.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { answered, TxnWorld } from '../transactions/txn-world.js';
+import { batch, deletionOf, put, putOf, remove, write } from '../../../sim/writing.js';
+
+/** How many the node has in all partitions. */
+async function expiryRows(node: Host): Promise<number> {
+  const { engine, host } = node.running!.node;
+  const spaces = host.groups.map(({ replicaId }) => spaceOf(replicaId, EXPIRIES));
+  const cursor = engine.scan({ spaces, startKey: new Uint8Array(0), endKey: null, at: LATEST, expiryAt: 0 });
+  let count = 0;
+  while (!cursor.seekToFirst()) await cursor.load();
+  for (; cursor.valid; count++) while (!cursor.next()) await cursor.load();
+  cursor.close();
+  return count;
+}
+
+test('a value that is replaced leaves no row of its expiry, however often it is renewed', async () => {
+  const world = new StagedCluster(1, { nodes: 1, groups: 1 });
+  await world.start();
+  const [host] = world.cluster.hosts;
+  const { service } = host!.running!.node;
+  const rows = (): Promise<number> => expiryRows(host!);
+  const expiry = { ttlSeconds: 3600, expiresAtMs: 0 };
+  const key = hashKey(Buffer.from('a'), 1);
+  const set = { ...putOf(1, 'a', '1', { ttlSeconds: 3600 }), condition: null };
+  const patch = Buffer.from('[]');
+  const renew = [
+    () => put(service, 'a', '1', { ttlSeconds: 3600 }),
+    () => put(service, 'a', '1', { ttlSeconds: 3600, condition: { exists: true } }),
+    () => batch(service, [set]),
+    () => write(service, { kind: 'patch', key, format: 'json', patch, expiry, condition: null }),
+    () => write(service, { kind: 'txn', compares: [], success: [set], failure: [] }),
+  ] as const;
+  for (const each of [...renew, ...renew]) {
+    await world.run<unknown>(each());
+    assert.equal(await world.run(rows()), 1, String(each));
+  }
+  const deletion = deletionOf(1, 'a');
+  for (const end of [
+    () => remove(service, 'a'),
+    () => batch(service, [deletion]),
+    () => write(service, { kind: 'txn', compares: [], success: [deletion], failure: [] }),
+  ]) {
+    await world.run<unknown>(renew[0]());
+    await world.run<unknown>(end());
+    assert.equal(await world.run(rows()), 0, String(end));
+  }
+  world.cluster.stopAll();
+});
+
+test('the same for values that transactions over several partitions renew', async () => {
+  const world = new TxnWorld(1);
+  await world.start();
+  const [node] = world.nodes;
+  const [a, b, c] = world.keysApart(3) as [string, string, string];
+  for (let i = 0; i < 3; i++) {
+    answered(await world.run(world.txn(node!, { put: { [a]: i, [b]: i, [c]: i }, ttlSeconds: 3600 })));
+    await world.settle();
+    for (const each of world.nodes) assert.equal(await world.run(expiryRows(each)), 3);
+  }
+  answered(await world.run(world.txn(node!, { delete: [a, b, c] })));
+  await world.settle();
+  assert.equal(await world.run(expiryRows(node!)), 0);
+  world.cluster.stopAll();
+});

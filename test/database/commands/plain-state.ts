@@ -1,0 +1,21 @@
+import type { IndexUpkeep, State } from '../../../src/database/commands/state.js';
+
+const NO_INDEXES: IndexUpkeep = {
+  rowCount: 0,
+  change: () => undefined,
+  dropped: () => undefined,
+  leaveOutAfter: () => undefined,
+  worstChange: () => null,
+  build: () => true,
+  buildRow: () => undefined,
+  remove: () => undefined,
+};
+
+/** What a `State` knows where a test has no schemas or indexes, and all clocks are right. */
+export const PLAIN_STATE: Pick<State, 'violation' | 'schemaEpoch' | 'clockLag' | 'lastChange' | 'indexes'> = {
+  lastChange: 0,
+  violation: () => null,
+  schemaEpoch: 0,
+  clockLag: 0,
+  indexes: NO_INDEXES,
+};

@@ -1,0 +1,134 @@
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import { watchFailpoints } from '../../../src/base/failpoints.js';
+import { plantMutations } from '../../../src/base/mutations.js';
+import type { AggregateJson } from '../../../src/base/query-json.js';
+import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
+import { parseAggregate } from '../../../src/encoding/json/query/parse-request.js';
+import { QUERY_STEP } from '../../../src/database/queries/step-rpc.js';
+import { peopledAccess } from '../access/memory-access.js';
+import { modelCompare, modelMatches, modelSortValue } from '../../../sim/checkers/queries/filter-model.js';
+import { RandomJson } from '../../encoding/json/filter/random-json.js';
+import { modelGroups } from '../../../sim/checkers/queries/query-model.js';
+import { SimRandom } from '../../../sim/ports/sim-random.js';
+import { aggregate, keysOf, orderKey, orders, query, QueryWorld, TINY } from './query-world.js';
+
+const ORDERS = { prefix: 'order:' };
+/** Each node has a third of the partitions. */
+const SHARDED = { replicationFactor: 1, tuning: TINY };
+const SORTS = [[], ['a'], ['-a'], ['-b', 'a.b'], ['a', '-b'], [''], []];
+
+afterEach(() => {
+  plantMutations([]);
+  watchFailpoints(null);
+});
+
+function modelKeys(values: ReadonlyMap<string, string>, filter: string, sort: readonly string[]): string[] {
+  const directionOf = (path = ''): number => (path.startsWith('-') ? -1 : 1);
+  const valueAt = (key: string, path: string): string => modelSortValue(values.get(key)!, path.replace(/^-/, ''));
+  const compare = (a: string, b: string): number => {
+    for (const path of sort) {
+      const order = modelCompare(valueAt(a, path), valueAt(b, path));
+      if (order !== 0) return directionOf(path) * order;
+    }
+    return directionOf(sort.at(-1)) * (a < b ? -1 : 1);
+  };
+  return [...values.keys()].filter((key) => modelMatches(filter, values.get(key)!)).sort(compare);
+}
+
+test('nodes and their workers give the pages and groups of a model, from tables and memtables', async () => {
+  const world = await QueryWorld.start(3, SHARDED);
+  const random = new RandomJson(new SimRandom(1));
+  const values = new Map(Array.from({ length: 40 }, (_, i) => [orderKey(i), random.value()]));
+  await world.fill(orders(30));
+  await world.run(Promise.all(world.nodes.map(({ engine }) => engine.flush())));
+  await world.fill(values);
+  for (let round = 0; round < 14; round++) {
+    const filter = round < 7 ? '{}' : random.filter(1).replaceAll(/e(?:\d{3,})/g, 'e9');
+    const sort = SORTS[round % SORTS.length]!;
+    const limit = random.pick([9, 20, 100]);
+    const json = `{"prefix":"order:","filter":${filter},"sort":${JSON.stringify(sort)},"limit":${limit}}`;
+    const pages = await world.pages(json);
+    assert.deepEqual(pages.flatMap(keysOf), modelKeys(values, filter, sort), json);
+    assert.ok(pages.slice(0, -1).every(({ items }) => items.length === limit));
+  }
+  const grouping: AggregateJson = { ...ORDERS, groupBy: ['a'], compute: { least: { $min: 'b' }, most: { $max: 'b' } } };
+  const { groups, plan } = await world.run(aggregate(world.service, grouping));
+  assert.deepEqual(groups, JSON.parse(modelGroups(grouping, [...values.values()])));
+  assert.equal(plan.examined, values.size);
+  for (const { scanPool } of world.nodes) assert.ok(scanPool.keys.worker > scanPool.keys.main / 4);
+});
+
+test('a page that one node has filled still takes the earlier keys of a slower node', async () => {
+  const world = await QueryWorld.start(3, { ...SHARDED, tuning: { queries: { stepKeys: 1 } } });
+  await world.fill(orders(90));
+  const firstKeys = async (): Promise<string[]> =>
+    keysOf(await world.run(query(world.service, { ...ORDERS, limit: 20 })));
+  const expected = Array.from({ length: 20 }, (_, i) => orderKey(i));
+  assert.deepEqual(await firstKeys(), expected);
+  assert.ok(world.nodes.reduce((sum, { queries }) => sum + queries.stats.examined, 0) < 60);
+  plantMutations(['query-full-page-ends-all']);
+  assert.notDeepEqual(await firstKeys(), expected);
+});
+
+test('Rule steps-count-once: another replica goes on with an aggregate whose node has failed', async () => {
+  const world = await QueryWorld.start(3, { replicationFactor: 2, tuning: { queries: { stepKeys: 2 } } });
+  await world.fill(orders(60));
+  /** Lets a node fail that has answered some steps and has more to do. */
+  const sumAcross = async (fail: (node: number) => void): Promise<unknown> => {
+    await world.until(() => world.nodes.every(({ peers }) => peers.stats().peers.every(({ up }) => up)));
+    const { parts } = world.nodes[0]!;
+    const { failures } = parts;
+    const before = world.nodes.map(({ queries }) => queries.stats.examined);
+    const busy = (): number =>
+      world.nodes.findIndex(({ queries }, i) => i > 0 && queries.stats.examined > before[i]! + 3);
+    const summing = aggregate(world.service, { ...ORDERS, compute: { sum: { $sum: 'n' } } });
+    await world.until(() => busy() > 0);
+    fail(busy());
+    const { groups } = await world.run(summing);
+    assert.ok(parts.failures > failures);
+    return groups;
+  };
+  const expected = [{ by: [], count: 60, values: { sum: 1770 } }];
+  for (const bug of ['query-step-counted-twice', 'query-rest-lost'] as const) {
+    plantMutations([bug]);
+    const groups = await sumAcross((node) => world.network.breakConnections('n1', `n${node + 1}`));
+    assert.notDeepEqual(groups, expected, bug);
+  }
+  plantMutations([]);
+  assert.deepEqual(await sumAcross((node) => world.kill(node)), expected);
+});
+
+test('below the version of queries, a node answers from its own replicas and asks no other', async () => {
+  const highestVersion = FEATURE_VERSIONS.queries - 1;
+  const whole = await QueryWorld.start(3, { highestVersion });
+  await whole.fill(orders(10));
+  let detours = 8;
+  watchFailpoints({ passed: () => {}, takes: (detour) => detour === 'server-part-elsewhere' && detours-- > 0 });
+  assert.equal((await whole.run(query(whole.service, ORDERS))).items.length, 10);
+  assert.deepEqual(
+    whole.nodes.map(({ queries }) => queries.stats.examined),
+    [10, 0, 0],
+  );
+  const sharded = await QueryWorld.start(3, { ...SHARDED, highestVersion });
+  await assert.rejects(sharded.run(query(sharded.service, ORDERS)), {
+    code: 'not_implemented',
+    message: /cairn cluster upgrade/,
+  });
+});
+
+test('a node that is asked for a step checks the rights again, and refuses a task that is none', async () => {
+  const world = await QueryWorld.start(3, { ...SHARDED, requestTimeoutMs: 200 });
+  const { peers } = world.nodes[0]!;
+  // The asked node has not heard of the rights.
+  for (const { access } of world.nodes.slice(1)) access.known.changed(peopledAccess().known.set!);
+  const { revision } = await world.run(aggregate(world.service, { prefix: 'orders/' }, { user: 'ann' }));
+  await assert.rejects(world.run(aggregate(world.service, { prefix: '' }, { user: 'ann' })), {
+    message: /user "ann" may not read all keys/,
+  });
+
+  const request = { ...parseAggregate(Buffer.from('{"prefix":""}')), filter: { op: '$not' } as never };
+  const task = { request, plan: { index: null, order: [], sortsInMemory: false }, after: null };
+  const step = { task, revision, partitions: [0], indexes: [0], position: new Uint8Array(0), bound: null };
+  await assert.rejects(world.run(peers.call(QUERY_STEP, 'n2', step, 1000)), { code: 'protocol_error' });
+});

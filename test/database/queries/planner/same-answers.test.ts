@@ -1,0 +1,206 @@
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import { CairnError } from '../../../../src/base/errors.js';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
+import type { IndexDefinitionJson } from '../../../../src/base/query-json.js';
+import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.js';
+import { ALL_VALUES } from '../../../encoding/json/filter/random-json.js';
+import { SimRandom } from '../../../../sim/ports/sim-random.js';
+import { keysOf, query, QueryWorld, type Page } from '../query-world.js';
+import { createIndexes, fill, ROOMY } from './indexed-world.js';
+
+afterEach(() => plantMutations([]));
+
+const FIELDS = ['a', 'b', 'c.d', 't'];
+const LONG = 'k'.repeat(1030);
+const LONG_TEXTS = ['', 'a', 'b'].map((end) => `"${'a'.repeat(256)}${end}"`);
+
+/** Values, indexes and queries from so few scalars that they often meet. */
+class Cases {
+  readonly #random: SimRandom;
+  readonly #scalars: readonly string[];
+
+  constructor(seed: number) {
+    this.#random = new SimRandom(seed);
+    const odd = Array.from({ length: 3 }, () =>
+      this.pick(ALL_VALUES.slice(3, -2).filter((text) => !/^-?10?e\d{3}/.test(text))),
+    );
+    this.#scalars = ['null', 'true', '1', '1.0', '2', '"a"', ...LONG_TEXTS, ...odd];
+  }
+
+  pick<T>(items: readonly T[]): T {
+    return items[this.#random.below(items.length)]!;
+  }
+
+  key(i: number): string {
+    return `${this.pick(['p:a:', 'p:a:', 'p:a:', 'p:b:', 'q:'])}${this.#random.below(15) === 0 ? LONG : ''}${i}`;
+  }
+
+  value(): string {
+    const member = (name: string, value: string): string[] =>
+      this.#random.below(8) === 0 ? [] : [`"${name}":${value}`];
+    const inner = (): string => `{${member('d', this.#field(20)).join()}}`;
+    const c = this.#random.below(15) === 0 ? `[${inner()},${inner()}]` : inner();
+    return `{${[member('a', this.#field(20)), member('b', this.#field(20)), member('c', c), member('t', this.#field(1.3))].flat().join()}}`;
+  }
+
+  index(): IndexDefinitionJson {
+    const fields = this.#some(FIELDS, this.pick([1, 2, 2, 3]));
+    const array = this.pick(['t', 't', 't', 'c.d', '']);
+    return {
+      prefix: this.pick(['', 'p:', 'p:a:']),
+      fields: fields.map((field) => (field === array ? `${field}[]` : field)),
+    };
+  }
+
+  /** The members of a request that the index often fits. */
+  selection({ fields }: IndexDefinitionJson): string {
+    const paths = new Set([
+      ...fields.filter(() => this.#random.below(4) > 0),
+      ...this.#some(FIELDS, this.pick([0, 0, 1])),
+    ]);
+    const filter = [...paths].map((field) => `{"${field.replace('[]', '')}":${this.#condition(field.endsWith('[]'))}}`);
+    return `"prefix":"${this.pick(['p:a:', 'p:a:', 'p:a:', 'p:', `p:a:${LONG}`])}","filter":${filter.length > 0 ? `{"$and":[${filter.join()}]}` : '{}'}`;
+  }
+
+  sort({ fields }: IndexDefinitionJson): string[] {
+    const own = fields.map((field) => field.replace('[]', ''));
+    const paths = this.pick([[], own, own.slice(1), own.slice(0, 1), own.slice(-1), this.#some(FIELDS, 2)]);
+    const sign = this.pick(['', '-']);
+    return paths.map((path) => (this.#random.below(6) === 0 ? this.pick(['', '-']) : sign) + path);
+  }
+
+  #field(oneArrayIn: number): string {
+    if (this.#random.below(10 * oneArrayIn) >= 10)
+      return this.#random.below(30) === 0 ? '{}' : this.pick(this.#scalars);
+    if (this.#random.below(20) === 0) return `[1,${Array.from({ length: 101 }, (_, i) => i).join()}]`;
+    return this.#list(this.pick([0, 1, 2, 3, 5]));
+  }
+
+  #condition(isArray: boolean): string {
+    const bound = (): string => this.pick(this.#scalars.slice(2));
+    const many = Array.from({ length: 17 }, (_, i) => i + 3).join();
+    const equalities = [
+      this.pick(this.#scalars),
+      `{"$in":${this.#list(this.pick([0, 3, 6, 9]))}}`,
+      `{"$in":[${many},${this.#list(6).slice(1)}}`,
+      `{"$all":${this.#list(this.pick([1, 2]))}}`,
+    ];
+    const others = [
+      ...['$gt', '$gte', '$lt', '$lte'].map((operator) => `{"${operator}":${bound()}}`),
+      `{"${this.pick(['$gt', '$gte'])}":${bound()},"${this.pick(['$lt', '$lte'])}":${bound()}}`,
+      `{"$in":${this.#list(6)},"$gte":${bound()}}`,
+      this.pick(['{"$exists":false}', '{"$ne":1}']),
+    ];
+    return this.pick(isArray ? equalities : [...equalities, ...others]);
+  }
+
+  #list(length: number): string {
+    return `[${Array.from({ length }, () => this.pick(this.#scalars)).join()}]`;
+  }
+
+  #some<T>(items: readonly T[], count: number): T[] {
+    const left = [...items];
+    return Array.from({ length: count }, () => left.splice(this.#random.below(left.length), 1)[0]!);
+  }
+}
+
+interface Trial {
+  readonly world: QueryWorld;
+  readonly cases: Cases;
+  readonly definitions: Record<string, IndexDefinitionJson>;
+}
+
+/** Half of the rows come from builds and lie in tables. The others come from writes. */
+async function trial(seed: number, nodes: number): Promise<Trial> {
+  const world = await QueryWorld.start(nodes, {
+    replicationFactor: 1,
+    ...ROOMY,
+    tuning: { ...ROOMY.tuning, queries: { stepKeys: 3 } },
+    blockCacheSizeBytes: nodes > 1 ? 16 << 10 : 1 << 20,
+  });
+  const cases = new Cases(seed);
+  const keys = Array.from({ length: 90 }, (_, i) => cases.key(i));
+  await fill(
+    world,
+    keys.slice(0, 60).map((key) => [key, cases.value()]),
+    10,
+  );
+  const definitions = Object.fromEntries(Array.from({ length: 8 }, (_, i) => [`i${i}`, cases.index()]));
+  await createIndexes(world, definitions);
+  await world.run(Promise.all(world.nodes.map(({ engine }) => engine.flush())));
+  await fill(
+    world,
+    keys.slice(45).map((key) => [key, cases.value()]),
+    3,
+  );
+  return { world, cases, definitions };
+}
+
+/** Compares a query and an aggregate by an index with a scan. Returns how many keys the index has found. */
+async function compare({ world, cases, definitions }: Trial): Promise<number> {
+  const name = cases.pick(Object.keys(definitions));
+  const selection = cases.selection(definitions[name]!);
+  const sort = cases.sort(definitions[name]!);
+  const json = (index: string, limit: number): string =>
+    `{${selection},"sort":${JSON.stringify(sort)},"keysOnly":true,"limit":${limit}${index}}`;
+  const text = `${JSON.stringify(definitions[name])} ${json('', 0)}`;
+  const limit = cases.pick([2, 5, 100]);
+  let pages: Page[];
+  try {
+    pages = await world.pages(json(`,"index":"${name}"`, limit));
+  } catch (error) {
+    if (error instanceof CairnError && error.code === 'index_refused') return 0;
+    throw error;
+  }
+  const keys = pages.flatMap(keysOf);
+  const expected = keysOf(await world.run(query(world.service, json(',"index":false', 100))));
+  assert.deepEqual(sort.length > 0 ? keys : keys.toSorted(), expected, text);
+  assert.ok(
+    pages.slice(0, -1).every(({ items }) => items.length === limit),
+    text,
+  );
+  if (pages.length > 1) {
+    // A scan, and the plan of the planner's choice, go on in the order of the index.
+    const rest = `{"cursor":"${pages[0]!.cursor}",${json(cases.pick([',"index":false', '']), 100).slice(1)}`;
+    assert.deepEqual(keysOf(await world.run(query(world.service, rest))), keys.slice(limit), text);
+  }
+  const groups = async (index: string): Promise<unknown> => {
+    const request = parseAggregate(Buffer.from(`{${selection},"groupBy":["b"]${index}}`));
+    const answer = await world.run(world.service.query(request, {}));
+    return (JSON.parse(Buffer.from(answer).toString()) as { groups: unknown }).groups;
+  };
+  if (sort.length === 0) assert.deepEqual(await groups(',"index":true'), await groups(',"index":false'), text);
+  return keys.length;
+}
+
+const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
+
+for (const [seed, nodes, rounds] of [
+  [FIRST_SEED, 1, 70],
+  [FIRST_SEED + 1, 2, 12],
+] as const) {
+  test(`random indexes give the pages and groups of a scan: seed ${seed}, ${nodes} nodes`, async () => {
+    const setting = await trial(seed, nodes);
+    let found = 0;
+    for (let round = 0; round < rounds; round++) found += await compare(setting);
+    assert.ok(found > rounds, `only ${found} keys were found`);
+  });
+}
+
+test('the comparison finds each planted bug of reading by an index', async () => {
+  const setting = await trial(1, 1);
+  const bugs: Mutation[] = [
+    'query-irregular-rows-skipped',
+    'query-cut-bound-exclusive',
+    'query-foreign-keys-shown',
+    'query-key-at-each-row',
+  ];
+  for (const bug of bugs) {
+    plantMutations([bug]);
+    const compareMany = async (): Promise<void> => {
+      for (let round = 0; round < 500; round++) await compare(setting);
+    };
+    await assert.rejects(compareMany, assert.AssertionError, bug);
+  }
+});

@@ -1,0 +1,137 @@
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import { CairnError } from '../../../../src/base/errors.js';
+import { plantMutations } from '../../../../src/base/mutations.js';
+import { PartScan } from '../../../../src/database/reads/parts/part-scan.js';
+import { PartSource } from '../../../../src/database/reads/parts/part-source.js';
+import type { PartRange } from '../../../../src/encoding/codec/part-protocol.js';
+import type { WantedKey } from '../../../../src/database/reads/parts/part-reads.js';
+import { collectItems, countItems } from '../../../../src/database/reads/scan-items.js';
+import { ALL_KEYS, holdersOf, keyOf, PARTITIONS, PartWorld } from './part-world.js';
+
+afterEach(() => plantMutations([]));
+
+function open(world: PartWorld, reverse = false, wishes: Partial<PartRange> = {}): PartSource {
+  const range = { startKey: new Uint8Array(0), endKey: null, reverse, keysOnly: false, ...wishes };
+  return new PartSource(world.reads, world.instant, PARTITIONS, range);
+}
+
+/** Key and revision of each item. */
+async function readAll(world: PartWorld, source = open(world)): Promise<string[]> {
+  const found: string[] = [];
+  while (!source.done) {
+    const items = await world.run(collectItems(source, 7, 1 << 20));
+    found.push(...items.map(({ key, revision }) => `${Buffer.from(key).toString()}@${revision}`));
+  }
+  source.close();
+  return found;
+}
+
+/** The node answers no request from its `nth` on. */
+function dies(world: PartWorld, dead: string, nth: number): void {
+  let left = nth;
+  world.onAsked = ({ nodeId }) => {
+    if (nodeId === dead && --left <= 0) throw new CairnError('unavailable', `${dead} is gone`);
+  };
+}
+
+test('each leader is asked for its partitions together, with the index that each must have applied', async () => {
+  const world = new PartWorld();
+  assert.deepEqual(await readAll(world), ALL_KEYS);
+  assert.deepEqual(
+    world.asked.slice(0, 3).map(({ nodeId, partitions, indexes }) => [nodeId, partitions, indexes]),
+    [
+      ['n1', [0, 3], [10, 13]],
+      ['n2', [1, 4], [11, 14]],
+      ['n3', [2, 5], [12, 15]],
+    ],
+  );
+  assert.ok(world.asked.every(({ maxBytes }) => maxBytes <= 40));
+});
+
+for (const reverse of [false, true]) {
+  const order = reverse ? 'backward' : 'forward';
+  test(`Rule reads-are-linearizable: when a node dies in the middle of a scan the rest comes from others, as if nothing had been (${order})`, async () => {
+    const expected = reverse ? ALL_KEYS.toReversed() : ALL_KEYS;
+    for (const dead of ['n1', 'n2', 'n3']) {
+      for (let nth = 1; nth < 8; nth++) {
+        const world = new PartWorld();
+        dies(world, dead, nth);
+        assert.deepEqual(await readAll(world, open(world, reverse)), expected, `${dead} dies at request ${nth}`);
+      }
+    }
+  });
+}
+
+test('keys are counted on the nodes that have them, each once, also when a node dies in between', async () => {
+  for (let nth = 1; nth < 5; nth++) {
+    const world = new PartWorld();
+    dies(world, 'n2', nth);
+    const source = open(world, false, { keysOnly: true, countOnly: true });
+    let keys = 0;
+    while (!source.done) for (const { count = 1 } of await world.run(countItems(source))) keys += count;
+    assert.equal(keys, ALL_KEYS.length, `n2 dies at request ${nth}`);
+  }
+});
+
+test('the first page of a count over several nodes leaves out no key before its last one', async () => {
+  const world = new PartWorld();
+  const source = open(world, false, { keysOnly: true, countOnly: true });
+  const scan = new PartScan({ ...world.instant, release: () => undefined }, source);
+  await world.run(scan.begin(1));
+  const [page] = await world.run(countItems(scan));
+  assert.equal(page!.count, ALL_KEYS.length);
+});
+
+test('planted bugs of a take-over show', async () => {
+  for (const mutation of ['server-part-rest-lost', 'server-part-at-another-instant'] as const) {
+    plantMutations([mutation]);
+    const world = new PartWorld();
+    dies(world, 'n2', 2);
+    assert.notDeepEqual(await readAll(world), ALL_KEYS, mutation);
+  }
+});
+
+test('a scan waits for a partition that nobody can show, looks for leaders, and says so when its time is over', async () => {
+  const world = new PartWorld();
+  const startedMs = world.scheduler.nowMs;
+  world.onAsked = ({ partitions }) => {
+    if (partitions.includes(4) && world.scheduler.nowMs < startedMs + 500) throw new CairnError('not_leader', 'moved');
+  };
+  assert.deepEqual(await readAll(world), ALL_KEYS);
+  assert.ok(world.news > 0);
+  world.onAsked = () => {
+    throw new CairnError('unavailable', 'not connected');
+  };
+  await assert.rejects(readAll(world), { code: 'unavailable', message: /not connected/ });
+});
+
+test('a revision that one holder has lost is read from another one; when all have it is gone', async () => {
+  const world = new PartWorld();
+  const gone = new CairnError('history_gone', 'too old', { extra: { minRevision: 1500 } });
+  world.onAsked = ({ nodeId }) => {
+    if (nodeId === 'n1') throw gone;
+  };
+  assert.deepEqual(await readAll(world), ALL_KEYS);
+  world.onAsked = () => {
+    throw gone;
+  };
+  const startedMs = world.scheduler.nowMs;
+  await assert.rejects(readAll(world), { code: 'history_gone' });
+  assert.ok(world.scheduler.nowMs - startedMs < 100, 'nobody waits for what does not come back');
+});
+
+test('keys of several partitions are asked for in as many requests as they need, also when a node fails in between', async () => {
+  const world = new PartWorld();
+  dies(world, 'n2', 2);
+  const wanted = Array.from({ length: 30 }, (_, i): WantedKey => {
+    return { key: keyOf(i), partition: i % PARTITIONS.length, found: null };
+  });
+  await world.run(world.reads.get(world.instant, wanted));
+  assert.ok(wanted.every(({ found }) => found?.revision === 1));
+  const { read } = world.asked[0]!;
+  assert.ok('keys' in read && read.keys.length === 10);
+  assert.ok(
+    world.asked.every(({ nodeId, partitions }) => partitions.every((each) => holdersOf(each).includes(nodeId))),
+  );
+});

@@ -1,0 +1,96 @@
+import { compareBytes } from '../../../../src/base/bytes.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { Prng } from '../../../../src/base/prng.js';
+import type { PartResponse, PartRequest } from '../../../../src/encoding/codec/part-protocol.js';
+import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
+import type { Engine } from '../../../../src/storage/engine/engine.js';
+import type { Group } from '../../../../src/replication/groups/group.js';
+import { PartReads, type PartTimestamp } from '../../../../src/database/reads/parts/part-reads.js';
+import { Scheduler } from '../../../../sim/ports/scheduler.js';
+import { SimClock } from '../../../../sim/ports/sim-clock.js';
+
+export const PARTITIONS = [0, 1, 2, 3, 4, 5];
+export const NOW = 1000;
+const KEYS = 60;
+const TIMEOUT_MS = 10_000;
+
+interface Asked extends PartRequest {
+  readonly nodeId: string;
+}
+
+/**
+ * A node without replicas, and three others. Partition p is on n1 + p % 3, which leads it, and on
+ * the next node. Key i is in partition i % 6. It was written at revision 1 and again at 2000.
+ */
+export class PartWorld {
+  readonly scheduler = new Scheduler(new Prng(1));
+  readonly asked: Asked[] = [];
+  /** Called when a request arrives. If it throws, the node answers with that error. */
+  onAsked: (asked: Asked) => void = () => {};
+  news = 0;
+  readonly reads: PartReads;
+
+  constructor() {
+    this.reads = new PartReads({
+      nodeId: 'n9',
+      host: { groups: PARTITIONS.map((partition) => ({ partition, appliedIndex: 0 })) as unknown as Group[] },
+      engine: {} as Engine,
+      directory: { holdersOf, hurry: () => void this.news++ },
+      server: { handle: () => Promise.reject(new CairnError('internal', 'nothing is here')) },
+      ask: (nodeId, request) => this.#ask({ nodeId, ...request }),
+      clock: new SimClock(this.scheduler),
+      requestTimeoutMs: TIMEOUT_MS,
+      pageBytes: 40,
+    });
+  }
+
+  get instant(): PartTimestamp {
+    return { revision: NOW, indexes: new Map(PARTITIONS.map((partition) => [partition, partition + 10])) };
+  }
+
+  run<T>(promise: Promise<T>): Promise<T> {
+    return this.scheduler.run(promise, 3 * TIMEOUT_MS);
+  }
+
+  async #ask(asked: Asked): Promise<PartResponse> {
+    const { nodeId, partitions, read, revision, maxBytes } = asked;
+    this.asked.push(asked);
+    await this.scheduler.sleep(1);
+    this.onAsked(asked);
+    if (!partitions.every((partition) => holdersOf(partition).includes(nodeId))) {
+      throw new CairnError('not_leader', 'no replica');
+    }
+    if ('keys' in read) {
+      const items = read.keys.map((key) => ({ ...itemOf(Number(Buffer.from(key).toString()), revision), key }));
+      return { items: items.slice(0, 3), done: items.length <= 3 };
+    }
+    const { startKey, endKey, reverse } = read.range;
+    const all = Array.from({ length: KEYS }, (_, i) => i)
+      .filter((i) => partitions.includes(i % PARTITIONS.length))
+      .map((i) => itemOf(i, revision))
+      .filter(({ key }) => compareBytes(key, startKey) >= 0 && (endKey === null || compareBytes(key, endKey) < 0));
+    if (reverse) all.reverse();
+    if (read.range.countOnly) {
+      const counted = all.slice(0, 7);
+      const items = counted.slice(-1).map((last) => ({ ...last, count: counted.length }));
+      return { items, done: counted.length === all.length };
+    }
+    const items = all.slice(0, Math.min(read.limit, Math.ceil(maxBytes / 4)));
+    return { items, done: items.length === all.length };
+  }
+}
+
+export function holdersOf(partition: number): string[] {
+  return [`n${1 + (partition % 3)}`, `n${1 + ((partition + 1) % 3)}`];
+}
+
+export function keyOf(i: number): Buffer {
+  return Buffer.from(String(i).padStart(2, '0'));
+}
+
+export function itemOf(i: number, revision: number): StoredItem {
+  const written = revision >= 2000 ? 2000 : 1;
+  return { key: keyOf(i), value: Buffer.from(`${written % 7}.`), revision: written, expiresAtMs: 0, contentType: '' };
+}
+
+export const ALL_KEYS: readonly string[] = Array.from({ length: KEYS }, (_, i) => `${keyOf(i).toString()}@1`);

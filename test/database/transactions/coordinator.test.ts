@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CairnError } from '../../../src/base/errors.js';
+import type { Group } from '../../../src/replication/groups/group.js';
+import type { Outcome } from '../../../src/database/commands/command.js';
+import type { Txn } from '../../../src/database/commands/txn.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { Coordinator, type CoordinatorOptions } from '../../../src/database/transactions/coordinator.js';
+import { txnOf } from './txn-world.js';
+
+const GROUP = { partition: 0, raft: { term: 1 } } as unknown as Group;
+
+/** A coordinator whose participants behave like `prepare`, and which has recorded `answer`. */
+function coordinator(prepare: () => Promise<never>, answer: Outcome): Coordinator {
+  return new Coordinator({
+    host: { refusalFor: () => null, now: () => 1 },
+    records: { refusal: () => null },
+    participants: { prepare, resolveAll: () => undefined },
+    writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
+    clock: { monotonicMs: () => 0, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
+    features: { has: () => false },
+    random: { uint32: () => 1 },
+    requestTimeoutMs: 1000,
+  } as unknown as CoordinatorOptions);
+}
+
+test('a committed transaction that comes again is answered as before, also while its keys are locked', async () => {
+  const before = { revision: 7, succeeded: true, results: [] };
+  const locked = coordinator(() => Promise.reject(new CairnError('key_locked', 'others have it')), before);
+  const txn = withRetry(txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } }), 'k1');
+  const outcome = await new Promise<Outcome>((done) => assert.equal(locked.begin(GROUP, txn, done), null));
+  assert.deepEqual(outcome, before);
+});
+
+test('transactions that wait for a partition take a bounded amount of memory', () => {
+  const waiting = coordinator(() => new Promise(() => undefined), { revision: 1 });
+  const txn: Txn = txnOf({ put: { a: 'x'.repeat(1 << 20), b: 'x'.repeat(1 << 20), c: 'x'.repeat(1 << 20) } });
+  let taken = 0;
+  let refusal: CairnError | null = null;
+  while (refusal === null && taken < 100) {
+    refusal = waiting.begin(GROUP, txn, () => undefined);
+    if (refusal === null) taken++;
+  }
+  assert.equal(refusal?.code, 'overloaded');
+  assert.equal(taken, 21);
+});

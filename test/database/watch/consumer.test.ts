@@ -1,0 +1,159 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { plantMutations } from '../../../src/base/mutations.js';
+import type { Node } from '../../../src/server/node/node.js';
+import type { Consumer, ConsumerSpec } from '../../../src/database/watch/consumer.js';
+import type { ChangeSink } from '../../../src/database/watch/consumer-run.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { eventOf } from '../../../sim/cluster/watching.js';
+
+/** Stores the values that it gets. */
+class Sink implements ChangeSink {
+  readonly maxBatchBytes = 1000;
+  readonly maxBatchMs = 100;
+  readonly idleBatchMs = 1000;
+  readonly retryMs = 50;
+  readonly stored: unknown[] = [];
+  isDown = false;
+  errors = 0;
+  #batch: unknown[] = [];
+  bytes = (): number => this.#batch.length;
+  add: ChangeSink['add'] = (change) => void this.#batch.push(eventOf(change, 0).value);
+  clear = (): void => void (this.#batch = []);
+  onError = (): void => void this.errors++;
+
+  async commit(): Promise<void> {
+    if (this.isDown) throw new Error('the sink is down');
+    this.stored.push(...this.#batch);
+  }
+}
+
+/** A cluster that keeps no history unless a consumer holds it. */
+class World {
+  readonly staged: StagedCluster;
+
+  private constructor(nodes: number) {
+    this.staged = new StagedCluster(1, { nodes, groups: 1, limits: { ...ROOMY, historyWindowMs: 0 } });
+  }
+
+  static async start(t: TestContext, nodes: number): Promise<World> {
+    const world = new World(nodes);
+    await world.staged.start();
+    t.after(() => world.staged.cluster.stopAll());
+    return world;
+  }
+
+  get nodes(): Node[] {
+    return this.staged.cluster.hosts.map(({ running }) => running!.node);
+  }
+
+  /** Adds a consumer on every node, with the present as its checkpoint. */
+  add(name: string, spec: Partial<ConsumerSpec> = {}): { consumer: Consumer; checkpoint: number } {
+    const checkpoint = Math.max(...this.nodes.map(({ host }) => host.now()));
+    const fetchCheckpoint = (): Promise<number> => Promise.resolve(checkpoint);
+    const all = { name, isOn: () => true, fetchCheckpoint, pollIntervalMs: 100, maxHistoryMs: 3_600_000 };
+    const [consumer] = this.nodes.map(({ consumers }) => consumers.add({ ...all, minFreeBytes: 0, ...spec }));
+    return { consumer: consumer!, checkpoint };
+  }
+
+  /** Overwrites one key, with a second before and after each value. */
+  async write(...values: string[]): Promise<void> {
+    for (const value of values) {
+      await this.staged.scheduler.runFor(1000);
+      assert.equal(await this.staged.run(this.staged.put(this.staged.cluster.hosts[0]!, 'key', value)), 'ok');
+      await this.staged.scheduler.runFor(1000);
+      for (const { engine } of this.nodes) await this.staged.run(engine.flush());
+    }
+  }
+
+  /** Compacts every node, and returns their history floors. */
+  async compact(): Promise<number[]> {
+    for (const { engine } of this.nodes) await this.staged.run(engine.compact());
+    return this.nodes.map(({ engine }) => engine.historyFloor);
+  }
+
+  /** The values from the checkpoint on, up to `last`. */
+  async read({ consumer, checkpoint }: ReturnType<World['add']>, last: string): Promise<unknown[]> {
+    const sink = new Sink();
+    const run = consumer.follow(checkpoint, sink);
+    const read = this.staged.scheduler.sleep(5000).then(() => run.stop());
+    await this.staged.run(Promise.all([run.run(), read]));
+    assert.equal(sink.stored.at(-1), last);
+    return sink.stored;
+  }
+}
+
+test('Rule consumers-keep-their-history: every node holds from the lowest checkpoint, and a drop frees one hold', async (t) => {
+  const world = await World.start(t, 3);
+  const slow = world.add('slow');
+  await world.write('a', 'b');
+  const fast = world.add('fast');
+  await world.write('c', 'd');
+  assert.deepEqual(await world.compact(), Array(3).fill(slow.checkpoint));
+  assert.deepEqual(await world.read(slow, 'd'), ['a', 'b', 'c', 'd']);
+
+  for (const { consumers } of world.nodes) consumers.drop('slow');
+  await world.write('e');
+  assert.deepEqual(await world.compact(), Array(3).fill(fast.checkpoint));
+  assert.deepEqual(await world.read(fast, 'e'), ['c', 'd', 'e']);
+  await assert.rejects(world.read(slow, 'e'), { code: 'history_gone' });
+
+  for (const { consumers } of world.nodes) consumers.drop('fast');
+  await world.write('f');
+  assert.ok((await world.compact()).every((floor) => floor > fast.checkpoint));
+});
+
+test('the planted bug is found: one hold overwrites another', async (t) => {
+  const world = await World.start(t, 1);
+  t.after(() => plantMutations([]));
+  plantMutations(['consumer-hold-overwritten']);
+  world.add('off', { isOn: () => false });
+  const slow = world.add('slow');
+  await world.write('a', 'b');
+  await world.compact();
+  await assert.rejects(world.read(slow, 'b'), { code: 'history_gone' });
+});
+
+for (const [why, spec] of [
+  ['is too far behind', { maxHistoryMs: 500 }],
+  ['needs more free space than the disk has', { minFreeBytes: Infinity }],
+  ['is off', { isOn: () => false }],
+] as const) {
+  test(`a consumer that ${why} loses its history, and another one keeps its own`, async (t) => {
+    const world = await World.start(t, 1);
+    const limited = world.add('limited', spec);
+    await world.write('a', 'b');
+    const other = world.add('other');
+    await world.write('c', 'd');
+    assert.deepEqual(await world.compact(), [other.checkpoint]);
+    await assert.rejects(world.read(limited, 'd'), { code: 'history_gone' });
+    assert.deepEqual(await world.read(other, 'd'), ['c', 'd']);
+  });
+}
+
+test('a consumer whose sink is down delays no other, keeps its recent changes, and misses nothing', async (t) => {
+  const world = await World.start(t, 1);
+  const { staged } = world;
+  const [down, up] = [new Sink(), new Sink()];
+  down.isDown = true;
+  const runs = [down, up].map((sink, i) => {
+    const { consumer, checkpoint } = world.add(`consumer ${i}`);
+    const run = consumer.follow(checkpoint, sink);
+    void run.run();
+    return run;
+  });
+  await world.write('a', 'b', 'c');
+  await staged.until('one consumer has everything', () => up.stored.length === 3);
+  assert.ok(down.errors > 0 && runs[0]!.checkpoint < runs[1]!.checkpoint);
+  assert.ok(world.nodes[0]!.watches.recent.hasAllAfter(0, runs[0]!.seenUpTo));
+  down.isDown = false;
+  await staged.until('both have everything', () => down.stored.length === 3);
+  assert.deepEqual([down.stored, up.stored], Array(2).fill(['a', 'b', 'c']));
+  for (const run of runs) run.stop();
+});
+
+test('two consumers cannot have one name', async (t) => {
+  const world = await World.start(t, 1);
+  world.add('twin');
+  assert.throws(() => world.add('twin'), /twin exists already/);
+});

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Prng } from '../../../src/base/prng.js';
+import type { Change } from '../../../src/database/watch/change.js';
+import { Topic } from '../../../src/database/watch/topic.js';
+import { Watch } from '../../../src/database/watch/watch.js';
+import { WatchFilters } from '../../../src/database/watch/watch-filters.js';
+import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { SimClock } from '../../../sim/ports/sim-clock.js';
+
+const NOTHING = { ranges: [], partitions: [0], withPrevious: false, isConsumer: false };
+
+test('a watch that reads a long history shows after some seconds that it is alive, then each second', async () => {
+  const scheduler = new Scheduler(new Prng(1));
+  const clock = new SimClock(scheduler);
+  const topic = new Topic(clock, 'all', NOTHING);
+  const wake = (): void => {
+    topic.wake();
+    clock.setTimer(100, wake);
+  };
+  wake();
+  const watch = new Watch(
+    {
+      clock,
+      resolvedRevision: () => 100,
+      whenResolved: () => Promise.resolve(),
+      read: () => scheduler.sleep(8_000).then(() => ({ changes: [], to: 100, within: null })),
+      previous: () => assert.fail('nobody has asked for previous values'),
+      stalled: () => [],
+      delivered: () => undefined,
+      ended: () => undefined,
+    },
+    topic,
+    7,
+    null,
+  );
+  const told = [];
+  while (scheduler.nowMs < 9_000) told.push({ news: await scheduler.run(watch.next()), atMs: scheduler.nowMs });
+  told.reduce((before, { atMs }) => {
+    assert.ok(atMs - before <= (before === 0 ? 4_000 : 1_000), `nothing from ${before} to ${atMs} ms`);
+    return atMs;
+  }, 0);
+  assert.deepEqual(told[0]!.news, { kind: 'progress', revision: 7 });
+  assert.deepEqual(told.at(-1)!.news, { kind: 'progress', revision: 100 });
+  watch.close();
+});
+
+test('when a filter drops the rest of a revision, a progress event says at once that it is whole', async () => {
+  const scheduler = new Scheduler(new Prng(1));
+  const clock = new SimClock(scheduler);
+  const place = { partition: 0, place: null, keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
+  const put = (value: number, revision: number): Change => {
+    return { kind: 'put', revision, bytes: Buffer.from(`k\0${value}`), ...place, previous: null };
+  };
+  // The first two parts of the list end amid a revision.
+  const changes = [put(1, 9), ...Array.from({ length: 2500 }, () => put(0, 9))];
+  const host = {
+    clock,
+    resolvedRevision: () => 9,
+    whenResolved: () => Promise.resolve(),
+    read: () => Promise.resolve({ changes, to: 9, within: null }),
+    previous: () => assert.fail('the list has all previous values'),
+    stalled: () => [],
+    delivered: () => undefined,
+    ended: () => undefined,
+  };
+  const watch = new Watch(
+    host,
+    new Topic(clock, 'all', NOTHING),
+    7,
+    null,
+    new WatchFilters(clock).join('{"":1}', true),
+  );
+  assert.deepEqual(await scheduler.run(watch.next()), { kind: 'progress', revision: 7 });
+  assert.deepEqual(await scheduler.run(watch.next()), { kind: 'changes', changes: [changes[0]], isWhole: false });
+  assert.deepEqual(await scheduler.run(watch.next()), { kind: 'progress', revision: 9 });
+  assert.ok(scheduler.nowMs < 500);
+  watch.close();
+});

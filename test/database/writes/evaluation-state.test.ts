@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { BLOCKED, type Engine } from '../../../src/storage/engine/engine.js';
+import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { EvaluationState } from '../../../src/database/writes/evaluation-state.js';
+import type { ValueValidator } from '../../../src/database/writes/value-validator.js';
+import { leadingGroup } from '../../replication/groups/leading-group.js';
+
+test('a write that waits for a worker is not given the keys that later writes miss', () => {
+  const allOnDisk = { lookup: () => BLOCKED } as unknown as Engine;
+  const state = new EvaluationState(allOnDisk, { begin: () => {} } as unknown as ValueValidator, { clockLag: 0 });
+  const group = leadingGroup();
+  const key = hashKey(Buffer.from('a'), 1);
+  const ofFirst = state.open(group, 10, null, 0).takeMissing();
+  state.open(group, 11, null, 0).read(key);
+  assert.deepEqual(ofFirst, []);
+  assert.deepEqual(state.takeMissing(), [{ key, namespace: USER_DATA }]);
+});

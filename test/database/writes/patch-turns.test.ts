@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CairnError } from '../../../src/base/errors.js';
+import { Prng } from '../../../src/base/prng.js';
+import type { Clock } from '../../../src/ports/clock.js';
+import type { Outcome } from '../../../src/database/commands/command.js';
+import type { Patch } from '../../../src/database/commands/patch.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
+import { ValueChecker } from '../../../src/database/schemas/value-checker.js';
+import { Writer } from '../../../src/database/writes/writer.js';
+import { SimNode } from '../../server/node/sim-node.js';
+import { SimMachine } from '../../../sim/sim-machine.js';
+
+const SECOND_MS = 1000;
+
+interface SlowNode {
+  readonly node: SimNode;
+  /** Adds a member with this name to the value of `key`. */
+  patch(name: string): Promise<Outcome>;
+}
+
+/** A node on which the evaluation of a patch takes `stepMs`. */
+async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
+  const node = await SimNode.start(SimMachine.first(new Prng(1)));
+  await node.run(node.put('key', '{}'));
+  const { clock } = node.machine;
+  let lateMs = 0;
+  const slowClock: Clock = {
+    wallMs: () => clock.wallMs(),
+    monotonicMs: () => clock.monotonicMs() + (lateMs += stepMs),
+    setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
+    defer: (callback) => clock.defer(callback),
+  };
+  const { host, engine, transactions, schemas } = node.node;
+  const writer = new Writer({
+    ...node.node.writer.limits,
+    host,
+    engine,
+    clock: slowClock,
+    features: featuresOf(HIGHEST_VERSION),
+    locks: transactions.locks,
+    validator: new ValueChecker(schemas.known),
+  });
+  return {
+    node,
+    patch: (name) =>
+      new Promise((resolve) => {
+        const command: Patch = {
+          kind: 'patch',
+          key: hashKey(Buffer.from('key'), 1),
+          format: 'merge',
+          patch: Buffer.from(`{"${name}":1}`),
+          expiry: null,
+          condition: null,
+        };
+        const refusal = writer.write(0, command, resolve);
+        if (refusal !== null) resolve(refusal);
+      }),
+  };
+}
+
+test('patches that take long are evaluated one in each loop turn, each over the result of the last', async () => {
+  const { node, patch } = await nodeWithSlowPatches(5);
+  const { host } = node.node;
+  const answers = ['a', 'b', 'c'].map(patch);
+  assert.equal(host.unappliedEntries, 1);
+  // Another write in the same turn goes ahead.
+  const put = node.put('other', '1');
+  assert.equal(host.unappliedEntries, 2);
+  assert.equal((await node.run(put)).code, 'ok');
+  for (const answer of await node.run(Promise.all(answers))) assert.ok(!(answer instanceof CairnError));
+  assert.equal(await node.run(node.get('key')), '{"a":1,"b":1,"c":1}');
+});
+
+test('patches that take no time are evaluated in the step in which they come', async () => {
+  const { node, patch } = await nodeWithSlowPatches(0);
+  const answers = ['a', 'b', 'c'].map(patch);
+  assert.equal(node.node.host.unappliedEntries, 3);
+  await node.run(Promise.all(answers));
+});
+
+test('a patch is refused as overloaded while others have waited for a second', async () => {
+  const { node, patch } = await nodeWithSlowPatches(SECOND_MS);
+  const taken = [patch('a'), patch('b')];
+  const refused = await patch('c');
+  assert.ok(refused instanceof CairnError);
+  assert.equal(refused.code, 'overloaded');
+  assert.match(refused.message, /expected patches to wait for less than 1000 ms .* found 1000 ms/);
+  await node.run(Promise.all(taken));
+  assert.equal(await node.run(node.get('key')), '{"a":1,"b":1}');
+});

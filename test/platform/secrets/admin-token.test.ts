@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { readFileSync, utimesSync } from 'node:fs';
+import { test } from 'node:test';
+import { AdminToken } from '../../../src/platform/secrets/admin-token.js';
+import { temporaryDirectory } from '../../integration/data-directory.js';
+
+test('the token of a reset ends after an hour on a node with encryption, and only there', (t) => {
+  const dataDir = temporaryDirectory(t);
+  const file = AdminToken.reset(dataDir);
+  const text = readFileSync(file, 'utf8').trim();
+  const kindAtAge = (minutes: number, isEncrypted: boolean): string | null => {
+    const written = new Date(Date.now() - minutes * 60_000);
+    utimesSync(file, written, written);
+    const token = new AdminToken(dataDir, isEncrypted);
+    token.open(true);
+    return token.kindOf(text);
+  };
+  assert.equal(kindAtAge(30, true), 'reset');
+  assert.equal(kindAtAge(61, false), 'reset');
+  assert.throws(() => kindAtAge(61, true), { code: 'unauthenticated', message: /ends after an hour/ });
+});

@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { NO_JOB_HOLD } from '../../../../src/replication/cluster/mirror-role.js';
+import type { TriggerContext } from '../../../../src/plugins/runtime/triggers/context.js';
+import { HandlerCalls } from '../../../../src/plugins/runtime/triggers/handler-calls.js';
+import { TriggerHold } from '../../../../src/plugins/runtime/triggers/hold.js';
+import { TIMINGS } from '../../../../src/plugins/runtime/triggers/timings.js';
+import { pluginWorld } from '../../host/scripted-processes.js';
+import { SimClock } from '../../../../sim/ports/sim-clock.js';
+
+test('a node reports the hold to a new process first, and then with each ping', async () => {
+  const { plugins, processes, scheduler } = pluginWorld(() => false);
+  const jobHold = { ...NO_JOB_HOLD, isPossible: true, reason: 'wait' as string | null };
+  plugins.start(1, () => true, jobHold);
+  Object.assign(jobHold, NO_JOB_HOLD);
+  await scheduler.runFor(1500);
+  const reports = ['wait', null].map((reason) => ({ type: 'hold', reason }));
+  assert.deepEqual(processes[0]!.received, [...reports, { type: 'ping' }]);
+});
+
+test('a handler is called neither during a hold, nor on a report from before a pause', async () => {
+  const { scheduler } = pluginWorld();
+  const clock = new SimClock(scheduler);
+  const hold = new TriggerHold(clock);
+  const { signal } = new AbortController();
+  const context: Partial<TriggerContext> = { clock, timings: TIMINGS, stop: signal };
+  let count = 0;
+  const calls = new HandlerCalls(context as TriggerContext, () => void count++, hold);
+  hold.reported(null);
+  await scheduler.runFor(5000);
+  const delivered = calls.deliver([], signal);
+  await scheduler.runFor(1000);
+  hold.reported('a standby was promoted');
+  await scheduler.runFor(1000);
+  assert.deepEqual([count, calls.problem], [0, 'a standby was promoted']);
+  hold.reported(null);
+  await scheduler.run(delivered, 1000);
+  assert.deepEqual([count, calls.problem], [1, null]);
+});

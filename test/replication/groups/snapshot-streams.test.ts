@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { AssertionFailure } from '../../../src/base/assert.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { SnapshotStreams, type BulkSource } from '../../../src/replication/groups/snapshot-streams.js';
+import type { Engine } from '../../../src/storage/engine/engine.js';
+import { encodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
+import { initialConfiguration } from '../../../src/replication/raft/configuration.js';
+import type { Group } from '../../../src/replication/groups/group.js';
+
+const CONFIGURATION = Buffer.from(encodeConfiguration(initialConfiguration(['n1', 'n2']))).toString('hex');
+const SNAPSHOT = { index: 5, term: 1, revision: 9, configIndex: 0, floor: 0, configuration: CONFIGURATION };
+
+/**
+ * Receives an empty stream for member 2. The core throws `error`. Resolves to what the sender
+ * hears, or to the reason why the process ends.
+ */
+function received(error: Error): Promise<string> {
+  return new Promise((resolve) => {
+    const done = (): Promise<void> => Promise.resolve();
+    const importer = { prepare: done, pauseCompactions: done, abort: done };
+    const streams = new SnapshotStreams({
+      engine: { beginReplicaImport: () => Promise.resolve(importer) } as unknown as Engine,
+      logger: SILENT_LOGGER,
+      openBulk: () => Promise.reject(new Error('not asked for')),
+      onReceived: () => {
+        throw error;
+      },
+      onSent: () => undefined,
+      onFatal: ({ message }) => resolve(`ends: ${message}`),
+    });
+    const source: BulkSource = {
+      next: () => Promise.resolve(null),
+      finish: () => resolve('taken'),
+      refuse: (reason) => resolve(`refused: ${reason}`),
+    };
+    const group = { raft: { id: 2 }, isInstalling: false } as Group;
+    const header = { type: 'snapshot', group: 1, from: 1, to: 2, term: 1, snapshot: SNAPSHOT };
+    streams.receive(() => group, Buffer.from(JSON.stringify(header)), source);
+  });
+}
+
+test('a snapshot that is not wanted now is refused', async () => {
+  assert.equal(await received(new Error('busy')), 'refused: busy');
+});
+
+test('a stream that the receiver has no room for counts as not begun', async () => {
+  for (const [code, expected] of [
+    ['overloaded', false],
+    ['unavailable', true],
+  ] as const) {
+    const wasBegun = await new Promise<boolean>((resolve) => {
+      const snapshot = { next: () => Promise.resolve(null), close: () => undefined };
+      const streams = new SnapshotStreams({
+        engine: { openReplicaSnapshot: () => snapshot, historyFloor: 0 } as unknown as Engine,
+        logger: SILENT_LOGGER,
+        openBulk: () => Promise.reject(new CairnError(code, 'refused')),
+        onReceived: () => undefined,
+        onSent: (_group, _member, begun) => resolve(begun),
+        onFatal: () => undefined,
+      });
+      const configuration = initialConfiguration(['n1', 'n2']);
+      const at = { index: 0, configuration };
+      const raft = { id: 1, term: 1, configurationAt: () => at, snapshotBegun: () => undefined };
+      streams.send({ raft, groupId: 1, appliedIndex: 5 } as unknown as Group, 2, { nodeId: 'n2', incarnation: 'a' });
+    });
+    assert.equal(wasBegun, expected, code);
+  }
+});
+
+test('an invariant of the core that a snapshot breaks ends the process', async () => {
+  assert.equal(await received(new AssertionFailure('term 9 has one leader')), 'ends: term 9 has one leader');
+});

@@ -1,0 +1,14 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ConnectionTimeouts } from '../../../../src/server/api/binary/connection-timeouts.js';
+import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.js';
+
+test('a mirror has ten minutes to read one write, and another client half a minute', () => {
+  const stalledAfterMs = (isLinkSlow: boolean): number => {
+    const timeouts = Object.assign(new ConnectionTimeouts(DEFAULT_TCP_LIMITS, 0), { isLinkSlow });
+    let nowMs = 0;
+    while (!timeouts.isOutputStalled(nowMs, 1 << 20, 1 << 20)) nowMs += 1000;
+    return nowMs;
+  };
+  assert.deepEqual([stalledAfterMs(true), stalledAfterMs(false)], [600_000, 30_000]);
+});

@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { AuditedFields } from '../../../../src/server/observability/audit-log.js';
+import { until } from '../../../integration/data-directory.js';
+import { heldQueries } from '../held-queries.js';
+import { bytes, RawClient, startServer } from './harness.js';
+
+const json = bytes('{"prefix":"a","filter":{"name":"hidden"}}');
+
+test('a wrong query costs only its request', async (t) => {
+  const client = await RawClient.open(t, (await startServer(t)).server.port);
+  const long = bytes(`{"prefix":"a"${' '.repeat(64 << 10)}}`);
+  const queries = [{}, { json: bytes('{"prefix":"a","groupBy":[]}') }, { json: long }, { json, kind: 7 as never }];
+  client.send(...queries.map((query, i) => ({ id: 2 + i, query })), { id: 9, ping: {} });
+  const codes = (await client.take(5)).map(({ error, body }) => error?.code ?? body);
+  assert.deepEqual(codes, ['invalid_json', 'invalid_query', 'too_large', 'not_implemented', 'ping']);
+});
+
+test('queries that run hold up no other request, and end with their connection', async (t) => {
+  const { server, service } = await startServer(t, { maxRanges: 2, maxWaitingReads: 1 });
+  const held = heldQueries(service);
+  const client = await RawClient.open(t, server.port);
+  client.send(...[2, 3, 4].map((id) => ({ id, query: { json } })), { id: 5, ping: {} });
+  assert.deepEqual(
+    (await client.take(2)).map(({ id, error }) => [id, error?.code]),
+    [
+      [4, 'overloaded'],
+      [5, undefined],
+    ],
+  );
+  await until('both run', () => held.openPrefixes().length === 2);
+  client.socket.destroy();
+  await until('both have ended', () => held.openPrefixes().length === 0);
+});
+
+test('the audit log has the prefix of a query once, and not its filter', async (t) => {
+  const lines: AuditedFields[] = [];
+  const audit = { record: (fields: AuditedFields) => lines.push(fields) > 0 };
+  const { server, service } = await startServer(t, {}, undefined, { audit });
+  const held = heldQueries(service);
+  const client = await RawClient.open(t, server.port);
+  client.send({ id: 2, query: { json } });
+  (await held.next()).resolve('{}');
+  await client.take(1);
+  client.send({ id: 3, query: { json: bytes('null') } });
+  await client.take(1);
+  const shown = lines.slice(1).map(({ what, prefix, code }) => [what, prefix, code]);
+  assert.deepEqual(shown, [
+    ['query', 'a', 'ok'],
+    ['query', undefined, 'invalid_query'],
+  ]);
+  assert.doesNotMatch(JSON.stringify(lines), /hidden/);
+});

@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { test } from 'node:test';
+import { BodyStream } from '../../../../src/server/api/http/response/body-stream.js';
+import type { Exchange } from '../../../../src/server/api/http/exchange.js';
+import { MAX_CORKED_BYTES } from '../../../../src/ports/http.js';
+
+const HEADERS = `text/plain\r\nX: ${'x'.repeat(5000)}`;
+/** What uWebSockets.js adds to the first chunk, at most. */
+const FRAMING_BYTES = 200;
+
+/**
+ * A response that keeps the rules of uWebSockets.js, over a socket that is full exactly when the test
+ * wants. With a real socket that is left to chance.
+ */
+class StrictResponse {
+  readonly written: Buffer[] = [];
+  /** Written, and not taken by the socket. */
+  bufferedBytes = 0;
+  #roomBytes = 0;
+  /** The route's handler runs in a cork. */
+  isInHandler = true;
+  #corkedBytes = 0;
+  #onWritable = (): boolean => true;
+
+  cork(write: () => void): void {
+    assert.ok(!this.isInHandler, "a cork within the handler's has no buffer of its own");
+    write();
+    assert.ok(this.#corkedBytes + FRAMING_BYTES <= MAX_CORKED_BYTES, `${this.#corkedBytes} bytes in one cork`);
+    this.bufferedBytes += this.#corkedBytes;
+    this.#corkedBytes = 0;
+    this.#flush();
+  }
+
+  writeHeader(_name: string, value: string): void {
+    this.#corkedBytes += value.length;
+  }
+
+  /** Only bytes that an earlier cork has left make it false. */
+  write(chunk: Uint8Array): boolean {
+    this.#flush();
+    this.written.push(Buffer.from(chunk));
+    this.#corkedBytes += chunk.length;
+    return this.bufferedBytes === 0;
+  }
+
+  onWritable(handler: () => boolean): void {
+    this.#onWritable = handler;
+  }
+
+  /** The client reads. That alone sends nothing. */
+  read(bytes: number): void {
+    this.#roomBytes += bytes;
+    if (this.bufferedBytes > 0) this.#onWritable();
+  }
+
+  #flush(): void {
+    const taken = Math.min(this.#roomBytes, this.bufferedBytes);
+    this.#roomBytes -= taken;
+    this.bufferedBytes -= taken;
+  }
+}
+
+test('wherever the socket gets full, little is buffered, and the last bytes leave without another send', async () => {
+  const body = Buffer.from(randomBytes(50_000).toString('hex'));
+  for (const readBytes of [1000, 16_000, 17_000, 40_000, 104_000, 200_000]) {
+    const response = new StrictResponse();
+    const deferred: (() => void)[] = [];
+    const context = { clock: { defer: (callback: () => void) => deferred.push(callback) } };
+    const exchange = { isOpen: true, response, context } as unknown as Exchange;
+    const sent = new BodyStream(exchange, { begin: () => HEADERS, filler: Buffer.from('\n') }).send(body);
+    response.isInHandler = false;
+    for (const callback of deferred) callback();
+    for (let i = 0; i < 200; i++) {
+      assert.ok(response.bufferedBytes <= 3 * MAX_CORKED_BYTES, `${response.bufferedBytes} bytes are buffered`);
+      response.read(readBytes);
+    }
+    await sent;
+    assert.equal(response.bufferedBytes, 0);
+    assert.ok(Buffer.concat(response.written).toString().trimEnd() === body.toString());
+  }
+});

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { revisionToMs } from '../../../../src/base/times.js';
+import { peopledAccess } from '../../../database/access/memory-access.js';
+import { startApi } from './every-route.js';
+import { problemOf, startFixture } from './http-fixture.js';
+
+const KEY = '/api/v1/kv/k';
+const JSON_TYPE = 'application/json';
+
+test('a JSON body may begin with a byte order mark on both ports, and UTF-16 is refused by its name', async (t) => {
+  const access = peopledAccess();
+  const { data, managementPort: management } = await startApi(t, { accessCalls: access });
+  const requests = [
+    ['PUT', KEY, '{"value":{}}'],
+    ['PATCH', KEY, '{"name":"Zoë"}', 'application/merge-patch+json'],
+    ['POST', '/api/v1/kv/batch', '{"a":1}'],
+    ['POST', '/api/v1/kv/batch/get', '{"keys":["a"]}'],
+    ['POST', '/api/v1/kv/txn', '{"success":[{"op":"get","key":"a"}]}'],
+    ['PUT', '/api/v1/schemas/z', '{"type":"object"}'],
+    ['POST', '/api/v1/auth/login', '{"user":"ann","password":"correct horse"}'],
+  ];
+  const ofManagement = [...requests, ['POST', '/api/v1/auth/tokens', '{"ttl":"30d"}']];
+  for (const port of [data.port, management]) {
+    for (const [method = '', path, text = '', type = JSON_TYPE] of port === management ? ofManagement : requests) {
+      const headers = { 'Content-Type': type, Authorization: `Bearer ${access.tokenOf('root')}` };
+      const send = (body: Buffer): Promise<Response> =>
+        fetch(`http://127.0.0.1:${port}${path}`, { method, headers, body });
+      const marked = await send(Buffer.from(`\ufeff${text}`));
+      assert.equal(marked.status, 200, `${path}: ${await marked.text()}`);
+      for (const body of [Buffer.from(`\ufeff${text}`, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
+        const refused = await send(body);
+        assert.equal(refused.status, 400, path);
+        assert.match(await refused.text(), /expected JSON in UTF-8, found UTF-16/, path);
+      }
+    }
+  }
+});
+
+test('a raw value keeps its byte order mark', async (t) => {
+  const api = await startFixture(t);
+  for (const body of [Buffer.from('\ufeffa'), Buffer.from('\ufeffa', 'utf16le')]) {
+    await api.fetch(KEY, { method: 'PUT', headers: { 'Content-Type': 'text/csv' }, body });
+    assert.deepEqual(Buffer.from(await (await api.fetch(KEY)).arrayBuffer()), body);
+  }
+});
+
+test('text that looks like {"value": ...} is stored as bytes, and its answer alone has a hint', async (t) => {
+  const api = await startFixture(t);
+  const hintOf = async (body: string, headers: Record<string, string> = {}): Promise<string | undefined> =>
+    ((await (await api.fetch(KEY, { method: 'PUT', headers, body })).json()) as { hint?: string }).hint;
+  for (const body of ['{"value":1,"ttl":2}', '\n{ "ttl" : 2, "value": 1}']) {
+    assert.match((await hintOf(body))!, /stored as bytes .* text\/plain; send Content-Type: application\/json/);
+    assert.equal(await (await api.fetch(KEY)).text(), body);
+  }
+  assert.ok(await hintOf('{"value":1}', { 'Content-Type': 'Text/JSON', Prefer: 'return=representation' }));
+  for (const body of ['', 'value', '{"name":1}', '{"values":1}']) assert.equal(await hintOf(body), undefined);
+  assert.equal(await hintOf('{"value":1}', { 'Content-Type': 'application/octet-stream' }), undefined);
+  assert.equal(await hintOf('{"value":1}', { 'Content-Type': 'application/x-www-form-urlencoded' }), undefined);
+  assert.equal(((await (await api.fetch(KEY)).json()) as { value: unknown }).value, 1, 'what curl -d sends is JSON');
+});
+
+test('a ttl is seconds or a duration, wherever a request has one', async (t) => {
+  const api = await startFixture(t);
+  const send = (method: string, path: string, body: object, type = JSON_TYPE): Promise<Response> =>
+    api.fetch(path, { method, headers: { 'Content-Type': type }, body: JSON.stringify(body) });
+  const writes: ((ttl: string) => Promise<Response>)[] = [
+    (ttl) => send('PUT', KEY, { value: {}, ttl }),
+    (ttl) => send('PATCH', `${KEY}?ttl=${ttl}`, {}, 'application/merge-patch+json'),
+    (ttl) => send('POST', '/api/v1/kv/txn', { success: [{ op: 'put', key: 'k', value: {}, ttl }] }),
+    (ttl) => send('POST', '/api/v1/kv/txn', { success: [{ op: 'touch', key: 'k', ttl }] }),
+  ];
+  for (const write of writes) {
+    for (const [ttl, seconds] of Object.entries({ '90': 90, '10m': 600, '30d': 2_592_000 })) {
+      assert.equal((await write(ttl)).status, 200);
+      const { revision, expiresAt } = (await (await api.fetch(KEY)).json()) as { revision: number; expiresAt: string };
+      assert.equal(Math.round((Date.parse(expiresAt) - revisionToMs(revision)) / 1000), seconds);
+    }
+    assert.match(String((await problemOf(await write('soon')))['detail']), /ttl: expected .* a duration such as/);
+  }
+});

@@ -1,0 +1,55 @@
+import type { TestContext } from 'node:test';
+import { Metrics } from '../../../../src/server/observability/metrics.js';
+import {
+  startManagementServer,
+  type ManagementServerOptions,
+} from '../../../../src/server/api/management/management-server.js';
+import type { HttpServer } from '../../../../src/server/api/http/open-server.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.js';
+import { NodeHttp } from '../../../../src/platform/http/node-http.js';
+import { NodeClock } from '../../../../src/platform/node-clock.js';
+import { NodeRandom } from '../../../../src/platform/node-random.js';
+import { memoryAccess } from '../../../database/access/memory-access.js';
+import { MemoryService } from '../../../database/service/memory-service.js';
+import { memoryIndexes } from '../http/memory-indexes.js';
+import { memorySchemas } from '../http/memory-schemas.js';
+
+/** A management port over an in-memory service, closed when the test ends. */
+export async function startMemoryManagement(
+  t: TestContext,
+  options: Partial<ManagementServerOptions>,
+): Promise<HttpServer> {
+  const unexpected = (): Promise<never> => Promise.reject(new Error('nobody asks'));
+  const server = await startManagementServer({
+    host: '127.0.0.1',
+    port: 0,
+    http: new NodeHttp(),
+    service: new MemoryService(),
+    schemas: memorySchemas(),
+    indexes: memoryIndexes(),
+    metrics: new Metrics(),
+    clock: new NodeClock(),
+    random: new NodeRandom(),
+    logger: SILENT_LOGGER,
+    members: { map: null, moves: null, zones: null, request: unexpected, lead: unexpected },
+    accessCalls: memoryAccess(),
+    backups: null,
+    feeds: null,
+    mirror: {
+      status: () => ({ role: 'source', revision: 0 }),
+      promote: unexpected,
+      forgetStandby: unexpected,
+      forgetFormerSource: unexpected,
+    },
+    settings: { restore: unexpected },
+    upgrade: unexpected,
+    askStatus: unexpected,
+    askHistory: unexpected,
+    compact: unexpected,
+    history: { samples: [] },
+    recentSlowRequests: { items: [], thresholdMs: Infinity },
+    ...options,
+  });
+  t.after(() => server.close());
+  return server;
+}

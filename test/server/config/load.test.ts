@@ -1,0 +1,144 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { CairnError } from '../../../src/base/errors.js';
+import { OPTIONS, type OptionName } from '../../../src/server/config/options.js';
+import { configWarnings, loadConfig } from '../../../src/server/config/load.js';
+
+function refusal(flags: Record<string, string>, environment: Record<string, string> = {}): string {
+  try {
+    loadConfig({ flags, environment });
+  } catch (error) {
+    assert.ok(error instanceof CairnError);
+    assert.equal(error.code, 'configuration');
+    assert.ok(!error.message.includes('\n'));
+    return error.message;
+  }
+  return assert.fail('not refused');
+}
+
+test('the defaults are those of the contract', () => {
+  const config = loadConfig({ flags: {}, environment: {} });
+  assert.equal(config.nodeId, 'n1');
+  assert.equal(config.dataDir, './data');
+  assert.equal(config.host, '127.0.0.1');
+  assert.equal(config.advertiseHost, '');
+  assert.deepEqual(
+    [config.httpPort, config.managementPort, config.clientPort, config.peerPort],
+    [8080, 8081, 9090, 9091],
+  );
+  assert.equal(config.memtableSizeBytes, 100 << 20);
+  assert.equal(config.blockCacheSizeBytes, 256 << 20);
+  assert.equal(config.historyWindowMs, 600_000);
+  assert.equal(config.logLevel, 'info');
+  assert.equal(config.slowRequestMs, 1000);
+});
+
+test('a flag beats the environment, which beats the file, which beats the default', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'cairn-config-'));
+  try {
+    const file = join(directory, 'cairn.yaml');
+    writeFileSync(file, 'node-id: from-file\nhttp-port: 1\nclient-port: 3\n');
+    const environment = { CAIRN_NODE_ID: 'from-environment', CAIRN_HTTP_PORT: '2' };
+    const config = loadConfig({ flags: { 'node-id': 'from-flag' }, environment, file });
+    assert.equal(config.nodeId, 'from-flag');
+    assert.equal(config.httpPort, 2);
+    assert.equal(config.clientPort, 3);
+    assert.equal(config.managementPort, 8081);
+    writeFileSync(file, 'http-prot: 1\n');
+    assert.throws(() => loadConfig({ flags: {}, environment: {}, file }), {
+      code: 'configuration',
+      message: `${file}: unknown option "http-prot"; did you mean "http-port"?`,
+    });
+    writeFileSync(file, '- a\n- b\n');
+    assert.throws(() => loadConfig({ flags: {}, environment: {}, file }), /expected "option: value" lines/);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test('a wrong value is refused with its source, what was expected and what was found', () => {
+  assert.match(refusal({ 'http-port': '70000' }), /^--http-port: expected an integer from 0 to 65535, found "70000"/);
+  assert.match(
+    refusal({}, { CAIRN_HISTORY_WINDOW: 'soon' }),
+    /^CAIRN_HISTORY_WINDOW: expected a duration .* found "soon"/,
+  );
+  assert.match(refusal({ partitions: '65' }), /^--partitions: expected a power of two/);
+  assert.match(refusal({ 'log-level': 'loud' }), /^--log-level: expected one of trace, .* found "loud"/);
+  assert.match(refusal({ 'no-such': 'x' }), /^unknown option "no-such"$/);
+});
+
+test('variables of other programs and of Kubernetes do not stop a start', () => {
+  const others = { CAIRN_HTP_PORT: '1', CAIRN_PORT: '1', CAIRN_HTTP_SERVER: 'http://cairn:8080' };
+  const config = loadConfig({ flags: {}, environment: others });
+  assert.deepEqual(config, loadConfig({ flags: {}, environment: {} }));
+  assert.match(configWarnings(config, others).join(), /^CAIRN_HTTP_SERVER is ignored/);
+  assert.equal(loadConfig({ flags: {}, environment: { CAIRN_HTTP_SERVER: 'node' } }).httpServer, 'node');
+  const environment = { CAIRN_HTTP_PORT: 'tcp://10.0.0.1:8080', CAIRN_PORT: 'tcp://10.0.0.1:8080' };
+  assert.equal(loadConfig({ flags: {}, environment }).httpPort, 8080);
+});
+
+test('the management port may have the number of another port if it has another address', () => {
+  const flags = { 'management-host': '127.0.0.2', 'management-port': '8080' };
+  assert.equal(loadConfig({ flags, environment: {} }).managementPort, 8080);
+  assert.match(refusal({ ...flags, host: '0.0.0.0', insecure: 'true' }), /--http-port has the same port/);
+});
+
+test('the members of a cluster are read in any order, and malformed ones are refused', () => {
+  const { cluster } = loadConfig({ flags: { 'node-id': 'n2', cluster: 'n2=b:9191, n1=[::1]:9091' }, environment: {} });
+  assert.deepEqual(cluster, [
+    { nodeId: 'n1', host: '::1', port: 9091 },
+    { nodeId: 'n2', host: 'b', port: 9191 },
+  ]);
+  assert.match(refusal({ cluster: 'n1=a:9091,n2' }), /^--cluster: expected members as n1=host:9091.*found "n2"/);
+  assert.match(refusal({ cluster: 'n1=a:9091,n2=b:70000' }), /^--cluster: .*found "n2=b:70000"/);
+  assert.match(refusal({ cluster: 'n1=a:9091,n1=b:9091' }), /^--cluster: expected each node once, found "n1" again/);
+  assert.match(refusal({ cluster: 'n1=a:9091,n2=a:9091' }), /^--cluster: .*found a:9091 again/);
+  assert.match(refusal({ cluster: 'n2=a:9091,n3=b:9091' }), /^--cluster: expected this node, "n1" .* found n2, n3/);
+});
+
+test('a node begins a cluster or joins one', () => {
+  assert.match(refusal({ join: 'a' }), /^--join: expected peer addresses as host:9091,host:9091, found "a"/);
+  assert.match(refusal({ join: 'a:9091', cluster: 'n1=a:9091' }), /^--join and --cluster: expected one of them/);
+});
+
+test('origins and hosts are lists; what a browser would never send is refused', () => {
+  const read = (environment: Record<string, string>): readonly string[][] => {
+    const { corsOrigins, allowedHosts } = loadConfig({ flags: {}, environment });
+    return [[...corsOrigins], [...allowedHosts]];
+  };
+  assert.deepEqual(read({}), [[], []]);
+  assert.deepEqual(
+    read({
+      CAIRN_CORS_ORIGIN: 'https://App.example:443/, http://localhost:3000,*',
+      CAIRN_ALLOW_HOST: 'db.example, n1,',
+    }),
+    [
+      ['https://app.example', 'http://localhost:3000', '*'],
+      ['db.example', 'n1'],
+    ],
+  );
+  const doubtful = ['app.example', 'null', 'https://app.example/path', 'https://*.example', 'file:///x'];
+  for (const origin of ['capacitor://localhost', 'chrome-extension://abc', 'file://', ...doubtful]) {
+    const config = loadConfig({ flags: { 'cors-origin': origin }, environment: {} });
+    assert.deepEqual(config.corsOrigins, [origin]);
+    assert.equal(configWarnings(config, {}).length, doubtful.includes(origin) ? 1 : 0, origin);
+  }
+  for (const host of ['http://db.example', 'db.example:8080', '[::1]:80', 'a b', '*']) {
+    assert.match(refusal({ 'allow-host': host }), /^--allow-host: expected names of hosts without a port/, host);
+  }
+});
+
+test('keys come from a file or from a command, and an empty flag does not turn encryption off', () => {
+  const environment = { CAIRN_ENCRYPTION_KEY_COMMAND: './fetch-keys' };
+  assert.equal(loadConfig({ flags: {}, environment }).encryptionKeyCommand, './fetch-keys');
+  assert.match(refusal({ 'encryption-key-file': 'keys' }, environment), /expected one of them, found both/);
+  assert.match(refusal({ 'encryption-key-file': '' }), /expected a path, found ""/);
+  assert.match(refusal({ 'encryption-key-command': ' ' }), /expected a command, found " "/);
+});
+
+test('every option has a help text', () => {
+  for (const name of Object.keys(OPTIONS) as OptionName[]) assert.ok(OPTIONS[name].help.length > 10, name);
+});

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { IDENTITY_FILE } from '../../../src/replication/cluster/members/node-identity.js';
+import { configWarnings, loadConfig } from '../../../src/server/config/load.js';
+import type { Config } from '../../../src/server/config/options.js';
+import { temporaryDirectory } from '../../integration/data-directory.js';
+
+const FROM = { 'mirror-from': 'eu1:9090', 'data-dir': '/nowhere/cairn' };
+
+function load(flags: Record<string, string>, environment: Record<string, string> = {}): Config {
+  return loadConfig({ flags, environment });
+}
+
+function sizes({ partitions, memtableSizeBytes, blockCacheSizeBytes }: Config): number[] {
+  return [partitions, memtableSizeBytes >> 20, blockCacheSizeBytes >> 20];
+}
+
+test('an edge is small by default, and a standby is not', () => {
+  assert.deepEqual(sizes(load(FROM)), [1, 8, 16]);
+  assert.deepEqual(sizes(load({ ...FROM, standby: 'us' })), [0, 100, 256]);
+  assert.deepEqual(
+    [load(FROM).workers, load(FROM).scanWorkers, load({ ...FROM, workers: '3' }).scanWorkers],
+    [1, 1, 3],
+  );
+  const segmentMb = (flags: object): number => load({ ...FROM, ...flags }).logSegmentSizeBytes >> 20;
+  assert.deepEqual([{}, { standby: 'us' }, { 'log-segment-size-mb': '64' }].map(segmentMb), [18, 64, 64]);
+  assert.equal(load(FROM).mirrorMaxStalenessMs, Infinity);
+});
+
+test('explicit sizes win over those of an edge, also where they equal the usual default', () => {
+  const config = load({ ...FROM, partitions: '64', 'memtable-size-mb': '100' }, { CAIRN_BLOCK_CACHE_SIZE_MB: '256' });
+  assert.deepEqual(sizes(config), [64, 100, 256]);
+});
+
+test('an edge keeps the partitions of its data directory, and takes those of a cluster that it joins', (t) => {
+  const directory = temporaryDirectory(t);
+  writeFileSync(join(directory, IDENTITY_FILE), '{"partitions":4}\n');
+  assert.equal(load({ ...FROM, 'data-dir': directory }).partitions, 4);
+  assert.equal(load({ ...FROM, join: 'e1:9091' }).partitions, 0);
+});
+
+test('a file may list the addresses and the prefixes', (t) => {
+  const file = join(temporaryDirectory(t), 'cairn.yaml');
+  writeFileSync(file, 'mirror-from: [eu1:9090, "[::1]:9092"]\nmirror-prefix:\n  - flags/\n  - config/\n');
+  const { mirrorFrom, mirrorPrefixes } = loadConfig({ flags: {}, environment: {}, file });
+  assert.deepEqual(mirrorFrom, [
+    { host: 'eu1', port: 9090 },
+    { host: '::1', port: 9092 },
+  ]);
+  assert.deepEqual(mirrorPrefixes, ['config/', 'flags/']);
+});
+
+test('prefixes that name the same keys give the same list', () => {
+  assert.deepEqual(load({ ...FROM, 'mirror-prefix': 'b/, a/x,a/,b/,' }).mirrorPrefixes, ['a/', 'b/']);
+});
+
+test('wrong options of a mirror are refused with their cause', () => {
+  const many = (count: number): string => Array.from({ length: count }, (_, i) => `p${i}/`).join(',');
+  assert.equal(load({ ...FROM, 'mirror-prefix': many(100) }).mirrorPrefixes.length, 100);
+  const refusals: readonly (readonly [Record<string, string>, RegExp])[] = [
+    [{ 'mirror-from': 'eu1' }, /^--mirror-from: expected client ports of the source as host:9090.*found "eu1"$/],
+    [{ 'mirror-from': '' }, /^--mirror-from: expected client ports/],
+    [{ 'mirror-from': 'https://ann:secret@eu1:9090' }, /found a URL; --mirror-ca turns on TLS$/],
+    [{ ...FROM, 'mirror-prefix': many(101) }, /^--mirror-prefix: expected at most 100 prefixes, found 101$/],
+    [{ ...FROM, 'mirror-prefix': '' }, /^--mirror-prefix: expected a prefix, found none/],
+    [{ ...FROM, 'mirror-prefix': 'é'.repeat(2049) }, /at most 4096 bytes, found one of 4098$/],
+    [{ ...FROM, 'mirror-ca': '' }, /^--mirror-ca: expected a path/],
+    [{ ...FROM, 'mirror-max-staleness': '500ms' }, /^--mirror-max-staleness: expected a duration of at least 2000ms/],
+    [{ ...FROM, standby: 'a b' }, /^--standby: expected 1 to 63 letters/],
+    [{ ...FROM, standby: 'us', 'mirror-prefix': 'a/' }, /^--standby and --mirror-prefix: expected one of them/],
+    ...['mirror-token-file', 'mirror-prefix', 'mirror-ca', 'mirror-max-staleness', 'standby'].map(
+      (flag) => [{ [flag]: '5m' }, new RegExp(`^--${flag}: expected --mirror-from too, found none$`)] as const,
+    ),
+  ];
+  for (const [flags, message] of refusals) assert.throws(() => load(flags), { code: 'configuration', message });
+});
+
+test('a token that would cross the network without TLS gets a warning', () => {
+  const warnings = (flags: Record<string, string>): string[] =>
+    configWarnings(load({ ...FROM, 'mirror-token-file': 't', ...flags }), {});
+  assert.match(warnings({}).join(), /goes to eu1 without TLS/);
+  assert.deepEqual(warnings({ 'mirror-ca': 'ca.crt' }), []);
+  assert.deepEqual(warnings({ 'mirror-from': 'localhost:9090' }), []);
+});

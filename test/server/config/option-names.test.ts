@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { OPTIONS } from '../../../src/server/config/options.js';
+import { nearestOption, readEnvironment } from '../../../src/server/config/option-names.js';
+
+const FLAGS: readonly string[] = Object.values(OPTIONS).map(({ flag }) => flag);
+
+test('a variable that is nearly an option is ignored, with the name that was meant', () => {
+  for (const [written, meant] of [
+    ['CAIRN_HTP_PORT', 'CAIRN_HTTP_PORT'],
+    ['CAIRN_HTTPPORT', 'CAIRN_HTTP_PORT'],
+    ['CAIRN_PORT', 'CAIRN_HTTP_PORT'],
+    ['CAIRN_DATADIR', 'CAIRN_DATA_DIR'],
+    ['CAIRN_DATA', 'CAIRN_DATA_DIR'],
+    ['CAIRN_MEMTABLE_SIZE', 'CAIRN_MEMTABLE_SIZE_MB'],
+    ['CAIRN_CACHE_SIZE_MB', 'CAIRN_BLOCK_CACHE_SIZE_MB'],
+    ['CAIRN_ADVERTISED_HOST', 'CAIRN_ADVERTISE_HOST'],
+    ['CAIRN_NODEID', 'CAIRN_NODE_ID'],
+  ] as const) {
+    assert.deepEqual(readEnvironment({ [written]: '1' }, FLAGS), {
+      values: new Map(),
+      ignored: [written],
+      hints: [`${written}: did you mean ${meant}?`],
+    });
+  }
+});
+
+test('a variable that is like no option is named, not refused', () => {
+  const environment = { CAIRN_WEBSITE: 'http://a', CAIRN_HOME: '/opt/cairn', CAIRN_NODE_ID: 'n2', PATH: '/bin' };
+  const { values, ignored } = readEnvironment(environment, FLAGS);
+  assert.deepEqual(ignored, ['CAIRN_WEBSITE', 'CAIRN_HOME']);
+  assert.deepEqual([...values], [['node-id', 'n2']]);
+});
+
+test('what Kubernetes says of services does not reach a node', () => {
+  const environment: Record<string, string> = {};
+  for (const service of ['CAIRN', 'CAIRN_HTTP', 'CAIRN_PEER', 'CAIRN_CLUSTER', 'CAIRN_N1']) {
+    environment[`${service}_SERVICE_HOST`] = '10.0.0.1';
+    environment[`${service}_SERVICE_PORT`] = '8080';
+    environment[`${service}_SERVICE_PORT_HTTP`] = '8080';
+    environment[`${service}_PORT`] = 'tcp://10.0.0.1:8080';
+    environment[`${service}_PORT_8080_TCP`] = 'tcp://10.0.0.1:8080';
+    environment[`${service}_PORT_8080_TCP_PROTO`] = 'tcp';
+    environment[`${service}_PORT_8080_TCP_PORT`] = '8080';
+    environment[`${service}_PORT_8080_TCP_ADDR`] = '10.0.0.1';
+  }
+  assert.deepEqual(readEnvironment(environment, FLAGS), { values: new Map(), ignored: [], hints: [] });
+});
+
+test('a flag or a member of a file finds its nearest option, however it is written', () => {
+  assert.equal(nearestOption('http-prot', FLAGS), 'http-port');
+  assert.equal(nearestOption('httpPort', FLAGS), 'http-port');
+  assert.equal(nearestOption('', FLAGS), null);
+});

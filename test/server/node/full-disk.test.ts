@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Prng } from '../../../src/base/prng.js';
+import type { NodeOptions } from '../../../src/server/node/node.js';
+import { SimMachine } from '../../../sim/sim-machine.js';
+import { SimNode } from './sim-node.js';
+
+const KIB = 1024;
+
+/** A node whose log has its spare segment and its reserve. */
+async function start(machine: SimMachine, options: Partial<NodeOptions> = {}): Promise<SimNode> {
+  const node = await SimNode.start(machine, { logSegmentSizeBytes: 128 * KIB, ...options });
+  await machine.scheduler.runFor(1000);
+  return node;
+}
+
+/** Other programs fill the disk except for `bytes`. */
+function leaveFree({ disk }: SimMachine, bytes: number): void {
+  disk.capacityBytes = disk.usedBytes + bytes;
+}
+
+/** A value that can't be compressed. */
+function valueOf(key: string): string {
+  const prng = new Prng(Number(key.slice(4)));
+  return `"${Array.from({ length: 600 }, () => prng.uint32().toString(36).padStart(7, '0')).join('')}"`;
+}
+
+async function write(node: SimNode, from: number, count: number): Promise<void> {
+  for (let i = from; i < from + count; i++) {
+    const { code } = await node.run(node.put(`key:${i}`, valueOf(`key:${i}`)));
+    assert.equal(code, 'ok', `key:${i}`);
+  }
+}
+
+function logFiles({ disk }: SimMachine): string[] {
+  return disk.paths().flatMap((path) => /\/log\/.*\.(\w+)$/.exec(path)?.[1] ?? []);
+}
+
+test('tables get the disk space that the log holds ready: a flush, a compaction, an edit of the manifest', async () => {
+  const works: readonly ((node: SimNode) => Promise<unknown>)[] = [
+    ({ node }) => node.engine.flush(),
+    ({ node }) => node.engine.compact(),
+    ({ node }) => node.engine.createReplicas(Array.from({ length: 100 }, (_, i) => 100 + i)),
+  ];
+  for (const [i, work] of works.entries()) {
+    const machine = SimMachine.first(new Prng(1));
+    const node = await start(machine);
+    await write(node, 0, 8);
+    await node.run(node.node.engine.flush());
+    await write(node, 4, 8);
+    assert.ok(logFiles(machine).includes('spare'));
+    leaveFree(machine, 0);
+    await node.run(work(node), 10_000);
+    assert.equal(node.node.engine.pressure, 'none', `work ${i}`);
+    assert.ok(logFiles(machine).includes('reserve'), 'what the next start on a full disk needs stays');
+    await write(node, 12, 1);
+  }
+});
+
+test('after kill -9 on a full disk compaction gets the space that was freed, not the log', async () => {
+  let machine = SimMachine.first(new Prng(1));
+  let node = await start(machine);
+  await write(node, 0, 20);
+  await node.run(node.node.engine.flush());
+  await write(node, 10, 20);
+  // The process is killed while the log has no spare segment. Then the disk has room for one.
+  for (const path of machine.disk.paths()) if (path.endsWith('.spare')) machine.disk.blocking.remove(path);
+  machine = machine.restart(new Prng(2));
+  leaveFree(machine, 2 * 128 * KIB);
+  node = await start(machine);
+  await node.run(node.node.engine.compact(), 10_000);
+  await write(node, 30, 1);
+});
+
+test('segments of the log that only a memtable keeps are flushed when there is no space for the next one', async () => {
+  const machine = SimMachine.first(new Prng(1));
+  const node = await start(machine, { memtableSizeBytes: 4 * 1024 * KIB });
+  // Too little for a segment. A table of these values needs next to nothing.
+  leaveFree(machine, 100 * KIB);
+  for (let i = 0; i < 150; i++) {
+    assert.equal((await node.run(node.put(`key:${i}`, '1'.repeat(4000)))).code, 'ok', `key:${i}`);
+  }
+});
+
+test('a node says that it refuses writes, also while small ones still find space in its log', async () => {
+  const node = await start(SimMachine.first(new Prng(1)));
+  const { log } = node.node;
+  const wouldTake = log.wouldTake.bind(log);
+  log.wouldTake = (count, bytes, lastBytes) => lastBytes < 1000 && wouldTake(count, bytes, lastBytes);
+  Object.defineProperty(log, 'refusal', { get: () => 'disk_full' });
+  const put = async (value: string): Promise<string> => (await node.run(node.put('key', value))).code;
+  assert.deepEqual([await put(`"${'x'.repeat(4000)}"`), await put('1')], ['disk_full', 'ok']);
+  const isTaking = (): boolean => node.service.readiness().checks.find(({ name }) => name === 'writes')!.ok;
+  assert.equal(isTaking(), false);
+  await node.machine.scheduler.runFor(2000);
+  assert.equal(isTaking(), true);
+});

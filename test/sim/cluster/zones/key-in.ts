@@ -1,8 +1,0 @@
-import { hashKey } from '../../../../src/commands/key.js';
-
-/** The first key with this prefix and a number that lies in the partition. */
-export function keyIn(partition: number, partitions: number, prefix = 'probe:'): string {
-  for (let i = 0; ; i++) {
-    if (hashKey(Buffer.from(prefix + i), partitions).partition === partition) return prefix + i;
-  }
-}

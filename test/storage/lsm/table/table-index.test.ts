@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TableIndex, TableIndexBuilder } from '../../../../src/storage/lsm/table/table-index.js';
+import { SimRandom } from '../../../../sim/ports/sim-random.js';
+
+interface Place {
+  readonly key: Buffer;
+  readonly revision: number;
+}
+
+const compare = (a: Place, b: Place): number => Buffer.compare(a.key, b.key) || b.revision - a.revision;
+
+test('the index finds the last separator that is not after the target, in any group and among tied heads', () => {
+  const random = new SimRandom(1);
+  const stems = ['', '\0\0\0\0\0', 'order:', 'order:\xff\xff\xff\xff\xff'];
+  const place = (): Place => {
+    const end = Array.from({ length: random.below(7) }, () => '\0a\xff'[random.below(3)]).join('');
+    return { key: Buffer.from(stems[random.below(stems.length)] + end, 'latin1'), revision: 1 + random.below(40) };
+  };
+  for (const count of [1, 255, 256, 257, 1500]) {
+    const separators = Array.from({ length: count }, place).sort(compare);
+    const builder = new TableIndexBuilder();
+    for (const { key, revision } of separators) builder.add(key, revision, 100);
+    const index = TableIndex.decode(builder.finish(), count, 'a test');
+    for (const target of [...separators.filter((_, i) => i % 32 < 2), ...Array.from({ length: 200 }, place)]) {
+      const padded = Buffer.concat([Buffer.of(7), target.key, Buffer.of(7)]);
+      const expected = separators.findLastIndex((separator) => compare(separator, target) <= 0);
+      assert.equal(index.find(padded, 1, target.key.length, target.revision), expected);
+    }
+  }
+});

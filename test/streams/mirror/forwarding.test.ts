@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../../src/base/errors.js';
+import type { Outcome } from '../../../src/database/commands/command.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { plainPut } from '../../../src/database/commands/put.js';
+import {
+  Forwarding,
+  MAX_FORWARDED_BYTES,
+  MAX_FORWARDED_WRITES,
+  ofUnknownClient,
+} from '../../../src/streams/mirror/forwarding.js';
+import type { MirrorAnswer, SourceConnection } from '../../../src/streams/mirror/link.js';
+import { ManualClock } from '../../server/api/binary/harness.js';
+
+/** A connection whose calls the test answers. */
+class HeldConnection {
+  readonly endpoint = 'source:1';
+  readonly calls: { resolve(answer: MirrorAnswer): void; reject(error: CairnError): void }[] = [];
+  isEnded = false;
+
+  call(): Promise<MirrorAnswer> {
+    return new Promise((resolve, reject) => this.calls.push({ resolve, reject }));
+  }
+
+  end(): void {
+    this.isEnded = true;
+  }
+}
+
+function world({ isConnected = true, divergence = null as string | null } = {}) {
+  const held = new HeldConnection();
+  const connection = held as unknown as SourceConnection;
+  const clock = new ManualClock();
+  let connected = (): void => {};
+  const connecting = new Promise<SourceConnection>((resolve) => (connected = () => resolve(connection)));
+  const link = { ready: isConnected ? connection : null, connect: () => connecting };
+  const role = { state: { history: null, divergence } };
+  const forwarding = new Forwarding({ role, link, clock, requestTimeoutMs: 10_000 });
+  const put = (bytes = 1): Promise<Outcome> =>
+    new Promise((resolve) =>
+      forwarding.write(plainPut(hashKey(Buffer.from('a'), 1), Buffer.alloc(bytes, '1'), null), resolve),
+    );
+  return { held, clock, connected, put };
+}
+
+async function codeOf(writing: Promise<Outcome>): Promise<string> {
+  const outcome = await writing;
+  return outcome instanceof CairnError ? outcome.code : 'ok';
+}
+
+test('a write that has waited too long for a connection is refused, and never sent', async () => {
+  const { held, clock, connected, put } = world({ isConnected: false });
+  const writing = put();
+  clock.advance(3000);
+  assert.equal(await codeOf(writing), 'unavailable');
+  connected();
+  await new Promise((resolve) => setImmediate(resolve));
+  assert.equal(held.calls.length, 0);
+});
+
+test('a mirror that has diverged sends no write', async () => {
+  const { held, put } = world({ divergence: 'the source has another history' });
+  assert.deepEqual([await codeOf(put()), held.calls.length], ['unavailable', 0]);
+});
+
+test('writes beyond the limits are refused until others have ended', async () => {
+  for (const [count, bytes] of [
+    [MAX_FORWARDED_WRITES, 1],
+    [1, MAX_FORWARDED_BYTES],
+  ] as const) {
+    const { held, put } = world();
+    const [first] = Array.from({ length: count }, () => put(bytes));
+    assert.deepEqual([await codeOf(put()), held.calls.length], ['overloaded', count]);
+    held.calls[0]!.reject(new CairnError('unavailable', 'no leader'));
+    await first;
+    void put();
+    assert.equal(held.calls.length, count + 1);
+  }
+});
+
+test('an answer that is missing, of another kind or unreadable leaves the outcome unknown', async () => {
+  for (const answer of [{}, { written: Uint8Array.of(8, 1) }, { written: Uint8Array.of(0xff) }]) {
+    const { held, put } = world();
+    const writing = put();
+    held.calls[0]!.resolve(answer);
+    assert.equal(await codeOf(writing), 'deadline_exceeded');
+  }
+});
+
+test('a refusal of the mirror is unavailable and ends the connection, while that of a client is passed on', async () => {
+  const error = (code: ErrorCode, extra: ErrorExtra = {}): CairnError => new CairnError(code, 'no', { extra });
+  const cases: readonly [CairnError, string, boolean][] = [
+    [error('unauthenticated'), 'unavailable', true],
+    [error('forbidden', { right: 'mirror' }), 'unavailable', true],
+    [error('read_only'), 'unavailable', true],
+    [error('mirror_refused'), 'unavailable', true],
+    [ofUnknownClient(error('unauthenticated')), 'unauthenticated', false],
+    [error('forbidden', { right: 'write' }), 'forbidden', false],
+    [error('deadline_exceeded'), 'deadline_exceeded', false],
+  ];
+  for (const [refusal, code, isEnded] of cases) {
+    const { held, put } = world();
+    const writing = put();
+    held.calls[0]!.reject(refusal);
+    assert.deepEqual([await codeOf(writing), held.isEnded], [code, isEnded], refusal.code);
+  }
+});

@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SOURCE } from '../../../src/streams/mirror/state.js';
+import { whyDiverged } from '../../../src/streams/mirror/succession.js';
+
+test('a diverged edge names a command that lists the lost writes of its prefixes, and ends', () => {
+  const history = { id: 'old', beganAt: 1, ancestors: [] };
+  const found = { id: 'new', beganAt: 1, ancestors: [{ id: 'old', lastRevision: 10, nextRevision: 12 }] };
+  const mark = { revision: 20, indexes: [], currentAtMs: 0 };
+  const commandFor = (...prefixes: string[]): string =>
+    whyDiverged({ ...SOURCE, history, mark, prefixes }, found, 15)!.split('`')[1]!;
+  assert.equal(commandFor(''), 'cairn watch --since 10 --until 20');
+  assert.equal(commandFor('a/', "b's $x"), String.raw`cairn watch --since 10 --until 20 a/ 'b'\''s $x'`);
+  assert.equal(commandFor('-a'), 'cairn watch --since 10 --until 20 -- -a');
+});
