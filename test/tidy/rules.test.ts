@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { importCycles } from './import-cycles.js';
 import { ruleNames, ruleNameViolations } from './rule-names.js';
 import { arrowViolations, badNames, bannedUses, deadModules, strayTopLevel, unevenTests } from './rules.js';
 import type { SourceTree } from './source-tree.js';
@@ -29,7 +30,7 @@ function withFile(file: string, source: string): SourceTree {
 }
 
 test('a clean tree breaks no rule', () => {
-  for (const rule of [arrowViolations, deadModules, bannedUses, badNames, unevenTests])
+  for (const rule of [arrowViolations, importCycles, deadModules, bannedUses, badNames, unevenTests])
     assert.deepEqual(rule(clean), [], rule.name);
 });
 
@@ -59,6 +60,14 @@ for (const [name, file, source] of ARROWS) {
     assert.equal(arrowViolations(withFile(file, source)).length, 1);
   });
 }
+
+test('the cycle rule finds a cycle that a type closes, and accepts two ways to one module', () => {
+  const files = { 'src/a.ts': `import './b.js';\nimport './c.js';`, 'src/b.ts': `import './c.js';` };
+  assert.deepEqual(importCycles(treeOf({ ...files, 'src/c.ts': '' })), []);
+  assert.deepEqual(importCycles(treeOf({ ...files, 'src/c.ts': `import type { A } from './a.js';` })), [
+    'src/a.ts -> src/b.ts -> src/c.ts -> src/a.ts',
+  ]);
+});
 
 test('the arrow rule finds sources that use tests and benchmarks', () => {
   const planted = new Map([

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
+import { importCycles } from './import-cycles.js';
 import { arrowViolations, badNames, bannedUses, deadModules, strayTopLevel, unevenTests } from './rules.js';
 import { ruleNames, ruleNameViolations } from './rule-names.js';
 import { projectRoot, readSourceTree } from './source-tree.js';
@@ -16,6 +17,10 @@ test('the tidy rules read the sources of the project', () => {
 
 test('every import points downward', () => {
   assert.deepEqual(arrowViolations(tree), []);
+});
+
+test('no module imports itself through other modules', () => {
+  assert.deepEqual(importCycles(tree), []);
 });
 
 test('every module is used', () => {
