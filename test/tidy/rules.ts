@@ -267,8 +267,8 @@ export function unevenTests(tree: SourceTree): string[] {
 
 const TOP_LEVEL = new Set(
   (
-    'package.json package-lock.json tsconfig.json Dockerfile README.md CONTRIBUTING.md LICENSE compose.yaml bin ' +
-    'src workers sim proto bench test deploy docs scripts'
+    'package.json package-lock.json tsconfig.json Dockerfile README.md CHANGELOG.md CONTRIBUTING.md LICENSE ' +
+    'compose.yaml bin src workers sim proto bench test deploy docs scripts'
   ).split(' '),
 );
 const UNTRACKED = new Set(['node_modules', 'dist', 'data']);
