@@ -1,6 +1,6 @@
 import { copyBytes } from '../base/bytes.js';
 import { nameKey } from '../base/chosen-names.js';
-import type { WantedKeys } from '../base/key-turns.js';
+import type { WantedKeys } from '../base/key-latches.js';
 import type { Clock } from '../ports/clock.js';
 import { OPTIONS, checkMembers } from './check-options.js';
 import { ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';

@@ -1,4 +1,4 @@
-import { KeyTurns, type Turn, type WantedKeys } from '../base/key-turns.js';
+import { KeyTurns, type Turn, type WantedKeys } from '../base/key-latches.js';
 import type { Clock, Timer } from '../ports/clock.js';
 
 /** A function may keep its turn for as long as so many attempts took, within these bounds. */

@@ -7,7 +7,7 @@ import { CairnClient, MirrorError } from '../../src/client/index.js';
 import { encodeRequestFrame, type RequestFields, type Response } from '../../src/encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../src/encoding/codec/frame.js';
 import type { MirrorFields } from '../../src/streams/mirror/link.js';
-import { MAX_EDGE_STREAMS } from '../../src/streams/mirror/stream-places.js';
+import { MAX_EDGE_STREAMS } from '../../src/streams/mirror/stream-limit.js';
 import { bytes, RawClient } from '../server/api/binary/harness.js';
 import { runCli } from '../cli/run-cli.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';

@@ -1,11 +1,11 @@
 import { CairnError } from '../../base/errors.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
-import { CursorSeats } from './cursor-seats.js';
+import { CursorSeats } from './cursor-permits.js';
 import type { PageReadOptions } from './page-read.js';
 import type { QueryOptions, QueryStats } from './query-options.js';
 import { QueryRun, type QueryRunOptions } from './query-run.js';
-import { QueryTurns } from './query-turns.js';
+import { QueryTurns } from './query-slices.js';
 import { StepServer, type StepLimits } from './step-server.js';
 
 export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'seats' | 'host'>, TimestampPinsOptions {

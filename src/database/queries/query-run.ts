@@ -17,7 +17,7 @@ import { PageRead, type PageReader, type PageReadOptions } from './page-read.js'
 import type { Plan, Planning } from './plan.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
-import { EndingSlice, type QueryTurns } from './query-turns.js';
+import { EndingSlice, type QueryTurns } from './query-slices.js';
 import type { Order } from './rank.js';
 import { rangeOf } from './replica-reads.js';
 

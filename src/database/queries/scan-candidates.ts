@@ -8,7 +8,7 @@ import { PooledScan } from '../reads/pool/pooled-scan.js';
 import type { PieceJob, ScanPool } from '../reads/pool/scan-pool.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { mergePartial, type Collector, type Task } from './collector.js';
-import type { CursorSeats } from './cursor-seats.js';
+import type { CursorSeats } from './cursor-permits.js';
 import type { QueryJobs } from './piece-job.js';
 import type { Candidates, PlanRead } from './plan.js';
 

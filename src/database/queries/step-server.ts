@@ -4,7 +4,7 @@ import { readReplicas } from '../reads/parts/part-server.js';
 import { PinCache } from '../reads/parts/pin-cache.js';
 import { collectorOf, GroupCollector, type Collector } from './collector.js';
 import type { QueryStats } from './query-options.js';
-import type { QueryTurns } from './query-turns.js';
+import type { QueryTurns } from './query-slices.js';
 import { KEYS_AT_ONCE, openCandidates, type ReplicaReadsOptions } from './replica-reads.js';
 import type { StepRequest, StepResponse } from './step-rpc.js';
 

@@ -24,14 +24,14 @@ import type { EntryDone, Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
-import { CheckTurns, type CheckTurn } from './check-turns.js';
+import { CheckTurns, type CheckTurn } from './check-latches.js';
 import { EvaluationState } from './evaluation-state.js';
 import { FetchedRows } from './fetched-rows.js';
 import { Fetched } from './fetched.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { neededRecord } from './needed-record.js';
-import { PatchTurns } from './patch-turns.js';
+import { PatchTurns } from './patch-admission.js';
 import { workSpecOf, type Work } from './step.js';
 import type { ValueValidator } from './value-validator.js';
 

@@ -24,7 +24,7 @@ import type { Fences } from './standby/fence.js';
 import { isSealing } from './standby/stages.js';
 import type { StandbyList } from './standby/standby-list.js';
 import { MAX_PREFIXES, rangesOf, SOURCE, type History } from './state.js';
-import { StreamPlaces } from './stream-places.js';
+import { StreamPlaces } from './stream-limit.js';
 
 /** The users and schemas of the source, as a mirror may have them. */
 export interface ExportedSettings {

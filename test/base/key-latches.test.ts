@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KeyTurns, type Turn } from '../../src/base/key-turns.js';
+import { KeyTurns, type Turn } from '../../src/base/key-latches.js';
 import { Prng } from '../../src/base/prng.js';
 
 function meet(a: Turn, b: Turn): boolean {

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { KeyTurns, type Turn } from '../../base/key-turns.js';
+import { KeyTurns, type Turn } from '../../base/key-latches.js';
 import type { Clock } from '../../ports/clock.js';
 import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nextTurn, SLICE_MS } from '../../../src/ports/slice.js';
-import { QueryTurns } from '../../../src/database/queries/query-turns.js';
+import { QueryTurns } from '../../../src/database/queries/query-slices.js';
 
 const STEP_MS = 0.25;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CursorSeats } from '../../../src/database/queries/cursor-seats.js';
+import { CursorSeats } from '../../../src/database/queries/cursor-permits.js';
 import { keysOf, orderKey, query, QueryWorld } from './query-world.js';
 
 const MIB = 1 << 20;
