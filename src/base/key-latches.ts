@@ -1,77 +1,75 @@
-/** Maps the name of a key to whether the turn needs it exclusively. Otherwise the key is shared. */
+/** Maps the name of each key to whether it is needed exclusively. Otherwise the key is shared. */
 export type WantedKeys = ReadonlyMap<string, boolean>;
 
-export interface Turn {
+export interface LatchRequest {
   readonly keys: WantedKeys;
-  /** 0: the turn has begun. */
+  /** How many latches the request still waits for. At 0 it is granted. */
   readonly missingKeys: number;
 }
 
-interface QueuedTurn extends Turn {
+interface QueuedRequest extends LatchRequest {
   missingKeys: number;
-  readonly onBegin: () => void;
+  readonly onAcquired: () => void;
 }
 
-/** Who has one key, and who waits for it, in the order in which they came. */
-interface Line {
-  readonly holders: Set<Turn>;
-  readonly waiting: Set<QueuedTurn>;
+/** The requests that hold one key, and the requests that wait for it in order of arrival. */
+interface Latch {
+  readonly holders: Set<LatchRequest>;
+  readonly waiting: Set<QueuedRequest>;
   isExclusive: boolean;
 }
 
 /**
- * Lets work on the same keys take turns, as fair readers-writer locks do. A turn joins the lines of
- * all its keys in one step, so all lines have one order and nobody waits in a circle.
+ * Fair readers-writer locks in memory, one for each key. A request joins the queues of all its keys
+ * in one step. So all queues agree on the order of requests, and there is no deadlock.
  */
-export class KeyTurns {
-  readonly #lines = new Map<string, Line>();
+export class KeyLatches {
+  readonly #latches = new Map<string, Latch>();
 
   get isEmpty(): boolean {
-    return this.#lines.size === 0;
+    return this.#latches.size === 0;
   }
 
-  /** Whether a turn has the key or waits for it. */
+  /** Whether a request holds the key or waits for it. */
   has(name: string): boolean {
-    return this.#lines.has(name);
+    return this.#latches.has(name);
   }
 
-  /**
-   * Unless the turn begins at once, `onBegin` is called from a later `leave`. It must not call this
-   * class.
-   */
-  enter(keys: WantedKeys, onBegin: () => void): Turn {
-    const turn: QueuedTurn = { keys, missingKeys: keys.size, onBegin };
+  /** If the request has to wait, a later `release` calls `onAcquired`, which must not call this class. */
+  acquire(keys: WantedKeys, onAcquired: () => void): LatchRequest {
+    const request: QueuedRequest = { keys, missingKeys: keys.size, onAcquired };
     for (const name of keys.keys()) {
-      let line = this.#lines.get(name);
-      if (line === undefined) {
-        this.#lines.set(name, (line = { holders: new Set(), waiting: new Set(), isExclusive: false }));
+      let latch = this.#latches.get(name);
+      if (latch === undefined) {
+        this.#latches.set(name, (latch = { holders: new Set(), waiting: new Set(), isExclusive: false }));
       }
-      if (line.waiting.size > 0 || !admit(line, turn, name)) line.waiting.add(turn);
+      if (latch.waiting.size > 0 || !tryGrant(latch, request, name)) latch.waiting.add(request);
     }
-    return turn;
+    return request;
   }
 
-  /** Ends a turn, or its wait. A second call does nothing. */
-  leave(turn: Turn): void {
-    for (const name of turn.keys.keys()) {
-      const line = this.#lines.get(name);
-      if (line === undefined || !(line.holders.delete(turn) || line.waiting.delete(turn as QueuedTurn))) continue;
-      for (const next of line.waiting) {
-        if (!admit(line, next, name)) break;
-        line.waiting.delete(next);
-        if (next.missingKeys === 0) next.onBegin();
+  /** Releases the latches of a request, and withdraws it if it still waits. A second call does nothing. */
+  release(request: LatchRequest): void {
+    for (const name of request.keys.keys()) {
+      const latch = this.#latches.get(name);
+      if (latch === undefined) continue;
+      if (!latch.holders.delete(request) && !latch.waiting.delete(request as QueuedRequest)) continue;
+      for (const next of latch.waiting) {
+        if (!tryGrant(latch, next, name)) break;
+        latch.waiting.delete(next);
+        if (next.missingKeys === 0) next.onAcquired();
       }
-      if (line.holders.size === 0) this.#lines.delete(name);
+      if (latch.holders.size === 0) this.#latches.delete(name);
     }
   }
 }
 
-/** Gives the key to the turn if its holders allow it. */
-function admit(line: Line, turn: QueuedTurn, name: string): boolean {
-  const isExclusive = turn.keys.get(name)!;
-  if (line.holders.size > 0 && (isExclusive || line.isExclusive)) return false;
-  line.holders.add(turn);
-  line.isExclusive = isExclusive;
-  turn.missingKeys--;
+/** Gives the latch to the request unless that conflicts with the current holders. */
+function tryGrant(latch: Latch, request: QueuedRequest, name: string): boolean {
+  const isExclusive = request.keys.get(name)!;
+  if (latch.holders.size > 0 && (isExclusive || latch.isExclusive)) return false;
+  latch.holders.add(request);
+  latch.isExclusive = isExclusive;
+  request.missingKeys--;
   return true;
 }

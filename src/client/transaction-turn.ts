@@ -1,4 +1,4 @@
-import { KeyTurns, type Turn, type WantedKeys } from '../base/key-latches.js';
+import { KeyLatches, type LatchRequest, type WantedKeys } from '../base/key-latches.js';
 import type { Clock, Timer } from '../ports/clock.js';
 
 /** A function may keep its turn for as long as so many attempts took, within these bounds. */
@@ -11,7 +11,7 @@ const LONGEST_TURN_MS = 1000;
 
 /** What the transactions of one client know of each other. */
 export class TransactionLines {
-  readonly turns = new KeyTurns();
+  readonly latches = new KeyLatches();
   /**
    * Maps the name of each key that has a queue to the newest revision that one of them has
    * overwritten.
@@ -44,7 +44,7 @@ export class TransactionTurn {
   wasTaken = false;
   readonly #lines: TransactionLines;
   readonly #clock: Clock;
-  #turn: Turn | null = null;
+  #turn: LatchRequest | null = null;
   #timer: Timer | null = null;
   #turnMs = 0;
   #beganMs = 0;
@@ -69,7 +69,7 @@ export class TransactionTurn {
     this.end();
     this.wasTaken = true;
     this.#turnMs = Math.min(LONGEST_TURN_MS, Math.max(SHORTEST_TURN_MS, ATTEMPTS_OF_TURN * attemptMs));
-    this.#turn = this.#lines.turns.enter(readKeys, () => this.#begin());
+    this.#turn = this.#lines.latches.acquire(readKeys, () => this.#begin());
     if (this.#turn.missingKeys === 0) {
       this.#begin();
       return null;
@@ -104,10 +104,10 @@ export class TransactionTurn {
   /** Ends the turn, and tells those who wait what the attempt has overwritten. */
   committed(attempt: AttemptKeys): void {
     this.end();
-    const { turns, overwritten } = this.#lines;
-    if (turns.isEmpty) return;
+    const { latches, overwritten } = this.#lines;
+    if (latches.isEmpty) return;
     for (const [name, isWritten] of attempt.readKeys) {
-      if (!isWritten || !turns.has(name)) continue;
+      if (!isWritten || !latches.has(name)) continue;
       // After a deletion, revision 0 is up to date.
       if (attempt.puts(name)) overwritten.set(name, attempt.revisionOf(name));
       else overwritten.delete(name);
@@ -119,9 +119,9 @@ export class TransactionTurn {
     if (turn === null) return;
     this.#turn = null;
     this.#timer?.cancel();
-    const { turns, overwritten } = this.#lines;
-    turns.leave(turn);
-    if (overwritten.size > 0) for (const name of turn.keys.keys()) if (!turns.has(name)) overwritten.delete(name);
+    const { latches, overwritten } = this.#lines;
+    latches.release(turn);
+    if (overwritten.size > 0) for (const name of turn.keys.keys()) if (!latches.has(name)) overwritten.delete(name);
     this.#wake?.();
   }
 
@@ -131,7 +131,7 @@ export class TransactionTurn {
   }
 
   /** While the line moves, all who left it would only slow it down. */
-  #waitFor(maxWaitMs: number, turn: Turn): void {
+  #waitFor(maxWaitMs: number, turn: LatchRequest): void {
     const { overwritten } = this.#lines;
     const progress = (): string => Array.from(turn.keys.keys(), (name) => overwritten.get(name)).join();
     const before = progress();

@@ -1,3 +1,4 @@
+import { Semaphore } from '../../base/semaphore.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
 import type { ClientPorts } from '../client-ports.js';
@@ -48,7 +49,8 @@ export class Contender {
   #mayHaveIt = false;
   #queueTimer: Timer | null = null;
   #limitTimer: Timer | null = null;
-  #lastStep: Promise<unknown> = Promise.resolve();
+  /** Steps run one at a time. Otherwise a queue entry could be renewed after its removal. */
+  readonly #steps = new Semaphore(1);
 
   constructor(keys: LockKeys, request: LockRequest, calls: LockCalls, ports: ClientPorts, neighbours: Set<Contender>) {
     this.#keys = keys;
@@ -109,7 +111,7 @@ export class Contender {
     const { queueStart, queueEnd } = this.#keys;
     const { key: ahead, revision } = await this.#calls.lastKey(queueStart, this.#queueKey ?? queueEnd);
     this.#isNext = ahead === null;
-    const grant = ahead === null ? await this.#inTurn(() => this.#take()) : null;
+    const grant = ahead === null ? await this.#steps.run(() => this.#take()) : null;
     if (grant !== null) return grant;
     if (this.#queueKey === null) await this.#queueUp(revision);
     else await this.#waitForChange(ahead, revision);
@@ -218,7 +220,7 @@ export class Contender {
   async #renewQueueKey(): Promise<void> {
     const { ttlMs, holder } = this.#request;
     try {
-      await this.#inTurn(async () => {
+      await this.#steps.run(async () => {
         if (this.#hasLeft) return;
         await this.#calls.txn({ success: [{ put: this.#queueKey!, value: holder, ttlSeconds: ttlMs / 1000 }] }, {});
       });
@@ -300,7 +302,7 @@ export class Contender {
     const queueKey = this.#queueKey === null ? [] : [{ delete: this.#queueKey }];
     if (queueKey.length === 0 && !this.#mayHaveIt) return;
     const { lock, renewal } = this.#keys;
-    const withdrawn = this.#inTurn(() =>
+    const withdrawn = this.#steps.run(() =>
       this.#calls.txn(
         {
           compare: [{ key: lock, path: '/id', value: this.#id }],
@@ -318,13 +320,6 @@ export class Contender {
       };
       withdrawn.then(end, end);
     });
-  }
-
-  /** One after the other. Otherwise the renewal of a queue entry could follow its end. */
-  #inTurn<T>(step: () => Promise<T>): Promise<T> {
-    const done = this.#lastStep.then(step);
-    this.#lastStep = done.catch(() => undefined);
-    return done;
   }
 }
 

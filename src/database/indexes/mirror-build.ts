@@ -9,6 +9,7 @@
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import type { Index } from '../commands/index-rows.js';
 import { systemKey, type Key } from '../commands/key.js';
@@ -73,17 +74,16 @@ export class MirrorPage {
   /** Leaves out the rows that have a version at the revision of their value, or later. */
   async leaveOutStored({ replicaId }: Group): Promise<void> {
     const space = spaceOf(replicaId, INDEXES);
-    let next = 0;
-    const readOn = async (): Promise<void> => {
-      while (next < this.values.length) {
-        const { rows, revision } = this.values[next++]!;
+    const reads = new Semaphore(CONCURRENT_READS);
+    const checks = this.values.map(({ rows, revision }) =>
+      reads.run(async () => {
         for (const row of rows) {
           const found = await this.#engine.read(space, row.bytes, row.hash, LATEST);
           if (found !== null && found.revision >= revision) rows.delete(row);
         }
-      }
-    };
-    await Promise.all(Array.from({ length: CONCURRENT_READS }, readOn));
+      }),
+    );
+    await Promise.all(checks);
   }
 }
 

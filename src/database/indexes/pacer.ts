@@ -1,4 +1,4 @@
-import { Fifo } from '../../base/fifo.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
 /** So many steps share a commit. More would only make the loop turn longer. */
@@ -14,9 +14,8 @@ const MAX_EVALUATION_MS = 10;
 /** Lets the builds and removals of all partitions take turns, and leaves time for clients. */
 export class Pacer {
   readonly #clock: Clock;
-  readonly #waiting = new Fifo<() => void>();
+  readonly #permits = new Semaphore(MAX_RUNNING);
   readonly #sleeping = new Map<Timer, () => void>();
-  #runningCount = 0;
   /** No step begins before this. */
   #nextMs = -Infinity;
   #isClosed = false;
@@ -29,19 +28,13 @@ export class Pacer {
     return this.#nextMs - this.#clock.monotonicMs();
   }
 
-  /** Runs `work` when it is its turn. */
-  async run<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#runningCount < MAX_RUNNING) this.#runningCount++;
-    else await new Promise<void>((resume) => this.#waiting.push(resume));
-    try {
-      // Another step may begin first, and then the pause goes on.
+  /** Runs `work` when a permit is available and the pause after earlier steps is over. */
+  run<T>(work: () => Promise<T>): Promise<T> {
+    return this.#permits.run(async () => {
+      // Another step may begin first, which extends the pause.
       while (this.#pauseMs >= 1 && !this.#isClosed) await this.sleep(this.#pauseMs);
-      return await work();
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#runningCount--;
-      else next();
-    }
+      return work();
+    });
   }
 
   /** Runs the evaluation of a step, and delays later steps by the time that it takes. */

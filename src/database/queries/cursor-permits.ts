@@ -1,31 +1,32 @@
 // A scan on the main thread merges its partitions, so its cursor holds a block of each. With values
 // of 1 MiB that is 64 MiB, and 64 queries would hold gigabytes. So only a few scans of large values
-// have a cursor at a time, and they take turns. A scan learns the size of its values with its first
-// read, so only a few scans open a cursor at a time, too. Scans of small values need no seat after
-// that.
+// have a cursor at a time, and they pass their permits on (round robin). A scan learns the size of its
+// values from its first read, so opening a cursor needs a permit too. After that read, a scan of small
+// values needs no permit.
 //
-// A scan that learns of large values and finds no seat has opened its cursor in vain. So the ranges
-// that began with large values are remembered, and other scans of them wait before they open one.
+// A scan that finds large values and gets no permit has opened its cursor in vain. So the ranges that
+// began with large values are remembered, and other scans of these ranges wait before they open a cursor.
 
 import { compareBytes } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-ranges.js';
-import type { CursorSeat } from '../reads/node-scan.js';
+import { Semaphore } from '../../base/semaphore.js';
+import type { CursorPermit } from '../reads/node-scan.js';
 
-const SEATS = 4;
+const PERMITS = 4;
 /** Values of up to this size on average make blocks of at most 1 MiB in all partitions. */
 const MAX_SMALL_VALUE_BYTES = 16 << 10;
 /** A new cursor reads a block of each partition again, which must not outweigh its items. */
-const MIN_ITEMS_OF_TURN = 256;
+const MIN_ITEMS_PER_CURSOR = 256;
 const MAX_LARGE_RANGES = 64;
 
-export class CursorSeats {
-  readonly #opening = new Semaphore();
-  readonly #large = new Semaphore();
+export class CursorPermits {
+  readonly #opening = new Semaphore(PERMITS);
+  readonly #large = new Semaphore(PERMITS);
   readonly #largeRanges = new RecentRanges();
 
-  /** The seat of one scan. */
-  seat(): CursorSeat {
-    return new Seat(this.#opening, this.#large, this.#largeRanges);
+  /** The permit of one scan. */
+  forScan(): CursorPermit {
+    return new Permit(this.#opening, this.#large, this.#largeRanges);
   }
 }
 
@@ -51,33 +52,7 @@ function areEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
   return a === null || b === null ? a === b : compareBytes(a, b) === 0;
 }
 
-class Semaphore {
-  #free = SEATS;
-  readonly #waiting: (() => void)[] = [];
-
-  get isWanted(): boolean {
-    return this.#waiting.length > 0;
-  }
-
-  tryAcquire(): boolean {
-    if (this.#free === 0) return false;
-    this.#free--;
-    return true;
-  }
-
-  /** Null if there is no need to wait. */
-  acquire(): Promise<void> | null {
-    return this.tryAcquire() ? null : new Promise((resume) => this.#waiting.push(resume));
-  }
-
-  release(): void {
-    const resume = this.#waiting.shift();
-    if (resume === undefined) this.#free++;
-    else resume();
-  }
-}
-
-class Seat implements CursorSeat {
+class Permit implements CursorPermit {
   readonly #opening: Semaphore;
   readonly #large: Semaphore;
   readonly #largeRanges: RecentRanges;
@@ -93,11 +68,11 @@ class Seat implements CursorSeat {
     this.#largeRanges = largeRanges;
   }
 
-  get isEarlyInTurn(): boolean {
-    return this.#held === this.#large && this.#items < MIN_ITEMS_OF_TURN;
+  get isCursorNew(): boolean {
+    return this.#held === this.#large && this.#items < MIN_ITEMS_PER_CURSOR;
   }
 
-  take(range?: KeyRange): Promise<void> | null {
+  acquire(range?: KeyRange): Promise<void> | null {
     this.#opened = range;
     const semaphore = this.#neededSemaphore();
     const acquiring = semaphore.acquire();
@@ -106,21 +81,21 @@ class Seat implements CursorSeat {
     return null;
   }
 
-  keeps(items: number, bytes: number): boolean {
+  renew(items: number, bytes: number): boolean {
     this.#hasLargeValues = bytes > items * MAX_SMALL_VALUE_BYTES;
     if (this.#opened !== undefined) this.#largeRanges.set(this.#opened, this.#hasLargeValues);
     this.#opened = undefined;
-    if (!this.#hasLargeValues || this.#held !== this.#large) this.leave();
+    if (!this.#hasLargeValues || this.#held !== this.#large) this.release();
     if (!this.#hasLargeValues) return true;
     if (this.#held === null) {
       if (!this.#large.tryAcquire()) return false;
       this.#hold(this.#large);
     }
     this.#items += items;
-    return this.isEarlyInTurn || !this.#large.isWanted;
+    return this.isCursorNew || !this.#large.hasWaiters;
   }
 
-  leave(): void {
+  release(): void {
     this.#held?.release();
     this.#held = null;
   }
@@ -135,7 +110,7 @@ class Seat implements CursorSeat {
     await acquiring;
     if (semaphore === this.#neededSemaphore()) return this.#hold(semaphore);
     semaphore.release();
-    await this.take(this.#opened);
+    await this.acquire(this.#opened);
   }
 
   #hold(semaphore: Semaphore): void {

@@ -1,14 +1,14 @@
 import { CairnError } from '../../base/errors.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
-import { CursorSeats } from './cursor-permits.js';
+import { CursorPermits } from './cursor-permits.js';
 import type { PageReadOptions } from './page-read.js';
 import type { QueryOptions, QueryStats } from './query-options.js';
 import { QueryRun, type QueryRunOptions } from './query-run.js';
-import { QueryTurns } from './query-slices.js';
+import { QuerySlices } from './query-slices.js';
 import { StepServer, type StepLimits } from './step-server.js';
 
-export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'seats' | 'host'>, TimestampPinsOptions {
+export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'permits' | 'host'>, TimestampPinsOptions {
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
 }
 
@@ -30,8 +30,8 @@ export class Queries {
       ...options,
       stats: this.stats,
       timestamps: new TimestampPins(options),
-      seats: new CursorSeats(),
-      turns: new QueryTurns(options.clock),
+      permits: new CursorPermits(),
+      slices: new QuerySlices(options.clock),
       allPartitions: options.host.groups.map(({ partition }) => partition),
     };
     this.steps = new StepServer({ ...this.#options, limits: options.tuning?.queries });

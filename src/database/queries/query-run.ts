@@ -17,13 +17,13 @@ import { PageRead, type PageReader, type PageReadOptions } from './page-read.js'
 import type { Plan, Planning } from './plan.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
-import { EndingSlice, type QueryTurns } from './query-slices.js';
+import { CancellableSlice, type QuerySlices } from './query-slices.js';
 import type { Order } from './rank.js';
 import { rangeOf } from './replica-reads.js';
 
 export interface QueryRunOptions extends PageReadOptions {
   readonly timestamps: TimestampPins;
-  readonly turns: QueryTurns;
+  readonly slices: QuerySlices;
   readonly allPartitions: readonly number[];
 }
 
@@ -48,7 +48,7 @@ export class QueryRun implements PageReader {
   /** Throws `invalid_cursor`. */
   constructor(options: QueryRunOptions, request: AnyRequest, client: QueryOptions) {
     this.user = client.user;
-    this.slice = options.turns.slice();
+    this.slice = options.slices.slice();
     this.#options = options;
     this.#request = request;
     this.#client = client;
@@ -110,22 +110,22 @@ export class QueryRun implements PageReader {
 
   /**
    * It has a pin of its own, as that of the query ends meanwhile. Many queries may time out at once,
-   * so the cursors of its sample need a seat.
+   * so the cursors of its sample need a permit.
    */
   async #suggestion(): Promise<IndexDefinitionJson | null> {
-    const { engine, planner, seats } = this.#options;
+    const { engine, planner, permits } = this.#options;
     const planning = this.#planning;
     if (planning === null || planning.revision < engine.historyFloor) return null;
     const pin = engine.pinRevision(planning.revision);
-    const seat = seats.seat();
+    const permit = permits.forScan();
     try {
-      await seat.take();
+      await permit.acquire();
       return await planner.suggest(planning);
     } catch (error) {
       if (error instanceof CairnError || error instanceof DiskError) return null;
       throw error;
     } finally {
-      seat.leave();
+      permit.release();
       pin.release();
     }
   }
@@ -166,7 +166,7 @@ export class QueryRun implements PageReader {
       groups,
       maySee,
       unreadable,
-      slice: new EndingSlice(this.slice, () => (this.#isAnswered ? this.#ending : null)),
+      slice: new CancellableSlice(this.slice, () => (this.#isAnswered ? this.#ending : null)),
     };
   }
 

@@ -3,103 +3,61 @@
 // never queue behind long ones. A query counts as short until its work was interrupted twice. Long
 // queries take their half in turn (round robin).
 
-import type { Clock } from '../../ports/clock.js';
+import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.js';
 import { SLICE_MS, type TimeSlice } from '../../ports/slice.js';
 
-const LANE_MS = SLICE_MS / 2;
 /** The first interruption may come at once, if other queries have used most of the time. */
 const SHORT_INTERRUPTIONS = 2;
 
-type TurnClock = Pick<Clock, 'monotonicMs' | 'defer'>;
+export class QuerySlices {
+  readonly #short: SliceScheduler;
+  readonly #long: SliceScheduler;
 
-export class QueryTurns {
-  readonly #short: Lane;
-  readonly #long: Lane;
-
-  constructor(clock: TurnClock) {
-    this.#short = new Lane(clock, Infinity);
-    this.#long = new Lane(clock, 1);
+  constructor(clock: SchedulerClock) {
+    const options = { budgetMs: SLICE_MS / 2, accounting: 'elapsed' } as const;
+    this.#short = new SliceScheduler(clock, options);
+    this.#long = new SliceScheduler(clock, { ...options, maxTasksPerTurn: 1 });
   }
 
-  /** The time of one query. `isLong`: it goes on with work that was too much for one step. */
+  /** The time slice of one query. `isLong`: the query continues work that was too much for one step. */
   slice(isLong = false): TimeSlice {
     return new QuerySlice(isLong ? this.#long : this.#short, this.#long);
   }
 }
 
-/** The queries that share LANE_MS of each loop turn, from the moment when the first one asks. */
-class Lane {
-  startedMs = 0;
-  readonly #clock: TurnClock;
-  readonly #resumedAtOnce: number;
-  readonly #waiting: (() => void)[] = [];
-  #hasStarted = false;
-
-  constructor(clock: TurnClock, resumedAtOnce: number) {
-    this.#clock = clock;
-    this.#resumedAtOnce = resumedAtOnce;
-  }
-
-  get isOver(): boolean {
-    this.#start();
-    return this.#clock.monotonicMs() - this.startedMs > LANE_MS;
-  }
-
-  wait(): Promise<void> {
-    this.#start();
-    return new Promise((resume) => this.#waiting.push(resume));
-  }
-
-  #start(): void {
-    if (this.#hasStarted) return;
-    this.#hasStarted = true;
-    this.startedMs = this.#clock.monotonicMs();
-    this.#clock.defer(() => void this.#nextTurn());
-  }
-
-  async #nextTurn(): Promise<void> {
-    this.#hasStarted = false;
-    for (let resumed = 0; resumed < this.#resumedAtOnce && this.#waiting.length > 0 && !this.isOver; resumed++) {
-      this.#waiting.shift()!();
-      // The query works before this goes on.
-      await Promise.resolve();
-    }
-  }
-}
-
 class QuerySlice implements TimeSlice {
-  #lane: Lane;
-  readonly #long: Lane;
+  #scheduler: SliceScheduler;
+  readonly #long: SliceScheduler;
   #interruptions = 0;
 
-  constructor(lane: Lane, long: Lane) {
-    this.#lane = lane;
+  constructor(scheduler: SliceScheduler, long: SliceScheduler) {
+    this.#scheduler = scheduler;
     this.#long = long;
   }
 
   get startedMs(): number {
-    return this.#lane.startedMs;
+    return this.#scheduler.startedMs;
   }
 
   get isOver(): boolean {
-    return this.#lane.isOver;
+    return this.#scheduler.isOver;
   }
 
   /** Reads the clock each time: one large value or one `$regex` can take milliseconds. */
   step(): boolean {
-    if (!this.#lane.isOver) return false;
+    if (!this.#scheduler.isOver) return false;
     this.#interruptions++;
     return true;
   }
 
   turn(): Promise<void> {
-    if (this.#interruptions >= SHORT_INTERRUPTIONS) this.#lane = this.#long;
-    return this.#lane.wait();
+    if (this.#interruptions >= SHORT_INTERRUPTIONS) this.#scheduler = this.#long;
+    return this.#scheduler.wait();
   }
 }
 
-/** For work that has no other way to learn of its end: `turn` rejects as soon as there is a reason. */
-export class EndingSlice implements TimeSlice {
+/** Cancels work that only knows its time slice: `turn` rejects as soon as `reason` returns an error. */
+export class CancellableSlice implements TimeSlice {
   readonly #slice: TimeSlice;
   readonly #reason: () => Error | null;
 

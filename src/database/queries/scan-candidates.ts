@@ -8,7 +8,7 @@ import { PooledScan } from '../reads/pool/pooled-scan.js';
 import type { PieceJob, ScanPool } from '../reads/pool/scan-pool.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { mergePartial, type Collector, type Task } from './collector.js';
-import type { CursorSeats } from './cursor-permits.js';
+import type { CursorPermits } from './cursor-permits.js';
 import type { QueryJobs } from './piece-job.js';
 import type { Candidates, PlanRead } from './plan.js';
 
@@ -16,7 +16,7 @@ export interface ScanCandidatesOptions {
   readonly clock: Clock;
   readonly scanPool: ScanPool;
   readonly executor: Executor<QueryJobs>;
-  readonly seats: CursorSeats;
+  readonly permits: CursorPermits;
 }
 
 export interface ScanRead extends PlanRead {
@@ -41,7 +41,7 @@ export class ScanCandidates implements Candidates {
   readonly #partials: Uint8Array[] = [];
   #offered = 0;
 
-  constructor({ clock, scanPool, executor, seats }: ScanCandidatesOptions, read: ScanRead) {
+  constructor({ clock, scanPool, executor, permits }: ScanCandidatesOptions, read: ScanRead) {
     const { engine, groups, indexes, revision, gate, slice, sink, task, isLaterStep } = read;
     this.#collector = sink;
     this.#slice = slice;
@@ -62,7 +62,7 @@ export class ScanCandidates implements Candidates {
       revision,
       gate,
       slice,
-      seat: seats.seat(),
+      permit: permits.forScan(),
       scan,
       isLaterPage: isLaterStep,
     };

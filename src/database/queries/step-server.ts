@@ -1,10 +1,11 @@
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
+import { Semaphore } from '../../base/semaphore.js';
 import { readReplicas } from '../reads/parts/part-server.js';
 import { PinCache } from '../reads/parts/pin-cache.js';
 import { collectorOf, GroupCollector, type Collector } from './collector.js';
 import type { QueryStats } from './query-options.js';
-import type { QueryTurns } from './query-slices.js';
+import type { QuerySlices } from './query-slices.js';
 import { KEYS_AT_ONCE, openCandidates, type ReplicaReadsOptions } from './replica-reads.js';
 import type { StepRequest, StepResponse } from './step-rpc.js';
 
@@ -17,7 +18,7 @@ export interface StepLimits {
 }
 
 export interface StepServerOptions extends ReplicaReadsOptions {
-  readonly turns: QueryTurns;
+  readonly slices: QuerySlices;
   readonly stats: QueryStats;
   readonly limits?: Partial<StepLimits> | undefined;
 }
@@ -26,7 +27,7 @@ const DEFAULT_LIMITS: StepLimits = { stepKeys: Infinity, stepBytes: 1 << 20 };
 /** A step may then wait a second for a worker, and must be answered within two. */
 const STEP_MS = 250;
 /** Steps at a time, as each holds a partial result. More are refused as `overloaded`. */
-const MAX_UNDER_WAY = 128;
+const MAX_CONCURRENT_STEPS = 128;
 
 /**
  * Filters, sorts and aggregates the replicas here for a query that runs on another node. It keeps
@@ -36,7 +37,7 @@ export class StepServer {
   readonly #options: StepServerOptions;
   readonly #limits: StepLimits;
   readonly #pins: PinCache;
-  #underWay = 0;
+  readonly #permits = new Semaphore(MAX_CONCURRENT_STEPS);
   #isClosed = false;
 
   constructor(options: StepServerOptions) {
@@ -47,16 +48,19 @@ export class StepServer {
 
   /** Rejects as `PartServer.handle` does, or with the error of the query. */
   async handle(step: StepRequest): Promise<StepResponse> {
-    if (this.#underWay >= MAX_UNDER_WAY) {
-      throw new CairnError('overloaded', `${this.#underWay} steps of other nodes' queries are under way here; retry`);
+    if (!this.#permits.tryAcquire()) {
+      throw new CairnError(
+        'overloaded',
+        `${MAX_CONCURRENT_STEPS} steps of other nodes' queries are under way here; retry`,
+      );
     }
-    const collector = collectorFor(step);
-    this.#underWay++;
+    let collector: Collector | undefined;
     try {
-      return await readReplicas(this.#options, step, () => this.#read(step, collector));
+      collector = collectorFor(step);
+      return await readReplicas(this.#options, step, () => this.#read(step, collector!));
     } finally {
-      this.#underWay--;
-      this.#options.stats.examined += collector.examined;
+      this.#permits.release();
+      this.#options.stats.examined += collector?.examined ?? 0;
     }
   }
 
@@ -66,13 +70,13 @@ export class StepServer {
 
   async #read(step: StepRequest, collector: Collector): Promise<StepResponse> {
     failpoint('server-part-read');
-    const { clock, turns, scanPool } = this.#options;
+    const { clock, slices, scanPool } = this.#options;
     const isLater = step.position.length > 0;
     // The first step waits for no worker, so that a short query is answered soon.
     const maxKeys = Math.min(this.#limits.stepKeys, isLater ? Infinity : scanPool.limits.ownKeys);
     const untilMs = clock.monotonicMs() + STEP_MS;
     const isFull = (): boolean => collector.examined >= maxKeys || collector.bytes >= this.#limits.stepBytes;
-    const slice = turns.slice(isLater);
+    const slice = slices.slice(isLater);
     const candidates = openCandidates(this.#options, step, collector, slice, isLater);
     try {
       while (!candidates.done) {

@@ -21,14 +21,14 @@ const IDLE_MS = 1_000;
 const OLDEST_CURSOR_MS = 5_000;
 
 /** Limits how many scans have a cursor open. */
-export interface CursorSeat {
-  /** The cursor has not yet given the items that make up for opening it, so its age does not count. */
-  readonly isEarlyInTurn: boolean;
+export interface CursorPermit {
+  /** True until the cursor has returned enough items to be worth opening. Its age limit does not apply yet. */
+  readonly isCursorNew: boolean;
   /** Call it before a cursor is opened, with the range of a scan. Null if there is no need to wait. */
-  take(range?: KeyRange): Promise<void> | null;
-  /** Tells it what a read has given. False: the scan must close its cursor. */
-  keeps(items: number, bytes: number): boolean;
-  leave(): void;
+  acquire(range?: KeyRange): Promise<void> | null;
+  /** Reports the size of a read. Returns false if the scan must close its cursor. */
+  renew(items: number, bytes: number): boolean;
+  release(): void;
 }
 
 export interface NodeScanOptions {
@@ -51,7 +51,7 @@ export interface NodeScanOptions {
    * long run of invisible keys it may end without one.
    */
   readonly slice?: TimeSlice;
-  readonly seat?: CursorSeat;
+  readonly permit?: CursorPermit;
 }
 
 /**
@@ -102,18 +102,18 @@ export class NodeScan implements Scan {
     this.#idle?.cancel();
     if (this.#slice?.isOver === true) await this.#slice.turn();
     const slice = (this.#slice ??= new Slice(this.#clock));
-    const { seat } = this.#options;
-    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS && seat?.isEarlyInTurn !== true) this.#giveUpCursor();
+    const { permit } = this.#options;
+    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS && permit?.isCursorNew !== true) this.#giveUpCursor();
     const item = this.#item;
     let count = 0;
     let bytes = 0;
     while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
       if (this.#cursor === null) {
-        const seating = seat?.take(this.#range) ?? null;
-        if (seating !== null) await seating;
+        const acquiring = permit?.acquire(this.#range) ?? null;
+        if (acquiring !== null) await acquiring;
         const passing = this.#closed ? null : passLocks(this.#options, this.#range);
         // Other scans must not wait for these intents.
-        if (passing !== null || this.#closed) seat?.leave();
+        if (passing !== null || this.#closed) permit?.release();
         if (passing !== null) await passing;
         if (this.#closed) return;
         this.#cursor = this.#openCursor();
@@ -145,7 +145,7 @@ export class NodeScan implements Scan {
       if (count > 0 && this.#options.slice !== undefined) break;
       await slice.turn();
     }
-    if (this.done || (!this.#closed && seat?.keeps(count, bytes) === false)) this.#giveUpCursor();
+    if (this.done || (!this.#closed && permit?.renew(count, bytes) === false)) this.#giveUpCursor();
     else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#giveUpCursor());
   }
 
@@ -185,7 +185,7 @@ export class NodeScan implements Scan {
   }
 
   #giveUpCursor(): void {
-    this.#options.seat?.leave();
+    this.#options.permit?.release();
     if (this.#cursor === null) return;
     this.#range = this.rest;
     this.#cursor.close();

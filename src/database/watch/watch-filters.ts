@@ -2,9 +2,10 @@ import { CairnError } from '../../base/errors.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
 import { Matcher, withKey } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
+import type { SchedulerClock } from '../../ports/slice-scheduler.js';
 import { keyOf, type Change } from './change.js';
 import { filteredKind, isMatch } from './change-filter.js';
-import { FilterTurns, type TurnClock } from './filter-turns.js';
+import { FilterJobs } from './filter-jobs.js';
 
 /**
  * The limit for the distinct filters of a node, in characters and instructions of patterns. One of
@@ -15,11 +16,11 @@ const MAX_FILTERS_SIZE = 2 << 20;
 /** The filters of a node's watches. Watches with the same text share one, and its work. */
 export class WatchFilters {
   readonly #filters = new Map<string, WatchFilter>();
-  readonly #turns: FilterTurns;
+  readonly #filterJobs: FilterJobs;
   #size = 0;
 
-  constructor(clock: TurnClock) {
-    this.#turns = new FilterTurns(clock);
+  constructor(clock: SchedulerClock) {
+    this.#filterJobs = new FilterJobs(clock);
   }
 
   /** Throws `invalid_query`, `too_large` or `overloaded`. The caller calls `leave` on the result. */
@@ -37,7 +38,7 @@ export class WatchFilters {
       const expected = `expected the filters of this node's watches to have at most ${MAX_FILTERS_SIZE} characters`;
       throw new CairnError('overloaded', `${expected}, found ${this.#size + size}; watch at another node, or later`);
     }
-    const filter = new WatchFilter(matcher, withPrevious, this.#turns, () => {
+    const filter = new WatchFilter(matcher, withPrevious, this.#filterJobs, () => {
       this.#filters.delete(name);
       this.#size -= size;
     });
@@ -50,19 +51,19 @@ export class WatchFilters {
 /** Selects what a watch delivers. Its calls reject with `query_too_slow`. */
 export class WatchFilter {
   watches = 0;
-  /** For `FilterTurns`. */
+  /** For `FilterJobs`. */
   fullQuanta = 0;
   readonly #matcher: Matcher;
   /** Whether the clients want the previous values, which the filter needs in any case. */
   readonly #withPrevious: boolean;
-  readonly #turns: FilterTurns;
+  readonly #filterJobs: FilterJobs;
   readonly #onUnused: () => void;
   readonly #events = new WeakMap<readonly Change[], Promise<readonly Change[]>>();
 
-  constructor(matcher: Matcher, withPrevious: boolean, turns: FilterTurns, onUnused: () => void) {
+  constructor(matcher: Matcher, withPrevious: boolean, filterJobs: FilterJobs, onUnused: () => void) {
     this.#matcher = matcher;
     this.#withPrevious = withPrevious;
-    this.#turns = turns;
+    this.#filterJobs = filterJobs;
     this.#onUnused = onUnused;
   }
 
@@ -119,7 +120,7 @@ export class WatchFilter {
         this.#matcher.release();
         return false;
       };
-      this.#turns.add({ filter: this, step });
+      this.#filterJobs.add({ filter: this, step });
     });
   }
 }

@@ -1,32 +1,31 @@
 import { CairnError } from '../../base/errors.js';
-import { KeyTurns, type Turn } from '../../base/key-latches.js';
+import { KeyLatches, type LatchRequest } from '../../base/key-latches.js';
 import type { Clock } from '../../ports/clock.js';
 import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';
 import { keyLocked } from './lock-table.js';
 
-/** The limits hold for all partitions together. More writes are refused. */
+/** These limits apply to all partitions together. Further writes are rejected. */
 const MAX_WAITING = 16_384;
 const MAX_WAITING_BYTES = 64 << 20;
 
-/** The turn of one write. */
-export interface CheckTurn {
-  readonly turn: Turn;
-  /** Null if the turn has begun at once. Rejects when the write has waited for too long. */
-  readonly begun: Promise<void> | null;
+/** The latches of one write. */
+export interface WriteLatches {
+  readonly request: LatchRequest;
+  /** Null if the write did not have to wait. Rejects when the write has waited for too long. */
+  readonly acquired: Promise<void> | null;
 }
 
 /**
- * Keeps a key as it is while a worker checks its next value. The result of a patch or increment
- * depends on the value before it. If another write came first, the check would be of no use: of 30
- * patches at once, one would be stored and 29 checked again. So writes of such a key take turns, in
- * the order in which they came.
+ * Keeps a key unchanged while a worker checks its next value against a schema. The result of a patch or
+ * increment depends on the previous value. If another write came first, the check would be wasted: of
+ * 30 concurrent patches, one would be stored and 29 checked again. So writes of such a key are serialized.
  *
- * Turns only save work, as a value is stored only if these very bytes were checked. A write gives
- * its turn up before it waits for a transaction's lock, so that nobody waits in a circle.
+ * The latches only save work: a value is stored only if exactly its bytes were checked. A write
+ * releases its latches before it waits for a transaction's lock, which rules out a deadlock.
  */
-export class CheckTurns {
-  readonly #turns = new KeyTurns();
+export class CheckLatches {
+  readonly #latches = new KeyLatches();
   readonly #clock: Pick<Clock, 'setTimer'>;
   readonly #maxWaitMs: number;
   #waiting = 0;
@@ -38,39 +37,36 @@ export class CheckTurns {
     this.#maxWaitMs = maxWaitMs;
   }
 
-  /**
-   * Whether the work names a key for which others take turns. Allocates nothing while no value is
-   * checked.
-   */
-  isInDemand(work: Work): boolean {
-    return !this.#turns.isEmpty && this.keysInDemand(work).length > 0;
+  /** Whether the work names a latched key. Allocates nothing while no value is being checked. */
+  isContended(work: Work): boolean {
+    return !this.#latches.isEmpty && this.contendedKeys(work).length > 0;
   }
 
-  keysInDemand(work: Work): Uint8Array[] {
-    if (this.#turns.isEmpty) return [];
+  contendedKeys(work: Work): Uint8Array[] {
+    if (this.#latches.isEmpty) return [];
     const keys = workSpecOf(work).keys(work);
-    return keys.flatMap(({ bytes }) => (this.#turns.has(keyName(bytes)) ? [bytes] : []));
+    return keys.flatMap(({ bytes }) => (this.#latches.has(keyName(bytes)) ? [bytes] : []));
   }
 
-  /** Returns a turn that has the keys and those of `held`, which it replaces. */
-  take(work: Work, keys: readonly Uint8Array[], held: CheckTurn | null): CheckTurn {
-    // What puts store does not depend on each other, so they share a key.
+  /** Latches `keys` and the keys of `held`. The result replaces `held`. */
+  acquire(work: Work, keys: readonly Uint8Array[], held: WriteLatches | null): WriteLatches {
+    // A put does not depend on the previous value, so puts share a latch.
     const isExclusive = workSpecOf(work).isLong;
-    const wanted = new Map(held?.turn.keys);
+    const wanted = new Map(held?.request.keys);
     for (const key of keys) wanted.set(keyName(key), isExclusive);
-    if (held !== null && wanted.size === held.turn.keys.size) return { turn: held.turn, begun: null };
-    this.leave(held);
-    let onBegin = (): void => undefined;
-    const turn = this.#turns.enter(wanted, () => onBegin());
-    if (turn.missingKeys === 0) return { turn, begun: null };
-    return { turn, begun: this.#wait(work, new Promise((resolve) => (onBegin = resolve))) };
+    if (held !== null && wanted.size === held.request.keys.size) return { request: held.request, acquired: null };
+    this.release(held);
+    let onAcquired = (): void => undefined;
+    const request = this.#latches.acquire(wanted, () => onAcquired());
+    if (request.missingKeys === 0) return { request, acquired: null };
+    return { request, acquired: this.#wait(work, new Promise((resolve) => (onAcquired = resolve))) };
   }
 
-  leave(held: CheckTurn | null): void {
-    if (held !== null) this.#turns.leave(held.turn);
+  release(held: WriteLatches | null): void {
+    if (held !== null) this.#latches.release(held.request);
   }
 
-  async #wait(work: Work, begun: Promise<void>): Promise<void> {
+  async #wait(work: Work, acquired: Promise<void>): Promise<void> {
     const bytes = workSpecOf(work).bytes(work);
     if (this.#waiting >= MAX_WAITING || this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
       const found = `${this.#waiting} writes with ${this.#waitingBytes} bytes`;
@@ -82,7 +78,7 @@ export class CheckTurns {
     try {
       await new Promise<void>((resolve, reject) => {
         const timer = this.#clock.setTimer(Math.max(0, maxWaitMs), () => reject(tooLate(work, maxWaitMs)));
-        void begun.then(() => {
+        void acquired.then(() => {
           timer.cancel();
           resolve();
         });

@@ -24,14 +24,14 @@ import type { EntryDone, Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
-import { CheckTurns, type CheckTurn } from './check-latches.js';
+import { CheckLatches, type WriteLatches } from './check-latches.js';
 import { EvaluationState } from './evaluation-state.js';
 import { FetchedRows } from './fetched-rows.js';
 import { Fetched } from './fetched.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { neededRecord } from './needed-record.js';
-import { PatchTurns } from './patch-admission.js';
+import { PatchAdmission } from './patch-admission.js';
 import { workSpecOf, type Work } from './step.js';
 import type { ValueValidator } from './value-validator.js';
 
@@ -59,8 +59,8 @@ export class Writer {
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #state: EvaluationState;
-  readonly #patchTurns: PatchTurns;
-  readonly #checkTurns: CheckTurns;
+  readonly #patches: PatchAdmission;
+  readonly #checkLatches: CheckLatches;
   readonly #locks: LockTable;
   readonly #validator: ValueValidator;
 
@@ -70,8 +70,8 @@ export class Writer {
     this.#host = host;
     this.#engine = engine;
     this.#state = new EvaluationState(engine, validator, host);
-    this.#patchTurns = new PatchTurns(clock);
-    this.#checkTurns = new CheckTurns(clock, locks.maxWaitMs);
+    this.#patches = new PatchAdmission(clock);
+    this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs);
     this.#locks = locks;
     this.#validator = validator;
     locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
@@ -99,7 +99,7 @@ export class Writer {
     const spec = workSpecOf(work);
     const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.limits);
     if (refusal !== null) return refusal;
-    if ((!spec.isLong || this.#patchTurns.hasTime) && !this.#checkTurns.isInDemand(work)) {
+    if ((!spec.isLong || this.#patches.hasTime) && !this.#checkLatches.isContended(work)) {
       const outcome = this.#attempt(group, work, null, done);
       if (outcome === 'locked') return this.#locks.wait(group, spec.own(work), done);
       if (outcome !== 'needs-fetch') return outcome;
@@ -114,7 +114,7 @@ export class Writer {
    */
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
     const spec = specOf(command);
-    if (spec.isLong || this.#checkTurns.isInDemand(command)) return 'later';
+    if (spec.isLong || this.#checkLatches.isContended(command)) return 'later';
     const group = this.#host.groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.limits);
     if (refusal !== null) return refusal;
@@ -212,11 +212,11 @@ export class Writer {
     const { limits } = this;
     const { isLong } = workSpecOf(work);
     let outcome: Outcome | NeedsFetch;
-    if (isLong) this.#patchTurns.begin();
+    if (isLong) this.#patches.beginEvaluation();
     if (work.kind === 'step') outcome = work.evaluate({ group, state, limits, revision, rows });
     else if (work.retry === undefined) outcome = specOf(work).evaluate(work, state, limits, revision, rows);
     else outcome = this.idempotency.evaluate(work, work.retry, { group, state, limits, revision, rows });
-    if (isLong) this.#patchTurns.end();
+    if (isLong) this.#patches.endEvaluation();
     return outcome;
   }
 
@@ -228,17 +228,17 @@ export class Writer {
   async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
     const spec = workSpecOf(work);
     const fetched = new Fetched(group.trackedReads);
-    let turn: CheckTurn | null = null;
+    let latches: WriteLatches | null = null;
     try {
       for (let fetches = 0, repeats = 0; repeats <= MAX_REPEATS; fetches++) {
         const { rowCount } = fetched;
         try {
-          const keys = fetches === 0 ? this.#checkTurns.keysInDemand(work) : this.#validator.uncheckedKeys;
-          if (keys.length > 0) turn = this.#checkTurns.take(work, keys, turn);
+          const keys = fetches === 0 ? this.#checkLatches.contendedKeys(work) : this.#validator.uncheckedKeys;
+          if (keys.length > 0) latches = this.#checkLatches.acquire(work, keys, latches);
           // After a wait the keys have other values, so the last evaluation is of no use.
-          if (keys.length > 0 && turn!.begun !== null) await turn!.begun;
+          if (keys.length > 0 && latches!.acquired !== null) await latches!.acquired;
           else if (fetches > 0) await this.#fetch(group, work, fetched);
-          if (spec.isLong && !this.#patchTurns.hasTime) await this.#patchTurns.wait(spec.bytes(work));
+          if (spec.isLong && !this.#patches.hasTime) await this.#patches.wait(spec.bytes(work));
         } catch (error) {
           done(asCairnError(error));
           return;
@@ -255,7 +255,7 @@ export class Writer {
       done(new CairnError('overloaded', 'the keys change faster than they can be read from the disk; retry'));
     } finally {
       fetched.close();
-      this.#checkTurns.leave(turn);
+      this.#checkLatches.release(latches);
     }
   }
 

@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
 const AT_ONCE = 2;
@@ -13,13 +14,12 @@ const LIMIT_MS = 60_000;
 export class FolderCalls {
   readonly #folder: string;
   readonly #clock: Clock;
-  readonly #atOnce: number;
-  /** Maps the function that starts a waiting call to the one that resets its time limit. */
-  readonly #waiting = new Map<() => void, () => void>();
-  #running = 0;
+  readonly #permits: Semaphore;
+  /** For each waiting call, the function that restarts its timeout. */
+  readonly #waiting = new Set<() => void>();
 
   constructor(folder: string, clock: Clock, atOnce = AT_ONCE) {
-    this.#atOnce = atOnce;
+    this.#permits = new Semaphore(atOnce);
     this.#folder = folder;
     this.#clock = clock;
   }
@@ -34,36 +34,29 @@ export class FolderCalls {
       const setLimit = (): void => {
         timer?.cancel();
         timer = this.#clock.setTimer(LIMIT_MS, () => {
-          this.#waiting.delete(start);
+          this.#waiting.delete(setLimit);
+          this.#permits.cancel(start);
           const found = `no answer for ${LIMIT_MS / 1000} s; if it is mounted, its server may be down`;
           reject(new CairnError('unavailable', `folder ${this.#folder}: expected it to respond, found ${found}`));
         });
       };
       const progress = (): void => {
         setLimit();
-        for (const setOther of this.#waiting.values()) setOther();
+        for (const setOther of this.#waiting) setOther();
       };
       const start = (): void => {
-        this.#running++;
+        this.#waiting.delete(setLimit);
         setLimit();
         const end = (): void => {
           progress();
           timer?.cancel();
-          this.#running--;
-          this.#startNext();
+          this.#permits.release();
         };
         void call(progress).then(resolve, reject).finally(end);
       };
       setLimit();
-      this.#waiting.set(start, setLimit);
-      this.#startNext();
+      this.#waiting.add(setLimit);
+      this.#permits.request(start);
     });
-  }
-
-  #startNext(): void {
-    const [next] = this.#waiting.keys();
-    if (next === undefined || this.#running === this.#atOnce) return;
-    this.#waiting.delete(next);
-    next();
   }
 }

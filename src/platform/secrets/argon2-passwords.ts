@@ -1,10 +1,11 @@
 import { requireNative } from '../../base/native-module.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Passwords } from '../../ports/passwords.js';
 
 /** Hashes with argon2id, with the settings that OWASP recommends: 19 MiB and two passes. */
 export class Argon2Passwords implements Passwords {
   /** One hash at a time: each takes a thread of those that read from the disk, and much memory. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #hashing = new Semaphore(1);
   /**
    * Users that don't exist are checked against this hash, so that the time of a response does not
    * tell who does.
@@ -12,20 +13,14 @@ export class Argon2Passwords implements Passwords {
   #nobody: Promise<string> | null = null;
 
   hash(password: string): Promise<string> {
-    return this.#inTurn(() => argon2().hash(password));
+    return this.#hashing.run(() => argon2().hash(password));
   }
 
   async verify(hash: string, password: string): Promise<boolean> {
     this.#nobody ??= this.hash('nobody');
     const known = hash === '' ? await this.#nobody : hash;
-    const fits = await this.#inTurn(() => argon2().verify(known, password));
+    const fits = await this.#hashing.run(() => argon2().verify(known, password));
     return fits && hash !== '';
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#last.then(work);
-    this.#last = turn.catch(() => undefined);
-    return turn;
   }
 }
 

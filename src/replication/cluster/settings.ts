@@ -12,6 +12,7 @@ import { CairnError, CorruptionError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature, type Feature } from '../../base/versions.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
@@ -174,7 +175,7 @@ export class Setting<T extends Versioned> {
   /** How many calls of `refresh` are under way. */
   #refreshCount = 0;
   /** Changes run one after the other. */
-  #changes: Promise<unknown> = Promise.resolve();
+  readonly #changes = new Semaphore(1);
 
   constructor(
     context: ClusterContext,
@@ -260,7 +261,7 @@ export class Setting<T extends Versioned> {
    * `unavailable` nothing was changed. Other errors mean the same as for a write.
    */
   change(next: SettingChange<T>): Promise<T | null> {
-    return this.#inTurn((current) => {
+    return this.#enqueueChange((current) => {
       this.#mustBeSource();
       const content = next(current);
       return content && ({ ...content, epoch: (current?.epoch ?? 0) + 1 } as T);
@@ -269,7 +270,7 @@ export class Setting<T extends Versioned> {
 
   /** A `change` by which a mirror takes the setting of its source. `next` chooses a higher epoch. */
   copy(next: (current: T | null) => T | null): Promise<T | null> {
-    return this.#inTurn((current) => {
+    return this.#enqueueChange((current) => {
       const document = next(current);
       assert(document === null || document.epoch > (current?.epoch ?? 0), 'a copied setting needs a higher epoch');
       return document;
@@ -289,10 +290,8 @@ export class Setting<T extends Versioned> {
     throw new CairnError('not_ready', 'the cluster may be turning into a mirror; retry');
   }
 
-  #inTurn(next: (current: T | null) => T | null): Promise<T | null> {
-    const change = this.#changes.then(() => this.#change(next));
-    this.#changes = change.catch(() => undefined);
-    return change;
+  #enqueueChange(next: (current: T | null) => T | null): Promise<T | null> {
+    return this.#changes.run(() => this.#change(next));
   }
 
   async #change(next: (current: T | null) => T | null): Promise<T | null> {

@@ -3,6 +3,7 @@
 // instant and for whether the source answers.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
@@ -40,7 +41,7 @@ export class Contact {
   error: string | null = 'this node has not heard of its source since it started';
   readonly #options: ContactOptions;
   readonly #endpoint: RpcEndpoint<ContactRequest, ContactResponse>;
-  readonly #questions = new Set<Promise<unknown>>();
+  readonly #questions = new Semaphore(MAX_QUESTIONS);
   /** The question that has not been sent yet. */
   #next: Promise<Revision> | null = null;
 
@@ -70,14 +71,13 @@ export class Contact {
 
   async #askSoon(): Promise<Revision> {
     await nextTurn(this.#options.clock);
-    while (this.#questions.size >= MAX_QUESTIONS) await Promise.race(this.#questions);
+    if (!this.#questions.tryAcquire()) await this.#questions.acquire();
     this.#next = null;
     const asking = this.#ask(() => this.#endpoint.callLeader({ kind: 'instant' })).catch((error: unknown) => ({
       error: errorOrThrow(error).message,
       instant: null,
     }));
-    this.#questions.add(asking);
-    const { error, instant } = await asking.finally(() => this.#questions.delete(asking));
+    const { error, instant } = await asking.finally(() => this.#questions.release());
     if (error === null && instant !== null) return instant.revision;
     throw new CairnError('unavailable', `${error ?? 'the source does not answer'}; a stale read needs no source`);
   }

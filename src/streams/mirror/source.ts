@@ -24,7 +24,7 @@ import type { Fences } from './standby/fence.js';
 import { isSealing } from './standby/stages.js';
 import type { StandbyList } from './standby/standby-list.js';
 import { MAX_PREFIXES, rangesOf, SOURCE, type History } from './state.js';
-import { StreamPlaces } from './stream-limit.js';
+import { StreamLimit } from './stream-limit.js';
 
 /** The users and schemas of the source, as a mirror may have them. */
 export interface ExportedSettings {
@@ -82,7 +82,7 @@ export class Source {
   readonly #options: SourceOptions;
   readonly #instant = new Shared<Revision>();
   readonly #settings = { edge: new Shared<ExportedSettings>(), standby: new Shared<ExportedSettings>() };
-  readonly #places = { edge: new StreamPlaces('edges'), standby: new StreamPlaces('standbys') };
+  readonly #streamLimits = { edge: new StreamLimit('edges'), standby: new StreamLimit('standbys') };
   #streams = 0;
 
   constructor(options: SourceOptions) {
@@ -208,8 +208,8 @@ export class Source {
       isPrompt: true,
       isPacked: caller.standby !== '' && follow.partitions === routed.partitionCount,
     };
-    const places = this.#places[caller.standby === '' ? 'edge' : 'standby'];
-    const watch = await places.take(() => (identity?.over(routed) ?? routed).openWatch(options));
+    const limit = this.#streamLimits[caller.standby === '' ? 'edge' : 'standby'];
+    const watch = await limit.admit(() => (identity?.over(routed) ?? routed).openWatch(options));
     const refusal = (): CairnError | null =>
       identity === null
         ? known.strangerRefusal(true)

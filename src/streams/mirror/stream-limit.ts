@@ -2,6 +2,7 @@
 // its own for them. Edges and standbys are counted apart, so that no number of edges shuts out a standby.
 
 import { CairnError } from '../../base/errors.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Watch } from '../../database/watch/watch.js';
 
 export const MAX_EDGE_STREAMS = 2000;
@@ -9,31 +10,36 @@ export const MAX_EDGE_STREAMS = 2000;
 export const MAX_STANDBY_STREAMS = 64;
 
 /** The streams of one kind of mirror on this node. */
-export class StreamPlaces {
+export class StreamLimit {
   readonly #kind: 'edges' | 'standbys';
   readonly #limit: number;
   readonly #watches = new Set<Watch>();
-  #opening = 0;
+  readonly #permits: Semaphore;
 
   constructor(kind: 'edges' | 'standbys') {
     this.#kind = kind;
     this.#limit = kind === 'edges' ? MAX_EDGE_STREAMS : MAX_STANDBY_STREAMS;
+    this.#permits = new Semaphore(this.#limit);
   }
 
-  /** The watch has its place until it is closed. Rejects with `overloaded` if there is none. */
-  async take(open: () => Promise<Watch>): Promise<Watch> {
-    for (const watch of this.#watches) if (watch.isClosed) this.#watches.delete(watch);
-    if (this.#watches.size + this.#opening >= this.#limit) {
+  /** The watch holds a permit until it is closed. Rejects with `overloaded` if no permit is available. */
+  async admit(open: () => Promise<Watch>): Promise<Watch> {
+    for (const watch of this.#watches) {
+      if (!watch.isClosed) continue;
+      this.#watches.delete(watch);
+      this.#permits.release();
+    }
+    if (!this.#permits.tryAcquire()) {
       const problem = `expected at most ${this.#limit} ${this.#kind} that follow one node of the source, found one more`;
       throw new CairnError('overloaded', `${problem}; name further nodes in --mirror-from`);
     }
-    this.#opening++;
     try {
       const watch = await open();
       this.#watches.add(watch);
       return watch;
-    } finally {
-      this.#opening--;
+    } catch (error) {
+      this.#permits.release();
+      throw error;
     }
   }
 }

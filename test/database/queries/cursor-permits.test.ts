@@ -1,26 +1,26 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CursorSeats } from '../../../src/database/queries/cursor-permits.js';
+import { CursorPermits } from '../../../src/database/queries/cursor-permits.js';
 import { keysOf, orderKey, query, QueryWorld } from './query-world.js';
 
 const MIB = 1 << 20;
 
 test('scans of large values take turns, and one of small values passes them', async () => {
-  const seats = new CursorSeats();
-  const large = Array.from({ length: 5 }, () => seats.seat());
-  const kept = large.map((seat) => seat.take() ?? seat.keeps(1, MIB));
+  const permits = new CursorPermits();
+  const large = Array.from({ length: 5 }, () => permits.forScan());
+  const kept = large.map((permit) => permit.acquire() ?? permit.renew(1, MIB));
   assert.deepEqual(kept, [true, true, true, true, false]);
-  const waiting = large[4]!.take();
+  const waiting = large[4]!.acquire();
   assert.notEqual(waiting, null);
   for (let i = 0; i < 10; i++) {
-    const small = seats.seat();
-    assert.equal(small.take() ?? small.keeps(1000, MIB), true);
+    const small = permits.forScan();
+    assert.equal(small.acquire() ?? small.renew(1000, MIB), true);
   }
-  assert.equal(large[0]!.keeps(100, 100 * MIB), true);
-  assert.equal(large[0]!.keeps(200, 200 * MIB), false);
-  large[0]!.leave();
+  assert.equal(large[0]!.renew(100, 100 * MIB), true);
+  assert.equal(large[0]!.renew(200, 200 * MIB), false);
+  large[0]!.release();
   await waiting;
-  assert.equal(large[4]!.keeps(1000, 1000 * MIB), true, 'nobody waits');
+  assert.equal(large[4]!.renew(1000, 1000 * MIB), true, 'nobody waits');
 });
 
 interface Cursors {
@@ -63,7 +63,7 @@ async function worldOfLargeValues(count: number): Promise<{ world: QueryWorld; c
 // Without a sort, reads begin with one item.
 const SIXTH = { prefix: 'order:', filter: { n: 5 }, limit: 1, keysOnly: true };
 
-test('of many queries of large values only a few hold a cursor, and those that end give their seats back', async () => {
+test('of many queries of large values only a few hold a cursor, and those that end give their permits back', async () => {
   const { world, cursors } = await worldOfLargeValues(6);
   for (const timeout of [0.001, 10]) {
     const answers = await world.run(
@@ -89,19 +89,19 @@ test('each of many queries of large values opens one cursor, even if that takes 
   assert.equal(cursors.opened, 12);
 });
 
-test('a range whose values have become small needs no seat for large ones any more', async () => {
-  const seats = new CursorSeats();
+test('a range whose values have become small needs no permit for large ones any more', async () => {
+  const permits = new CursorPermits();
   const range = { startKey: Buffer.from('a'), endKey: Buffer.from('b') };
-  const large = Array.from({ length: 4 }, () => seats.seat());
-  for (const seat of large) assert.equal(seat.take(range) ?? seat.keeps(1, MIB), true);
-  const other = seats.seat();
-  assert.equal(other.take({ ...range, endKey: null }) ?? other.keeps(1, 1), true);
-  const small = seats.seat();
-  const waiting = small.take(range);
+  const large = Array.from({ length: 4 }, () => permits.forScan());
+  for (const permit of large) assert.equal(permit.acquire(range) ?? permit.renew(1, MIB), true);
+  const other = permits.forScan();
+  assert.equal(other.acquire({ ...range, endKey: null }) ?? other.renew(1, 1), true);
+  const small = permits.forScan();
+  const waiting = small.acquire(range);
   assert.notEqual(waiting, null);
-  large[0]!.leave();
+  large[0]!.release();
   await waiting;
-  small.keeps(1, 1);
-  assert.equal(large[0]!.take(), null);
-  assert.equal(seats.seat().take(range), null);
+  small.renew(1, 1);
+  assert.equal(large[0]!.acquire(), null);
+  assert.equal(permits.forScan().acquire(range), null);
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nextTurn, SLICE_MS } from '../../../src/ports/slice.js';
-import { QueryTurns } from '../../../src/database/queries/query-slices.js';
+import { QuerySlices } from '../../../src/database/queries/query-slices.js';
 
 const STEP_MS = 0.25;
 
@@ -10,7 +10,7 @@ class Loop {
   nowMs = 0;
   turn = 0;
   longestTurnMs = 0;
-  readonly turns = new QueryTurns(this);
+  readonly slices = new QuerySlices(this);
 
   monotonicMs(): number {
     return this.nowMs;
@@ -20,9 +20,13 @@ class Loop {
     setImmediate(callback);
   }
 
+  setTimer(): never {
+    assert.fail('queries need no timer');
+  }
+
   /** Works as a scan does, which looks at its slice before a read and after each key. */
   async query(steps: number): Promise<number> {
-    const slice = this.turns.slice();
+    const slice = this.slices.slice();
     for (let left = steps; left > 0;) {
       if (slice.isOver) await slice.turn();
       do this.nowMs += STEP_MS;

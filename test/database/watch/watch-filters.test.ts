@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Timer } from '../../../src/ports/clock.js';
 import { SLICE_MS } from '../../../src/ports/slice.js';
 import type { Change } from '../../../src/database/watch/change.js';
-import { FilterTurns, type FilterJob } from '../../../src/database/watch/filter-turns.js';
+import { FilterJobs, type FilterJob } from '../../../src/database/watch/filter-jobs.js';
 import { WatchFilters } from '../../../src/database/watch/watch-filters.js';
 
 /** Time passes only when a job says so, and a turn ends only when the test does. */
@@ -40,9 +40,9 @@ class TurnClock {
 
 test('costly filters take one value of a turn and pause as long, and a cheap one passes them', () => {
   const clock = new TurnClock();
-  const turns = new FilterTurns(clock);
+  const filterJobs = new FilterJobs(clock);
   const costly = Array.from({ length: 5 }, () => clock.job(6, 20));
-  for (const job of costly) turns.add(job);
+  for (const job of costly) filterJobs.add(job);
   assert.equal(clock.nowMs, 20);
   for (let i = 0; i < 20; i++) clock.turn();
   assert.deepEqual(
@@ -50,7 +50,7 @@ test('costly filters take one value of a turn and pause as long, and a cheap one
     [20],
   );
   const cheap = clock.job(100, 0.001);
-  turns.add(cheap);
+  filterJobs.add(cheap);
   clock.turn();
   assert.equal(cheap.left, 0);
   assert.ok(costly.some(({ left }) => left > 0));
@@ -63,9 +63,9 @@ test('costly filters take one value of a turn and pause as long, and a cheap one
 
 test('many cheap filters share a slice of each turn, and all end', () => {
   const clock = new TurnClock();
-  const turns = new FilterTurns(clock);
+  const filterJobs = new FilterJobs(clock);
   const jobs = Array.from({ length: 1000 }, () => clock.job(2, 0.125));
-  for (const job of jobs) turns.add(job);
+  for (const job of jobs) filterJobs.add(job);
   assert.equal(clock.nowMs, SLICE_MS);
   for (let i = 0; i < 500 / SLICE_MS; i++) assert.ok(clock.turn() <= SLICE_MS);
   assert.ok(jobs.every(({ left }) => left === 0));

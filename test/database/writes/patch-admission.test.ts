@@ -16,6 +16,8 @@ const SECOND_MS = 1000;
 
 interface SlowNode {
   readonly node: SimNode;
+  /** How many patches were evaluated in each loop turn. */
+  readonly patchesByTurn: readonly number[];
   /** Adds a member with this name to the value of `key`. */
   patch(name: string): Promise<Outcome>;
 }
@@ -26,13 +28,25 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
   await node.run(node.put('key', '{}'));
   const { clock } = node.machine;
   let lateMs = 0;
+  let evaluated = 0;
+  const patchesByTurn: number[] = [];
   const slowClock: Clock = {
     wallMs: () => clock.wallMs(),
     monotonicMs: () => clock.monotonicMs() + (lateMs += stepMs),
     setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
-    defer: (callback) => clock.defer(callback),
+    defer: (callback) =>
+      clock.defer(() => {
+        patchesByTurn.push(evaluated);
+        evaluated = 0;
+        callback();
+      }),
   };
   const { host, engine, transactions, schemas } = node.node;
+  const nextRevision = host.nextRevision.bind(host);
+  host.nextRevision = (...args) => {
+    evaluated++;
+    return nextRevision(...args);
+  };
   const writer = new Writer({
     ...node.node.writer.limits,
     host,
@@ -44,6 +58,7 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
   });
   return {
     node,
+    patchesByTurn,
     patch: (name) =>
       new Promise((resolve) => {
         const command: Patch = {
@@ -71,6 +86,12 @@ test('patches that take long are evaluated one in each loop turn, each over the 
   assert.equal((await node.run(put)).code, 'ok');
   for (const answer of await node.run(Promise.all(answers))) assert.ok(!(answer instanceof CairnError));
   assert.equal(await node.run(node.get('key')), '{"a":1,"b":1,"c":1}');
+});
+
+test('waiting patches are admitted only while the loop turn has time left', async () => {
+  const { node, patch, patchesByTurn } = await nodeWithSlowPatches(2.5);
+  await node.run(Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(patch)));
+  assert.deepEqual(patchesByTurn.slice(0, 3), [2, 2, 2]);
 });
 
 test('patches that take no time are evaluated in the step in which they come', async () => {

@@ -2,6 +2,7 @@ import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
+import { Semaphore } from '../../../base/semaphore.js';
 import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { partitionOf } from '../../../base/placement.js';
@@ -32,7 +33,7 @@ export interface PartServerOptions {
 }
 
 /** Requests at a time, as each holds a page. More are refused as `overloaded`. */
-const MAX_UNDER_WAY = 256;
+const MAX_CONCURRENT_READS = 256;
 const KEYS_AT_ONCE = 16;
 const ABSENT: StoredItem = {
   key: new Uint8Array(0),
@@ -48,7 +49,7 @@ const ABSENT: StoredItem = {
 export class PartServer {
   readonly #options: PartServerOptions;
   readonly #pins: PinCache;
-  #underWay = 0;
+  readonly #permits = new Semaphore(MAX_CONCURRENT_READS);
 
   constructor(options: PartServerOptions) {
     this.#options = options;
@@ -61,19 +62,18 @@ export class PartServer {
    * then.
    */
   async handle(request: PartRequest): Promise<PartResponse> {
-    if (this.#underWay >= MAX_UNDER_WAY) {
-      throw new CairnError('overloaded', `${this.#underWay} reads of other nodes are under way here; retry`);
+    if (!this.#permits.tryAcquire()) {
+      throw new CairnError('overloaded', `${MAX_CONCURRENT_READS} reads of other nodes are under way here; retry`);
     }
     const { read, partitions } = request;
     const own = bugPlanted('server-part-before-applied') ? { ...request, indexes: partitions.map(() => 0) } : request;
-    this.#underWay++;
     try {
       return await readReplicas(this.#options, own, () => {
         failpoint('server-part-read');
         return 'range' in read ? this.#page(own, read) : this.#keys(own, read.keys);
       });
     } finally {
-      this.#underWay--;
+      this.#permits.release();
     }
   }
 

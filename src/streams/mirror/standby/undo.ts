@@ -11,6 +11,7 @@ import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { keyBehind } from '../../../base/key-ranges.js';
+import { Semaphore } from '../../../base/semaphore.js';
 import type { Revision } from '../../../base/times.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js';
@@ -107,14 +108,13 @@ export class Undo {
     // Any other partition shows the mark as it is, and needs no history.
     const left = sealed.filter(({ highest }) => highest > plan.mark);
     const failures: CairnError[] = [];
-    const work = async (): Promise<void> => {
-      for (let one = left.pop(); one !== undefined; one = left.pop()) {
-        const progress = partitions.get(one.partition) ?? { ...NOT_BEGUN };
-        partitions.set(one.partition, progress);
-        await this.#undo(plan, one, progress).catch((error: unknown) => failures.push(errorOrThrow(error)));
-      }
+    const permits = new Semaphore(PARTITIONS_AT_ONCE);
+    const undo = async (one: Applied): Promise<void> => {
+      const progress = partitions.get(one.partition) ?? { ...NOT_BEGUN };
+      partitions.set(one.partition, progress);
+      await this.#undo(plan, one, progress).catch((error: unknown) => failures.push(errorOrThrow(error)));
     };
-    await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, work));
+    await Promise.all(left.toReversed().map((one) => permits.run(() => undo(one))));
     if (failures[0] !== undefined) throw failures[0];
     const all = [...partitions];
     return {
