@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { ClusterStatus } from '../../src/server/api/management/cluster-status.js';
+import type { ClusterStatus } from '../../src/base/cluster-json.js';
 import { NodeProcess } from './node-process.js';
 import { sleep } from './system.js';
 import { ChaosViolation } from './violation.js';

@@ -1,7 +1,7 @@
+import type { ClusterStatus } from '../../src/base/cluster-json.js';
 import type { Prng } from '../../src/base/prng.js';
 import { firstMap, type NodeDescriptor } from '../../src/replication/cluster/members/cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement } from '../../src/replication/cluster/members/desired-placement.js';
-import type { ClusterStatus } from '../../src/server/api/management/cluster-status.js';
 import type { Bank } from './bank.js';
 import type { Tally } from './chaos-client.js';
 import type { Cluster } from './cluster.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterStatus } from '../../src/server/api/management/cluster-status.js';
+import type { ClusterStatus } from '../../src/base/cluster-json.js';
 import { CairnClient, type HeldLock } from '../../src/client/index.js';
 import { hashKey } from '../../src/database/commands/key.js';
 import { Cluster, NODES } from './cluster-processes.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterStatus } from '../../src/server/api/management/cluster-status.js';
+import type { ClusterStatus } from '../../src/base/cluster-json.js';
 import { Cluster } from './cluster-processes.js';
 import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.js';
 

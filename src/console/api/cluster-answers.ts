@@ -1,6 +1,5 @@
 // What the management port answers (docs/reference/http-api.md).
-import type { EncryptionProgress } from '../../server/api/management/encryption-progress.js';
-import type { ZoneStatus } from '../../replication/cluster/zones/zone-status.js';
+import type { EncryptionProgress, ZoneStatus } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 
 /** The response of `GET /api/v1/cluster`: the cluster as one of its nodes knows it. */

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import type { EncryptionProgress } from '../../server/api/management/encryption-progress.js';
+import type { EncryptionProgress } from '../../base/cluster-json.js';
 import { TableHead } from '../parts/table-head.js';
 import { bytes } from '../parts/text.js';
 import type { NodeState } from './health.js';

@@ -1,5 +1,4 @@
-import type { EncryptionProgress } from '../../server/api/management/encryption-progress.js';
-import type { ZoneStatus } from '../../replication/cluster/zones/zone-status.js';
+import type { EncryptionProgress, ZoneStatus } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { Member, NodeViews } from '../api/cluster-answers.js';
 

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ZoneEntry, ZoneStatus } from '../../replication/cluster/zones/zone-status.js';
+import type { ZoneEntry, ZoneStatus } from '../../base/cluster-json.js';
 import { LEADER_ZONE, setLeaderZone } from '../api/cluster.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';

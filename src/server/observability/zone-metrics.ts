@@ -1,4 +1,4 @@
-import type { ZoneEntry, ZoneStatus } from '../../replication/cluster/zones/zone-status.js';
+import type { ZoneEntry, ZoneStatus } from '../../base/cluster-json.js';
 import type { Sample } from './durations.js';
 import type { Metrics } from './metrics.js';
 

@@ -1,4 +1,4 @@
-import type { ClusterStatus, PartitionEntry } from '../../../src/server/api/management/cluster-status.js';
+import type { ClusterStatus, PartitionEntry } from '../../../src/base/cluster-json.js';
 import type { Cluster } from '../cluster.js';
 import { sleep } from '../system.js';
 import { ChaosViolation } from '../violation.js';

@@ -1,6 +1,5 @@
+import type { ZoneStatus, ZoneWarning } from '../../../base/cluster-json.js';
 import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.js';
-import type { ZoneStatus } from '../../../replication/cluster/zones/zone-status.js';
-import type { ZoneWarning } from '../../../replication/cluster/zones/zone-words.js';
 import type { AccessOptions } from '../../connect/token-option.js';
 import { messageOf, UsageError } from '../../exit-code.js';
 import { fetchOverview } from './cluster/fetch-status.js';

@@ -1,6 +1,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
-import { encryptionProgress, type EncryptionProgress } from '../../../server/api/management/encryption-progress.js';
+import type { EncryptionProgress } from '../../../base/cluster-json.js';
+import { encryptionProgress } from '../../../server/api/management/encryption-progress.js';
 import { parseKeyName } from '../../../base/key-id.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { NotServingError, UsageError } from '../../exit-code.js';

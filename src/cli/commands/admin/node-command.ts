@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { MemberEntry, MembersStatus } from '../../../server/api/management/members.js';
+import type { MemberEntry, MembersStatus } from '../../../base/cluster-json.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { NotServingError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';

@@ -2,6 +2,7 @@
 // lost. So the cluster map states only who the members are. Each Raft leader derives the desired
 // placement from it and reconciles its own group, by learners and joint consensus. This file
 // handles requests that change the map, and runs the reconciliation loops of this node.
+import type { ZoneStatus } from '../../../base/cluster-json.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
@@ -13,7 +14,6 @@ import type { ClusterContext } from '../context.js';
 import { everyOnMetaLeader } from '../jobs.js';
 import { RpcEndpoint } from '../leader-rpc.js';
 import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.js';
-import type { ZoneStatus } from '../zones/zone-status.js';
 import type { LeaderCache } from './leader-cache.js';
 import { placeOf } from './node-report.js';
 import { MembershipController } from './membership-controller.js';

@@ -1,3 +1,4 @@
+import type { NodeMoves } from '../../../base/cluster-json.js';
 import type { LedPartition } from '../../../encoding/codec/report-protocol.js';
 import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
 
@@ -14,11 +15,6 @@ export interface Moves {
   readonly moving: number;
   /** Counts for each node the replicas that it still has to get and to give away. */
   readonly nodes: ReadonlyMap<string, NodeMoves>;
-}
-
-export interface NodeMoves {
-  readonly toCome: number;
-  readonly toGo: number;
 }
 
 /** Counts the partitions whose place is known. Both arrays are by partition. */

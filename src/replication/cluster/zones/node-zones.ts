@@ -1,8 +1,9 @@
+import type { ZoneStatus } from '../../../base/cluster-json.js';
 import type { ClusterMap, MapNode } from '../members/cluster-map.js';
 import type { LeaderCache } from '../members/leader-cache.js';
 import { placeOf } from '../members/node-report.js';
 import type { VoterSets } from './zone-loss.js';
-import { zoneStatus, type ZoneNode, type ZoneStatus } from './zone-status.js';
+import { zoneStatus, type ZoneNode } from './zone-status.js';
 import type { ReportedMember } from '../../../encoding/codec/report-protocol.js';
 import type { Group } from '../../groups/group.js';
 import type { PeerTransport } from '../../peers/transport.js';

@@ -1,3 +1,5 @@
+import type { Loss } from '../../../base/cluster-json.js';
+
 /**
  * The voters of a Raft group, by node id. A joint configuration has two sets, and the group needs a
  * majority of each.
@@ -9,12 +11,6 @@ export interface ActualVoters {
   /** Null: this node does not know them. */
   readonly meta: VoterSets | null;
   readonly partitions: readonly (VoterSets | null)[];
-}
-
-/** The groups that have no majority without some nodes. Groups with unknown voters are left out. */
-export interface Loss {
-  readonly partitions: number;
-  readonly meta: boolean;
 }
 
 export function lossWithout({ meta, partitions }: ActualVoters, isGone: (nodeId: string) => boolean): Loss {

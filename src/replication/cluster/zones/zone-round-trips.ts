@@ -1,9 +1,4 @@
-/** A round trip from a node of one zone to a node of another, or of the same zone. */
-export interface ZoneRoundTrip {
-  readonly from: string;
-  readonly to: string;
-  readonly ms: number;
-}
+import type { ZoneRoundTrip } from '../../../base/cluster-json.js';
 
 /**
  * Returns one round trip for each pair of zones, sorted by name. It is the lower median of the

@@ -2,9 +2,10 @@
 // answer that, as replicas may still be moving and nodes may be down already. So the answer comes
 // from the voters that the groups have. The node computes it here, with its sentences, and the
 // `cairn` command, the console and the metrics only show it.
-import { isHarmless, lossWithout, type ActualVoters, type Loss } from './zone-loss.js';
-import { medianRoundTrips, type ZoneRoundTrip } from './zone-round-trips.js';
-import { summaryOf, warningsOf, type ZoneWarning } from './zone-words.js';
+import type { Loss, ZoneEntry, ZoneFacts, ZoneRoundTrip, ZoneStatus } from '../../../base/cluster-json.js';
+import { isHarmless, lossWithout, type ActualVoters } from './zone-loss.js';
+import { medianRoundTrips } from './zone-round-trips.js';
+import { summaryOf, warningsOf } from './zone-words.js';
 
 /** A member of the cluster as this node sees it. */
 export interface ZoneNode {
@@ -27,41 +28,6 @@ export interface ZoneInputs {
   readonly leaderZone: string | null;
   /** The cluster version has the feature `zones`. */
   readonly isUpgraded: boolean;
-}
-
-export interface ZoneEntry {
-  readonly name: string;
-  readonly nodes: readonly string[];
-  /** Its nodes that the answering node does not reach. */
-  readonly down: readonly string[];
-  /** The sum of the weights of its nodes, without those that drain or leave. */
-  readonly weight: number;
-  readonly partitionsLed: number;
-  /** Every group keeps a majority without this zone and without the nodes that are down. */
-  readonly mayFail: boolean;
-  /** The groups that would have none. */
-  readonly stops: Loss;
-}
-
-export interface ZoneFacts {
-  /** Placement follows the zones only in the state `active`. */
-  readonly state: 'active' | 'incomplete' | 'needs_upgrade';
-  readonly leaderZone: string | null;
-  readonly nodesWithoutZone: readonly string[];
-  /** Sorted by name. */
-  readonly items: readonly ZoneEntry[];
-  /** The groups that have no majority already. */
-  readonly stopped: Loss;
-  /** Groups whose voters the answering node does not know. No zone may fail while there are any. */
-  readonly unknownGroups: number;
-  readonly roundTrips: readonly ZoneRoundTrip[];
-}
-
-/** `zones` in the answer to `GET /api/v1/cluster`. */
-export interface ZoneStatus extends ZoneFacts {
-  /** Says which zones may fail. */
-  readonly summary: string;
-  readonly warnings: readonly ZoneWarning[];
 }
 
 /** Needs at least one node with a zone. */

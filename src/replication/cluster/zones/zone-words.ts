@@ -1,21 +1,11 @@
-import { isHarmless, type Loss } from './zone-loss.js';
-import type { ZoneEntry, ZoneFacts } from './zone-status.js';
-
-export const ZONE_WARNING_CODES = [
-  'needs_upgrade',
-  'nodes_without_zone',
-  'zone_down',
-  'must_not_fail',
-  'few_zones',
-  'unequal_zones',
-  'slow_round_trip',
-] as const;
-
-export interface ZoneWarning {
-  readonly code: (typeof ZONE_WARNING_CODES)[number];
-  /** The cause and the remedy. */
-  readonly message: string;
-}
+import {
+  ZONE_WARNING_CODES,
+  type Loss,
+  type ZoneEntry,
+  type ZoneFacts,
+  type ZoneWarning,
+} from '../../../base/cluster-json.js';
+import { isHarmless } from './zone-loss.js';
 
 /** Cairn is tested with round trips up to this. */
 const MAX_ROUND_TRIP_MS = 150;

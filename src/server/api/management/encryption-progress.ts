@@ -3,6 +3,7 @@
  * what the operator may do next. A key that is deleted too early loses data. So the work counts as
  * finished only when every node has said so itself.
  */
+import type { EncryptionProgress } from '../../../base/cluster-json.js';
 import { keyName, PLAIN } from '../../../base/key-id.js';
 import { FEATURE_VERSIONS } from '../../../base/versions.js';
 import type { EncryptionStatus } from '../../../base/encryption-status.js';
@@ -12,16 +13,6 @@ export interface NodeEncryption {
   readonly answered: boolean;
   /** Absent if the node is silent, or runs a release without encryption. */
   readonly encryption?: EncryptionStatus | undefined;
-}
-
-export interface EncryptionProgress {
-  /**
-   * `unknown`: a node is silent or runs an older release. `rewriting`: a node has files in plain or
-   * under an earlier key. `partial`: some nodes encrypt, and others do not.
-   */
-  readonly state: 'unknown' | 'rewriting' | 'partial' | 'encrypted' | 'plain';
-  readonly isFinished: boolean;
-  readonly message: string;
 }
 
 type KnownNode = EncryptionStatus & { readonly id: string };

@@ -1,28 +1,7 @@
+import type { ClusterStatus, NodeAnswers, NodeEntry, NodeStatuses } from '../../../base/cluster-json.js';
 import { CairnError } from '../../../base/errors.js';
-import { withRoundTripsOf, type ZoneStatus } from '../../../replication/cluster/zones/zone-status.js';
-import type { ClusterStatus, NodeEntry } from './cluster-status.js';
-import {
-  encryptionProgress,
-  reportsEncryption,
-  usesEncryption,
-  type EncryptionProgress,
-} from './encryption-progress.js';
-
-/** The responses of all nodes to one request. */
-export interface NodeAnswers<Answer> {
-  /** The node that the client has called comes first. */
-  readonly items: readonly Answer[];
-  /** Nodes that did not answer. */
-  readonly unreachable: readonly { readonly id: string; readonly reason: string }[];
-}
-
-/** What `GET /api/v1/cluster/nodes` answers: the cluster as each of its nodes knows it. */
-export interface NodeStatuses extends NodeAnswers<ClusterStatus> {
-  /** The zones as the first node knows them, with the round trips from all nodes. */
-  readonly zones?: ZoneStatus;
-  /** Absent while no node that answers needs a key. */
-  readonly encryption?: EncryptionProgress;
-}
+import { withRoundTripsOf } from '../../../replication/cluster/zones/zone-status.js';
+import { encryptionProgress, reportsEncryption, usesEncryption } from './encryption-progress.js';
 
 export function nodeStatuses(answers: NodeAnswers<ClusterStatus>): NodeStatuses {
   const [own, ...others] = answers.items;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import type { ZoneStatus } from '../../../../src/base/cluster-json.js';
 import type { VoterSets } from '../../../../src/replication/cluster/zones/zone-loss.js';
 import {
   withRoundTripsOf,
   zoneStatus,
   type ZoneInputs,
   type ZoneNode,
-  type ZoneStatus,
 } from '../../../../src/replication/cluster/zones/zone-status.js';
 
 interface Given extends Partial<Pick<ZoneInputs, 'self' | 'isUpgraded'>> {

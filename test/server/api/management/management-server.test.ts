@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
+import type { NodeStatuses } from '../../../../src/base/cluster-json.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { firstMap, withNode } from '../../../../src/replication/cluster/members/cluster-map.js';
 import type { MembershipRequest } from '../../../../src/replication/cluster/members/requests.js';
 import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
 import type { Members } from '../../../../src/server/api/management/members.js';
-import type { NodeStatuses } from '../../../../src/server/api/management/node-statuses.js';
 import { Metrics } from '../../../../src/server/observability/metrics.js';
 import { CONSOLE } from './console-fixture.js';
 import { startMemoryManagement } from './memory-management.js';

@@ -1,6 +1,4 @@
-import type { ClusterStatus } from '../../../../server/api/management/cluster-status.js';
-import type { NodeStatuses } from '../../../../server/api/management/node-statuses.js';
-import type { ZoneStatus } from '../../../../replication/cluster/zones/zone-status.js';
+import type { ClusterStatus, NodeStatuses, ZoneStatus } from '../../../../base/cluster-json.js';
 import { NotServingError, UsageError } from '../../../exit-code.js';
 import { AuthError } from '../../../../client/errors.js';
 import { errorOf, reasonOf } from '../../../connect/call-http.js';

@@ -1,6 +1,5 @@
 import type { Command } from 'commander';
-import type { ClusterStatus } from '../../../../server/api/management/cluster-status.js';
-import type { ZoneStatus } from '../../../../replication/cluster/zones/zone-status.js';
+import type { ClusterStatus, ZoneStatus } from '../../../../base/cluster-json.js';
 import { FEATURE_VERSIONS } from '../../../../base/versions.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
 import { UsageError } from '../../../exit-code.js';

@@ -1,7 +1,11 @@
-import type { ClusterStatus, NodeEntry, PartitionEntry } from '../../../../server/api/management/cluster-status.js';
-import type { MembersStatus } from '../../../../server/api/management/members.js';
+import type {
+  ClusterStatus,
+  MembersStatus,
+  NodeEntry,
+  PartitionEntry,
+  ZoneStatus,
+} from '../../../../base/cluster-json.js';
 import { LOWEST_VERSION } from '../../../../base/versions.js';
-import type { ZoneStatus } from '../../../../replication/cluster/zones/zone-status.js';
 
 export interface NodeView extends Omit<NodeEntry, 'storage'> {
   /** Whether the node itself has answered. */

@@ -1,4 +1,4 @@
-import type { ZoneEntry, ZoneStatus } from '../../../../replication/cluster/zones/zone-status.js';
+import type { ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
 import { table } from '../../../terminal/output.js';
 
 /** A row for each zone, with the round trips from it to all zones, then which of them may fail. */

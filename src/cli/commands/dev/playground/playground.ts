@@ -1,4 +1,4 @@
-import type { ClusterStatus } from '../../../../server/api/management/cluster-status.js';
+import type { ClusterStatus } from '../../../../base/cluster-json.js';
 import { OPTIONS } from '../../../../server/config/options.js';
 import { commandName } from '../../../command-name.js';
 import { fetchNode } from '../../../connect/fetch-node.js';

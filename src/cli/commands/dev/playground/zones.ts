@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander';
-import type { ClusterStatus } from '../../../../server/api/management/cluster-status.js';
+import type { ClusterStatus } from '../../../../base/cluster-json.js';
 import { OPTIONS } from '../../../../server/config/options.js';
 import { messageOf, UsageError } from '../../../exit-code.js';
 

@@ -1,8 +1,8 @@
+import type { ClusterStatus } from '../../../../base/cluster-json.js';
 import type { Settings } from '../../../../replication/cluster/settings.js';
 import type { MetricsHistory, NodeHistory } from '../../../observability/metrics-history.js';
 import type { RecentSlowRequests } from '../../../observability/recent-slow-requests.js';
 import type { Service } from '../../../../database/service/service.js';
-import type { ClusterStatus } from '../../management/cluster-status.js';
 import type { Members } from '../../management/members.js';
 import type { Schema } from '../openapi-parts.js';
 import type { DataCalls } from '../operation.js';

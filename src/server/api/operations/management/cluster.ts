@@ -1,5 +1,6 @@
+import type { ClusterStatus } from '../../../../base/cluster-json.js';
 import type { ClusterResponse } from '../../../../replication/cluster/members/requests.js';
-import { clusterStatus, type ClusterStatus } from '../../management/cluster-status.js';
+import { clusterStatus } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
 import { askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/node-statuses.js';
 import { invalidRequest } from '../../problem.js';

@@ -1,4 +1,4 @@
-import { ZONE_WARNING_CODES } from '../../../../replication/cluster/zones/zone-words.js';
+import { ZONE_WARNING_CODES } from '../../../../base/cluster-json.js';
 import { array, integer, object, string, type Schema } from '../openapi-parts.js';
 
 const boolean = { type: 'boolean' };
