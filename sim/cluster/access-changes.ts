@@ -1,5 +1,5 @@
 import type { AccessChange, SigningKey } from '../../src/database/access/auth-config.js';
-import { ADMIN_ROLE, type Rule } from '../../src/database/access/roles.js';
+import { ADMIN_ROLE, type Rule } from '../../src/base/roles.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { AccessChange as SeenChange, AccessState } from '../checkers/access.js';
 import type { Scheduler } from '../ports/scheduler.js';

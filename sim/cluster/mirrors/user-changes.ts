@@ -2,7 +2,7 @@
 // user, each mirror needs a token too. Other clients need none, as authentication stays off.
 
 import { LISTED } from '../../../src/database/access/auth-config.js';
-import type { Role } from '../../../src/database/access/roles.js';
+import type { Role } from '../../../src/base/roles.js';
 import { errorOrThrow } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { Node } from '../../../src/server/node/node.js';

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterRight, KeyRight, Role, Rule } from '../../database/access/roles.js';
+import type { ClusterRight, KeyRight, Role, Rule } from '../../base/roles.js';
 import { mustBeUnchanged, setRole } from '../api/access.js';
 import { roleSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';

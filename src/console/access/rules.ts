@@ -1,4 +1,4 @@
-import type { Role, Rule } from '../../database/access/roles.js';
+import type { Role, Rule } from '../../base/roles.js';
 import { visible } from '../parts/text.js';
 
 /** What a role allows, in one line. */

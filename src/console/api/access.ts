@@ -1,4 +1,4 @@
-import type { Role } from '../../database/access/roles.js';
+import type { Role } from '../../base/roles.js';
 import { ApiError, query, requestJson } from './request.js';
 
 export interface User {

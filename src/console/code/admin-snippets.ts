@@ -1,6 +1,6 @@
 // Code for users, roles, tokens, schemas, indexes and backups. No function here takes a secret: the
 // code reads it from a variable or a file.
-import type { Role } from '../../database/access/roles.js';
+import type { Role } from '../../base/roles.js';
 import type { IndexDefinitionJson } from '../../base/query-json.js';
 import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type TokenRequest } from '../api/access.js';
 import { BACKUP, type BackupPlan } from '../api/backup.js';

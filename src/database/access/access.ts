@@ -27,7 +27,7 @@ import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
 import { Freshness } from './freshness.js';
 import { rotateKeys } from './key-rotation.js';
 import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
-import type { ClusterRight } from './roles.js';
+import type { ClusterRight } from '../../base/roles.js';
 import { UsersMark } from './users-mark.js';
 
 /** By default no client needs a token, until the cluster turns authentication on. */

@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
 import { Grants } from './grants.js';
-import { ADMIN_ROLE, type Role } from './roles.js';
+import { ADMIN_ROLE, type Role } from '../../base/roles.js';
 
 export interface User {
   readonly name: string;

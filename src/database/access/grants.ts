@@ -2,7 +2,7 @@ import { compareBytes, compareRanges } from '../../base/bytes.js';
 import { successorOfPrefix } from '../../base/key-ranges.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { RateLimit } from './rate-limits.js';
-import type { ClusterRight, KeyRight, Role } from './roles.js';
+import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
 
 /** Keys in [start, end) in byte order. `end` null: to the end. */
 export interface KeyRange {

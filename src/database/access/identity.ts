@@ -8,7 +8,7 @@ import type { Watch } from '../watch/watch.js';
 import type { Grants, KeyRange } from './grants.js';
 import { GuardedService } from './guarded-service.js';
 import type { RateLimit } from './rate-limits.js';
-import type { ClusterRight, KeyRight, Role } from './roles.js';
+import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
 
 const EXPIRED = new CairnError('unauthenticated', 'the token or certificate has expired; log in with a new one');
 const NO_ROLE = ': none of its roles allows it';

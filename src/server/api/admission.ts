@@ -8,7 +8,7 @@
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { NO_RATE_LIMITS, type Allowance, type RateLimits } from '../../database/access/rate-limits.js';
-import type { ClusterRight } from '../../database/access/roles.js';
+import type { ClusterRight } from '../../base/roles.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Principal } from '../../base/principal.js';

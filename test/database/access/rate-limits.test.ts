@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Grants } from '../../../src/database/access/grants.js';
 import { RateLimit, RateLimits } from '../../../src/database/access/rate-limits.js';
-import type { Role } from '../../../src/database/access/roles.js';
+import type { Role } from '../../../src/base/roles.js';
 
 /** How many of so many requests pass at this moment. */
 function passed(limits: RateLimits, network: string, nowMs: number, requests: number): number {

@@ -6,7 +6,7 @@ import {
   type KeyRight,
   type Role,
   type Rule,
-} from '../../../database/access/roles.js';
+} from '../../../base/roles.js';
 import { callAccess, pathOf } from './access-call.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { UsageError } from '../../exit-code.js';

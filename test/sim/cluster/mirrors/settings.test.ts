@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LISTED, type AccessChange } from '../../../../src/database/access/auth-config.js';
 import { Logins } from '../../../../src/database/access/logins.js';
-import type { Role } from '../../../../src/database/access/roles.js';
+import type { Role } from '../../../../src/base/roles.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { revisionToMs } from '../../../../src/base/times.js';
 import type { Node } from '../../../../src/server/node/node.js';

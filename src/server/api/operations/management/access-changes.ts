@@ -5,7 +5,7 @@ import { noAdministrator, type AccessChange, type AuthConfig } from '../../../..
 import { describedChange, type DescribedChange } from '../../../../database/access/described-change.js';
 import type { Identity } from '../../../../database/access/identity.js';
 import type { Logins } from '../../../../database/access/logins.js';
-import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../database/access/roles.js';
+import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../base/roles.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';

@@ -1,4 +1,4 @@
-import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../../database/access/roles.js';
+import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../../base/roles.js';
 import { CairnError } from '../../../../base/errors.js';
 import { successorOfPrefix } from '../../../../base/key-ranges.js';
 import { tokenOf } from '../../http/authentication.js';

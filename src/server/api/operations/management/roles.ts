@@ -1,6 +1,6 @@
 import { mustHave } from '../../../../database/access/auth-config.js';
 import { RateLimit } from '../../../../database/access/rate-limits.js';
-import { rulesOf } from '../../../../database/access/roles.js';
+import { rulesOf } from '../../../../base/roles.js';
 import { CairnError } from '../../../../base/errors.js';
 import { array, inPath, object, string, type Schema } from '../openapi-parts.js';
 import {

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from './errors.js';
 
 /** `read` includes watching. */
 export const KEY_RIGHTS = ['read', 'write'] as const;
