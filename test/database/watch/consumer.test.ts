@@ -152,6 +152,34 @@ test('a consumer whose sink is down delays no other, keeps its recent changes, a
   for (const run of runs) run.stop();
 });
 
+test('the checkpoint of a consumer that catches up never passes a change that the sink lacks', async (t) => {
+  const world = await World.start(t, 1);
+  const { staged } = world;
+  const { consumer, checkpoint } = world.add('slow');
+  const sink = new Sink();
+  const revisions: number[] = [];
+  let committedTo = checkpoint;
+  sink.add = ({ revision }) => {
+    assert.ok(revision > committedTo, 'the checkpoint has passed this change');
+    revisions.push(revision);
+  };
+  t.mock.method(sink, 'commit', async (_: number, to: number) => {
+    committedTo = to;
+    await staged.scheduler.sleep(300);
+  });
+  const run = consumer.follow(checkpoint, Object.assign(sink, { idleBatchMs: 0 }));
+  const write = async (): Promise<void> => {
+    for (let i = 0; i < 200; i++) {
+      await staged.put(staged.cluster.hosts[0]!, 'key', String(i));
+      await staged.scheduler.sleep(10);
+    }
+    await staged.scheduler.sleep(3000);
+    run.stop();
+  };
+  await staged.run(Promise.all([run.run(), write()]));
+  assert.equal(revisions.length, 200);
+});
+
 test('two consumers cannot have one name', async (t) => {
   const world = await World.start(t, 1);
   world.add('twin');

@@ -453,6 +453,32 @@ test('after a restart, what was written is in the backup within ten seconds', as
   assert.equal(lines('changes/').length, 1);
 });
 
+test('Rule backups-hide-no-gap: after a restart, the backup continues at the end of its last file', async () => {
+  const before = await keep();
+  await before.node.run(before.backups.set(PLAN));
+  await before.pass(3000);
+  before.fault = 'fails';
+  await before.node.run(before.node.put('a', '1'));
+  await before.pass(3000);
+  const after = await keep({}, before);
+  after.fault = null;
+  await after.pass(20_000);
+  assert.deepEqual(
+    after.lines('changes/').map(({ key }) => key),
+    ['a'],
+  );
+});
+
+test('an incremental file records when a key expires', async () => {
+  const { machine, node, backups, pass, lines } = await keep();
+  await node.run(backups.set(PLAN));
+  await pass(3000);
+  const expiresAt = new Date(machine.clock.wallMs() + 3_600_000);
+  await node.run(node.put('a', '1', { expiresAtMs: expiresAt.getTime() }));
+  await pass(8000);
+  assert.equal(lines('changes/')[0]?.['expiresAt'], expiresAt.toISOString());
+});
+
 /** How long the first full backup takes, and the next one. */
 async function durationsOfFullBackups(tuning: Partial<BackupTuning>): Promise<readonly number[]> {
   const kept = await keep({ tuning: { backups: { partBytes: 1, ...tuning } } });
