@@ -5,7 +5,6 @@
 // of a site do not, and go through `run`.
 
 import assert from 'node:assert/strict';
-import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { PromotionJson } from '../../../src/base/promotion-json.js';
 import type { NodeOptions } from '../../../src/server/node/node.js';
@@ -394,13 +393,11 @@ export interface Staging {
   readonly startsMirror?: boolean;
   /** False: the story leaves a mirror that can't follow, such as a diverged one. */
   readonly catchesUp?: boolean;
-  readonly bugs?: readonly Mutation[];
 }
 
 /** Runs a story in which only the test causes faults. Then the link heals, and all answers are checked. */
 export async function staged(shape: WorldShape, story: Story, staging: Staging = {}): Promise<void> {
-  const { startsMirror = true, catchesUp = true, bugs = [] } = staging;
-  plantMutations(bugs);
+  const { startsMirror = true, catchesUp = true } = staging;
   const world = new MirrorWorld(shape);
   try {
     await (startsMirror ? world.start() : world.startSource());
@@ -409,7 +406,6 @@ export async function staged(shape: WorldShape, story: Story, staging: Staging =
     if (catchesUp) await world.catchUp();
     await world.check();
   } finally {
-    plantMutations([]);
     world.end();
   }
 }

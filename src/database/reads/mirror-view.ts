@@ -4,7 +4,6 @@
 // invisible. mirror/ moves the mark. This class shows it to reads and watches.
 
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
@@ -71,7 +70,6 @@ export class MirrorView {
    * `unavailable`.
    */
   async latest(): Promise<Revision> {
-    if (bugPlanted('mirror-default-read-at-mark')) return this.revision;
     const instant = await this.askSource();
     await this.whenMarked(instant);
     return instant;

@@ -1,7 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import { ALL_KEYS } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { revisionAtMs, type Revision } from '../../base/times.js';
+import type { Revision } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Change } from './change.js';
@@ -65,8 +64,7 @@ export class ConsumerRun {
     const options = { ranges: [ALL_KEYS], withState: false, withPrevious: false, consumer: name };
     while (!this.#isStopped) {
       try {
-        const since = bugPlanted('backup-watch-begins-late') ? 0 : this.checkpoint;
-        this.#watch = await watches.open({ ...options, since });
+        this.#watch = await watches.open({ ...options, since: this.checkpoint });
         await this.#follow(this.#watch);
       } catch (error) {
         if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
@@ -103,7 +101,7 @@ export class ConsumerRun {
       const maxAgeMs = bytes === 0 ? sink.idleBatchMs : sink.maxBatchMs;
       const isDue = bytes >= sink.maxBatchBytes || clock.monotonicMs() - batchMs >= maxAgeMs;
       // More changes of the last revision may follow.
-      const isWhole = watch.deliveredRevision >= last || bugPlanted('backup-revision-torn');
+      const isWhole = watch.deliveredRevision >= last;
       if (!isDue || !isWhole) continue;
       await this.#commit(watch.deliveredRevision);
       batchMs = clock.monotonicMs();
@@ -112,16 +110,13 @@ export class ConsumerRun {
 
   async #commit(to: Revision): Promise<void> {
     const { clock, sink } = this.#options;
-    if (bugPlanted('backup-end-by-clock')) to = Math.max(to, revisionAtMs(clock.wallMs()));
     while (to > this.checkpoint && !this.#isStopped) {
       try {
         await sink.commit(this.checkpoint, to);
       } catch (error) {
         sink.onError(error as Error);
-        if (!bugPlanted('backup-failed-write-forgotten')) {
-          await sleep(clock, sink.retryMs);
-          continue;
-        }
+        await sleep(clock, sink.retryMs);
+        continue;
       }
       sink.clear();
       this.checkpoint = to;

@@ -10,7 +10,6 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
@@ -75,7 +74,7 @@ export class Consumers {
   start(alsoFrom: () => Revision = () => Infinity): void {
     this.#options.engine.keepFrom(() => {
       const holds = Array.from(this.#consumers.values(), ({ heldFrom }) => heldFrom);
-      return bugPlanted('consumer-hold-overwritten') ? (holds[0] ?? Infinity) : Math.min(alsoFrom(), ...holds);
+      return Math.min(alsoFrom(), ...holds);
     });
   }
 
@@ -104,7 +103,7 @@ export class Consumer {
   /** The versions that are visible from this revision on must stay. Infinity holds nothing. */
   get heldFrom(): Revision {
     const { isOn, maxHistoryMs } = this.#spec;
-    if (!isOn() || !this.hasRoom || bugPlanted('backup-history-let-go')) return Infinity;
+    if (!isOn() || !this.hasRoom) return Infinity;
     return Math.max(this.#checkpoint, this.#options.host.now() - maxHistoryMs * REVISIONS_PER_MS);
   }
 

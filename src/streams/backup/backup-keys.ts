@@ -4,7 +4,6 @@
 // to another one (rule backups-keep-their-key).
 import { CairnError } from '../../base/errors.js';
 import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { NO_KEYS, type KeyList, type MasterKey } from '../../encoding/codec/encryption-keys.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
@@ -46,8 +45,7 @@ export class BackupKeys {
   /** Null for a plain backup. Throws `backup_refused` if this node lacks the key. */
   keyOf(plan: Choice): MasterKey | null {
     const keyId = keyIdOf(plan);
-    if (!this.has(keyId) && !bugPlanted('backup-plain-without-key'))
-      throw new CairnError('backup_refused', lacking([this.#options.nodeId], keyId));
+    if (!this.has(keyId)) throw new CairnError('backup_refused', lacking([this.#options.nodeId], keyId));
     return this.#list.keys.find(({ id }) => id === keyId) ?? null;
   }
 

@@ -1,5 +1,4 @@
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Clock } from '../../ports/clock.js';
 import { Slice } from '../../ports/slice.js';
 import type { Change } from '../../database/watch/change.js';
@@ -143,7 +142,7 @@ function watchOptions(feed: Feed, { revision, stateFrom }: Position): WatchOptio
   return {
     ranges: [rangeOf(feed)],
     since: revision,
-    withState: stateFrom !== null && !(isResumed && bugPlanted('feed-state-not-resumed')),
+    withState: stateFrom !== null,
     withPrevious: feed.prev,
     consumer: `feed ${feed.name}`,
     isPrompt: true,

@@ -7,7 +7,6 @@
 // feeds-keep-transactions-whole).
 import { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
@@ -99,7 +98,7 @@ export class Batches {
     const { revision, place } = change;
     if (place !== null && !this.#format.hasExpiries) return;
     // At one revision, what was written comes before what expires.
-    if (revision > this.#newest || place !== null || bugPlanted('feed-transaction-split')) this.#cut(revision - 1);
+    if (revision > this.#newest || place !== null) this.#cut(revision - 1);
     this.#format.write(this.#writer, change);
     this.#revisions.push(revision);
     if (this.#uncut.length < MAX_NAMED_KEYS) this.#uncut.push(change);
@@ -139,7 +138,7 @@ export class Batches {
   }
 
   #sealChanges(): Batch {
-    const revision = bugPlanted('feed-revision-ahead') ? this.#newest : Math.min(this.#cutNewest, this.#cutUpTo);
+    const revision = Math.min(this.#cutNewest, this.#cutUpTo);
     return this.#seal({ revision: this.#cutUpTo, batchRevision: revision, stateFrom: null }, revision, this.#cutNewest);
   }
 

@@ -5,7 +5,6 @@
 // confirmed it, but it may be about a run that a replay has ended, or about a deleted feed of the
 // same name. So a checkpoint names its feed by id and run, counts only for these, and never goes
 // back (rule feeds-are-fenced).
-import { bugPlanted } from '../../base/mutations.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
 import type { Feed, FeedDefinitions } from './definition.js';
@@ -46,7 +45,6 @@ export function isCheckpoint({ id, run, position }: Checkpoint): boolean {
 
 /** The checkpoint that is about the feed's current run. */
 export function checkpointOf<T extends Checkpoint>(feed: Feed, all: readonly T[] = []): T | undefined {
-  if (bugPlanted('feed-checkpoint-unfenced')) return all.find(({ name }) => name === feed.name);
   return all.find(({ id, run }) => id === feed.id && run === feed.run);
 }
 

@@ -6,7 +6,6 @@
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
 import type { FailedBatchJson } from '../../base/feed-json.js';
 import type { Logger } from '../../base/logger.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { JobHold } from '../../replication/cluster/mirror-role.js';
 import { crc32c } from '../../encoding/codec/crc32c.js';
@@ -153,7 +152,6 @@ export class FeedRun {
   async #deliver(batch: Batch, body: Uint8Array): Promise<void> {
     const from = this.#position.batchRevision;
     this.isIdle = false;
-    if (bugPlanted('feed-checkpoint-before-confirm')) this.#position = batch.position;
     this.#pending = batch;
     while (!this.#isStopped && this.#pending === batch) {
       try {
@@ -171,7 +169,6 @@ export class FeedRun {
         const failure = errorOrThrow(error);
         // A user may have skipped the batch during this attempt.
         if (this.#pending === batch) await this.#failed(failure, batch);
-        if (bugPlanted('feed-failed-batch-dropped')) return this.#confirmed(batch);
       }
     }
   }

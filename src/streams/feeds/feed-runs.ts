@@ -5,7 +5,6 @@
 // only that feed's run, and one entry a second has the checkpoints of all.
 import type { Access } from '../../database/access/access.js';
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { everyWhenIdle, type JobRun } from '../../replication/cluster/jobs.js';
 import type { Setting } from '../../replication/cluster/settings.js';
@@ -143,7 +142,7 @@ export class FeedRuns implements JobRun {
     const { definitions, logger } = this.#options;
     await definitions.update((current) => {
       const feed = feedNamed(current, name);
-      if (feed === null || (feed.version !== version && !bugPlanted('feed-halt-unfenced'))) return null;
+      if (feed === null || feed.version !== version) return null;
       if (feed.halt?.state === 'lost' || feed.halt?.state === halt.state) return null;
       return withFeed(current, name, { ...feed, halt });
     });

@@ -7,7 +7,6 @@
 import type { Access } from '../../database/access/access.js';
 import type { Identity } from '../../database/access/identity.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { requireFeature } from '../../base/versions.js';
 import { singletonJob, type SingletonJob } from '../../replication/cluster/jobs.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
@@ -244,7 +243,7 @@ export class Feeds {
 
   #openWatch({ user }: Feed, options: WatchOptions): Promise<Watch> {
     const { access, service, watches } = this.#options;
-    if (user === null || bugPlanted('feed-rights-unchecked')) return watches.open(options);
+    if (user === null) return watches.open(options);
     return access.known.ofUser(user).over(service).openWatch(options);
   }
 

@@ -1,4 +1,3 @@
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Setting } from '../../replication/cluster/settings.js';
@@ -70,7 +69,7 @@ export class Holds {
   /** A feed beyond the limit holds nothing: the history of the last day could not save it. */
   #isOn(feed: Feed): boolean {
     const { host, clock, tuning } = this.#options;
-    if (feed.halt?.state === 'lost' || (feed.halt !== null && bugPlanted('feed-paused-hold-dropped'))) return false;
+    if (feed.halt?.state === 'lost') return false;
     return lagMs(this.#positionOf(feed), host.now()) <= tuning.historyMs || clock.monotonicMs() < this.#limitedFromMs;
   }
 

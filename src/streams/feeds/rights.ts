@@ -1,7 +1,6 @@
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { rolesField, userField } from '../../base/principal.js';
 import { rangeOf, type Feed } from './definition.js';
 
@@ -12,7 +11,6 @@ type FeedUser = Pick<Feed, 'user' | 'claim'>;
  * that this node's rights may be stale.
  */
 export function readRefusal(known: Authenticator, feed: Feed): CairnError | null {
-  if (bugPlanted('feed-rights-unchecked')) return null;
   if (feed.user !== null) {
     const ended = whyClaimEnded(known, feed);
     const refusal = prefixRefusal(known.ofUser(ended === null ? feed.user : userOf(feed)!), feed);

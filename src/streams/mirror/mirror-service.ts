@@ -6,7 +6,6 @@ import { compareBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { without, type KeyRange } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { partitionOf } from '../../base/placement.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -18,7 +17,7 @@ import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { isAbsentAt } from '../../storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { decodeQueryCursor } from '../../database/queries/query-cursor.js';
 import type { QueryOptions } from '../../database/queries/query-options.js';
 import { rangeOf } from '../../database/queries/replica-reads.js';
@@ -121,12 +120,10 @@ export class MirrorService implements Service {
         ? this.#markHere(group, minRevision, arrivedMs)
         : null;
     if (mark === null) return 'blocked';
-    const at = bugPlanted('mirror-reads-above-mark') ? LATEST : mark.revision;
-    const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, at);
+    const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, mark.revision);
     if (code === BLOCKED) return 'blocked';
     const { hit } = engine;
-    const now = bugPlanted('mirror-expiry-by-own-clock') ? host.now() : mark.revision;
-    if (code === ABSENT || isAbsentAt(hit.bytes, hit.start, now)) return 'absent';
+    if (code === ABSENT || isAbsentAt(hit.bytes, hit.start, mark.revision)) return 'absent';
     this.#found.set(hit.bytes, hit.start, hit.length, hit.revision);
     return 'found';
   }

@@ -3,7 +3,6 @@
 // mirror finds them by its own expiry rows.
 
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { keyOf, type Change } from '../../database/watch/change.js';
 import type { Watch } from '../../database/watch/watch.js';
@@ -60,12 +59,11 @@ export class PageSource {
   /** The rows are in the order of their partitions, so no revision is whole before the last page. */
   #pagesOf(bytes: Uint8Array, before: Revision, upTo: Revision): Page[] {
     const pages: Page[] = [];
-    const revision = bugPlanted('mirror-packed-page-whole') ? upTo : before;
     let start = 0;
     for (const row = readRows(bytes); bytes.length - start > this.#pageBytes && row.next();) {
       const end = row.recordStart + row.recordLength;
       if (end - start < this.#pageBytes || end === bytes.length) continue;
-      pages.push({ kind: 'changes', rows: bytes.subarray(start, end), revision });
+      pages.push({ kind: 'changes', rows: bytes.subarray(start, end), revision: before });
       start = end;
     }
     return [...pages, { kind: 'changes', rows: bytes.subarray(start), revision: upTo }];

@@ -11,7 +11,6 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { keyBehind } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { sleep } from '../../ports/backoff.js';
@@ -83,7 +82,7 @@ export class PageStore {
     const sealed = await partitions.seal(generation());
     // Only a comparing copy stores values that are older than the mark.
     if (role.state.prefixChange !== undefined) return;
-    if (sealed.some(({ highest }) => highest > 0) && !bugPlanted('mirror-copy-keeps-deleted')) return;
+    if (sealed.some(({ highest }) => highest > 0)) return;
     await change(({ copy }) => ({ copy: { ...copy!, isComparing: false } }));
   }
 
@@ -93,9 +92,8 @@ export class PageStore {
     const { mark, copy, prefixChange } = role.state;
     let from: Uint8Array = Buffer.from(copy!.from, 'base64');
     const currentAtMs = clock.wallMs();
-    const since = bugPlanted('mirror-copy-resumed-later') ? 0 : copy!.revision;
     const valuesAbove = prefixChange?.stage === 'adding' ? 0 : (mark?.revision ?? 0);
-    const queue = this.#open({ since, isCopy: true, copyFrom: from, valuesAbove });
+    const queue = this.#open({ since: copy!.revision, isCopy: true, copyFrom: from, valuesAbove });
     for (;;) {
       const pages = await queue.take();
       const { kind, revision } = pages.at(-1)!;
@@ -115,11 +113,10 @@ export class PageStore {
       if (endKey === null) {
         // An earlier follower may have stored a part of the copy, at indexes that this one does not know.
         const indexes = (await partitions.seal(generation())).map(({ index }) => index);
-        const historyFrom = bugPlanted('mirror-copy-hides-gap') ? 0 : revision;
         await change((state) => ({
           ...prefixesAfterCopy(state),
           copy: null,
-          historyFrom,
+          historyFrom: revision,
           mark: this.#markAt(revision, indexes, state),
         }));
         return queue;
@@ -146,8 +143,7 @@ export class PageStore {
   }
 
   #note(applied: readonly Applied[], revision: Revision): void {
-    for (const { partition, index } of bugPlanted('mirror-mark-without-indexes') ? [] : applied)
-      this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
+    for (const { partition, index } of applied) this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
     this.#hasUnmarkedRows ||= applied.length > 0;
     this.#reached = Math.max(this.#reached, revision);
   }

@@ -5,7 +5,6 @@ import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -216,8 +215,7 @@ export class Source {
         : identity.clusterRefusal('standby') && identity.clusterRefusal(caller.standby === '' ? 'mirror' : 'standby');
     known.follow({ watch, refusal });
     const isProvable = !isCopy || (await this.#writeBehindCopy(watch));
-    const isOfHistory = (): boolean =>
-      this.#options.role.state.history?.id === caller.historyId || bugPlanted('stream-outlasts-history');
+    const isOfHistory = (): boolean => this.#options.role.state.history?.id === caller.historyId;
     const pageBytes = this.#options.tuning?.mirror?.pageBytes;
     const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
     if (!isProvable) pages.withheldTimeline = this.#options.timelines.token;

@@ -2,7 +2,6 @@
 // that it has taken after the mirror's request was sent, or a known time before. Once the mark has
 // reached that instant, the mirror has everything that the source had then.
 
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import type { StoredMark } from './state.js';
@@ -72,7 +71,7 @@ export class Staleness {
     const nowMs = this.#clock.monotonicMs();
     const ageMs = this.#clock.wallMs() - mark.currentAtMs;
     // A negative age shows that the wall clock was set back.
-    this.#estimatedMs = ageMs >= 0 && !bugPlanted('mirror-age-from-start') ? nowMs - ageMs : this.#startedMs;
+    this.#estimatedMs = ageMs >= 0 ? nowMs - ageMs : this.#startedMs;
     this.#advance();
   }
 

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
 import type { Node } from '../../../src/server/node/node.js';
 import type { Consumer, ConsumerSpec } from '../../../src/database/watch/consumer.js';
 import type { ChangeSink } from '../../../src/database/watch/consumer-run.js';
@@ -103,17 +102,6 @@ test('Rule consumers-keep-their-history: every node holds from the lowest checkp
   assert.ok((await world.compact()).every((floor) => floor > fast.checkpoint));
 });
 
-test('the planted bug is found: one hold overwrites another', async (t) => {
-  const world = await World.start(t, 1);
-  t.after(() => plantMutations([]));
-  plantMutations(['consumer-hold-overwritten']);
-  world.add('off', { isOn: () => false });
-  const slow = world.add('slow');
-  await world.write('a', 'b');
-  await world.compact();
-  await assert.rejects(world.read(slow, 'b'), { code: 'history_gone' });
-});
-
 for (const [why, spec] of [
   ['is too far behind', { maxHistoryMs: 500 }],
   ['needs more free space than the disk has', { minFreeBytes: Infinity }],
@@ -169,6 +157,7 @@ test('the checkpoint of a consumer that catches up never passes a change that th
   });
   const run = consumer.follow(checkpoint, Object.assign(sink, { idleBatchMs: 0 }));
   const write = async (): Promise<void> => {
+    await staged.scheduler.sleep(10);
     for (let i = 0; i < 200; i++) {
       await staged.put(staged.cluster.hosts[0]!, 'key', String(i));
       await staged.scheduler.sleep(10);

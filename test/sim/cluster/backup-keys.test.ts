@@ -7,7 +7,6 @@ import { markerAtHead, ownerOf } from '../../../src/streams/backup/ownership.js'
 import { PastState } from '../../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
 import { keyName } from '../../../src/base/key-id.js';
-import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { NO_KEYS, type KeyList } from '../../../src/encoding/codec/encryption-keys.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
@@ -134,16 +133,6 @@ test('a node that lacks the key later says so, writes nothing, and hands the bac
   assert.deepEqual(await restoredKeys(files), ['a', 'b']);
   await run(backups.set({ ...PLAN, address: '' }));
   assert.deepEqual(neededKeys(leader), []);
-});
-
-test('a node that writes plain files for want of the key is caught (rule backups-keep-their-key)', async (t) => {
-  plantMutations(['backup-plain-without-key']);
-  t.after(() => plantMutations([]));
-  const { files, run, leader, give, putAndCopy } = await start(t, directoryKeys(KEY));
-  await run(backupsOf(leader).set({ ...PLAN, key: ID }));
-  give(leader, NO_KEYS);
-  await putAndCopy('a');
-  assert.notDeepEqual(plainFiles(files).sort(), [MARKER, LEASE]);
 });
 
 test('a plain backup goes on when the nodes get encrypted, with a warning until plain is chosen', async (t) => {

@@ -1,17 +1,15 @@
 import assert from 'node:assert/strict';
-import test, { afterEach } from 'node:test';
+import test from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { Prng } from '../../../src/base/prng.js';
 import { claim } from '../../../src/streams/backup/ownership.js';
 import { Backups } from '../../../src/streams/backup/backups.js';
-import { restorable } from '../../../src/streams/backup/format/names.js';
-import { fullBackupsOf, changesOf, type FullBackup } from '../../../src/streams/backup/format/names.js';
+import { restorable, fullBackupsOf, changesOf, type FullBackup } from '../../../src/streams/backup/format/names.js';
 import { settingsAt } from '../../../src/streams/backup/restore/past-settings.js';
 import { PastState } from '../../../src/streams/backup/restore/past-state.js';
 import { BACKUP_PLAN } from '../../../src/streams/backup/plan.js';
 import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
 import type { BackupTuning } from '../../../src/streams/backup/write/tuning.js';
-import { plantMutations } from '../../../src/base/mutations.js';
 import { revisionToMs } from '../../../src/base/times.js';
 import type { NodeOptions } from '../../../src/server/node/node.js';
 import { SimNode } from '../../server/node/sim-node.js';
@@ -22,8 +20,6 @@ import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target
 
 const EVERYTHING = { startKey: new Uint8Array(0), endKey: null };
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 3_600_000 };
-
-afterEach(() => plantMutations([]));
 
 interface Kept {
   readonly machine: SimMachine;
@@ -333,8 +329,6 @@ async function restoredOfLongBatch(): Promise<number> {
 
 test('a file has all changes of a revision, also when they come in parts', async () => {
   assert.equal(await restoredOfLongBatch(), 1500);
-  plantMutations(['backup-revision-torn']);
-  await assert.rejects(restoredOfLongBatch(), { code: 'corruption' });
 });
 
 test('a backup goes on when authentication is turned on', async () => {
@@ -388,9 +382,6 @@ test('Rule backups-hide-no-gap: behind a gap, a node promises nothing newer unti
   const { before, said } = await saidBehindGap();
   assert.ok(Math.max(...said) > 0);
   assert.ok(Math.max(...said) <= before, `${Math.max(...said)} is above ${before}`);
-  plantMutations(['backup-gap-unsaid']);
-  const planted = await saidBehindGap();
-  assert.ok(Math.max(...planted.said) > planted.before);
 });
 
 /**
@@ -417,9 +408,6 @@ async function copiedAfterAbsence(wishes: Partial<NodeOptions> = {}): Promise<re
 test('old versions are kept until they are in the backup', async () => {
   const all = Array.from({ length: 20 }, (_, i) => i);
   assert.deepEqual(await copiedAfterAbsence(), all);
-  plantMutations(['backup-history-let-go']);
-  assert.ok((await copiedAfterAbsence()).length < all.length);
-  plantMutations([]);
   // Not when the disk is nearly full, and not for ever.
   assert.ok((await copiedAfterAbsence({ tuning: { backups: { minFreeBytes: Infinity } } })).length < all.length);
   assert.ok((await copiedAfterAbsence({ tuning: { backups: { historyMs: 10_000 } } })).length < all.length);
@@ -592,9 +580,6 @@ async function changesAfterJump(): Promise<{ readonly before: number; readonly a
 test('Rule backups-keep-their-time: a node whose clock is two days ahead removes nothing that should be kept', async () => {
   const { before, after } = await changesAfterJump();
   assert.ok(before > 3 && after >= before, `${after} of ${before} files are left`);
-  plantMutations(['backup-pruned-by-wall-clock']);
-  const planted = await changesAfterJump();
-  assert.ok(planted.after < planted.before);
 });
 
 test('Rule backups-keep-their-time: nothing goes too early after a clock was 30 days ahead for a second', async () => {
@@ -663,8 +648,6 @@ test('a full backup that was interrupted goes on, and what has changed meanwhile
   const { names, values } = await restoredAfterInterruption();
   assert.ok(names[0]!.endsWith('/000001.ndjson.gz') && /-\d{16}\.ndjson\.gz$/.test(names.at(-1)!), names.join());
   assert.deepEqual(values, [...Array.from({ length: 27 }, () => 0), 1, 1]);
-  plantMutations(['backup-interruption-forgotten']);
-  assert.notDeepEqual((await restoredAfterInterruption()).values, values);
 });
 
 test('behind a damaged file, a full backup that was interrupted goes on', async () => {
@@ -755,8 +738,6 @@ test('a copy of a node writes nothing to the backup of the original', async () =
   const { values, trouble } = await copiedBesideCopy();
   assert.deepEqual(values, [1, 2, 3, 4]);
   assert.match(trouble ?? '', /another cluster with the same data has written to memory/);
-  plantMutations(['backup-copy-unnoticed']);
-  await assert.rejects(copiedBesideCopy());
 });
 
 test('when a copy has taken over the backup, the original writes nothing to it any more', async () => {

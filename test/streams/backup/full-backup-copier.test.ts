@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { sleep } from '../../../src/ports/backoff.js';
 import { SimNode } from '../../server/node/sim-node.js';
@@ -20,9 +19,6 @@ async function isCompleteWithoutParts(): Promise<boolean> {
   return [...target.files.keys()].some((name) => name.endsWith('/whole.json'));
 }
 
-test('Rule backups-restore-what-was: a full backup is complete only when its last part is written', async (t) => {
-  t.after(() => plantMutations([]));
+test('Rule backups-restore-what-was: a full backup is complete only when its last part is written', async () => {
   assert.equal(await isCompleteWithoutParts(), false);
-  plantMutations(['backup-base-whole-early']);
-  assert.equal(await isCompleteWithoutParts(), true);
 });

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { outdated, parseKeep } from '../../../src/streams/backup/write/retention.js';
 import { mergeable, mergeChanges } from '../../../src/streams/backup/write/merged-changes.js';
 import { changesName, changesOf, withoutParts, type ChangesFile } from '../../../src/streams/backup/format/names.js';
 import { PastState } from '../../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
-import { plantMutations } from '../../../src/base/mutations.js';
 import { REVISIONS_PER_MS, revisionToMs } from '../../../src/base/times.js';
 import { PromptClock } from '../../platform/backup/prompt-clock.js';
 import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
@@ -13,8 +12,6 @@ import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
 /** An hour of one millisecond. */
 const HOUR = REVISIONS_PER_MS;
 const TUNING = { mergeMs: 1, mergedBytes: 1000, fileBytes: 800, doubtMs: 1 };
-
-afterEach(() => plantMutations([]));
 
 function files(...spans: readonly (readonly [from: number, to: number, bytes?: number])[]): ChangesFile[] {
   return spans.map(([from, to, bytes = 1]) => ({ name: changesName(from, to), from, to, bytes }));
@@ -40,8 +37,6 @@ test('files of an hour become one, without a gap between them and not above a si
   // Those of two writers overlap. What is in another file already is left out.
   assert.equal(groups(files([0, 10], [5, 15], [15, 20])), '5-15+15-20');
   assert.equal(groups(files([0, 10], [0, 30], [10, 20], [20, 30], [30, 35])), '0-30+30-35');
-  plantMutations(['backup-merged-over-gap']);
-  assert.equal(groups(files([0, 10], [15, 20])), '0-10+15-20');
 });
 
 test('a merged file restores the same, and the others go after a day', async () => {

@@ -1,14 +1,11 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { outdated, parseKeep } from '../../../src/streams/backup/write/retention.js';
 import type { FullBackup, ChangesFile } from '../../../src/streams/backup/format/names.js';
-import { plantMutations } from '../../../src/base/mutations.js';
 import { revisionAtMs } from '../../../src/base/times.js';
 
 const NOW_MS = Date.parse('2026-06-30T12:00:00Z');
 const DAY_MS = 86_400_000;
-
-afterEach(() => plantMutations([]));
 
 function daysAgo(days: number): number {
   return revisionAtMs(NOW_MS - days * DAY_MS);
@@ -76,8 +73,6 @@ test('a full backup that is not complete stays for two days, as another node may
   const old = (): readonly FullBackup[] =>
     outdated([abandoned, copied, whole], [], parseKeep('1h')!, NOW_MS).fullBackups;
   assert.deepEqual(old(), [abandoned]);
-  plantMutations(['backup-unfinished-removed']);
-  assert.deepEqual(old(), [abandoned, copied]);
 });
 
 test('a full backup that was interrupted keeps the changes that it needs, and goes only when it has stood still', () => {

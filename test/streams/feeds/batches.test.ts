@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
+import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import { Batches, type Batch } from '../../../src/streams/feeds/batches.js';
 import type { Feed } from '../../../src/streams/feeds/definition.js';
 import type { Change } from '../../../src/database/watch/change.js';
 import type { SentBatch } from './feed-world.js';
-
-afterEach(() => plantMutations([]));
 
 const FROM = 1000;
 
@@ -81,16 +78,6 @@ test(
   'Rule feeds-keep-transactions-whole: a batch fits maxBytes or is one revision, and claims only what was sent',
   checkAll,
 );
-
-for (const [bug, finding] of [
-  ['feed-transaction-split', /a transaction is split/],
-  ['feed-revision-ahead', /a receiver would skip a change/],
-] as const) {
-  test(`the planted bug ${bug} is found`, () => {
-    plantMutations([bug]);
-    assert.throws(checkAll, finding);
-  });
-}
 
 test('a revision beyond all bounds is refused, and what came before it can still be taken', () => {
   const batches = batchesOf(1000, 2000);

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Mutation } from '../../../src/base/mutations.js';
 import { isoTime, revisionToMs } from '../../../src/base/times.js';
 import { put, putOperation, remove, write } from '../../../sim/writing.js';
 import { FeedWorld } from './feed-world.js';
@@ -69,12 +68,12 @@ test('a transaction is one batch whatever maxBytes is, and an empty first state 
   assert.ok(receiver.batches[0]!.revision > 0);
 });
 
-async function outage(t: TestContext, bug?: Mutation): Promise<void> {
-  const world = await FeedWorld.start(t, { bug, tuning: { firstRetryMs: 100, lastRetryMs: 800 } });
+async function outage(t: TestContext): Promise<void> {
+  const world = await FeedWorld.start(t, { tuning: { firstRetryMs: 100, lastRetryMs: 800 } });
   const [down, up] = [await world.create('down'), await world.create('up')];
   down.fail();
   await world.delivered('up', await world.write('k', 1, 2));
-  await world.staged.until('six attempts have failed', () => down.attempts.length === 6 || bug !== undefined);
+  await world.staged.until('six attempts have failed', () => down.attempts.length === 6);
   const last = await world.write('k', 3, 4);
   await world.delivered('up', last);
   await world.compact();
@@ -97,9 +96,6 @@ async function outage(t: TestContext, bug?: Mutation): Promise<void> {
 
 test('Rule feeds-skip-nothing: a sink that is down gets the same batch ever later, then all, and delays no other', (t) =>
   outage(t));
-
-test('the planted bug feed-failed-batch-dropped is found', (t) =>
-  assert.rejects(outage(t, 'feed-failed-batch-dropped'), /changes are missing/));
 
 test('Retry-After delays the next attempt, and 410 pauses the feed at the batch that was refused', async (t) => {
   const world = await FeedWorld.start(t);

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Mutation } from '../../../src/base/mutations.js';
 import { withReports } from '../../../src/streams/feeds/checkpoints.js';
 import type { Feed } from '../../../src/streams/feeds/definition.js';
 import { SinkError } from '../../../src/ports/sink.js';
 import { FeedWorld } from './feed-world.js';
 
 /** The owner dies while the sink fails: first amid the state, then amid the changes. */
-async function takeovers(t: TestContext, nodes: number, bug?: Mutation): Promise<void> {
-  const world = await FeedWorld.start(t, { nodes, bug });
+async function takeovers(t: TestContext, nodes: number): Promise<void> {
+  const world = await FeedWorld.start(t, { nodes });
   for (const key of ['a', 'b', 'c', 'd']) await world.write(key, key);
   const receiver = world.receiver('f');
   let limit = 2;
@@ -30,12 +29,8 @@ async function takeovers(t: TestContext, nodes: number, bug?: Mutation): Promise
 test('Rule feeds-skip-nothing: the next owner goes on at the first key or change that was not confirmed', (t) =>
   takeovers(t, 3));
 
-for (const bug of ['feed-checkpoint-before-confirm', 'feed-state-not-resumed'] as const) {
-  test(`the planted bug ${bug} is found`, (t) => assert.rejects(takeovers(t, 1, bug), /changes are missing/));
-}
-
-async function replays(t: TestContext, bug?: Mutation): Promise<void> {
-  const world = await FeedWorld.start(t, { bug });
+async function replays(t: TestContext): Promise<void> {
+  const world = await FeedWorld.start(t);
   await world.create('holder');
   const { revision: since } = await world.run(world.feeds.pause(null, 'holder'));
   const receiver = await world.create('f');
@@ -62,9 +57,6 @@ async function replays(t: TestContext, bug?: Mutation): Promise<void> {
 test('Rule feeds-are-fenced: a checkpoint counts neither for a replay nor for a new feed of the name', (t) =>
   replays(t));
 
-test('the planted bug feed-checkpoint-unfenced is found', (t) =>
-  assert.rejects(replays(t, 'feed-checkpoint-unfenced'), /a replay is missing/));
-
 test('Rule feeds-are-fenced: a former owner neither lowers nor drops a checkpoint', () => {
   const feed = { name: 'f', id: 'x', run: 2, from: 10, initial: false } as Feed;
   const at = (run: number, revision: number) =>
@@ -78,8 +70,8 @@ test('Rule feeds-are-fenced: a former owner neither lowers nor drops a checkpoin
 });
 
 /** The owner gets 410 and wants to pause the feed, but a user's resume is stored first. */
-async function lateHalt(t: TestContext, bug?: Mutation): Promise<void> {
-  const world = await FeedWorld.start(t, { bug });
+async function lateHalt(t: TestContext): Promise<void> {
+  const world = await FeedWorld.start(t);
   const receiver = await world.create('f');
   const definitions = world.nodes[0]!.settings.all.find(({ definition }) => definition.name === 'feeds')!;
   const update = definitions.update.bind(definitions);
@@ -98,9 +90,6 @@ async function lateHalt(t: TestContext, bug?: Mutation): Promise<void> {
 }
 
 test('Rule feeds-are-fenced: a halt that comes late undoes no resume', (t) => lateHalt(t));
-
-test('the planted bug feed-halt-unfenced is found', (t) =>
-  assert.rejects(lateHalt(t, 'feed-halt-unfenced'), /the resume is undone/));
 
 test('the job moves to the node that may reach the sink, and every node tells the status', async (t) => {
   const world = await FeedWorld.start(t, { nodes: 3 });

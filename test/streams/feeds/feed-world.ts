@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
 import type { FeedRequest } from '../../../src/streams/feeds/definition.js';
 import type { Feeds } from '../../../src/streams/feeds/feeds.js';
 import type { FeedState, FeedStatus } from '../../../src/streams/feeds/status.js';
@@ -73,7 +72,6 @@ export class Receiver {
 export interface WorldOptions {
   readonly nodes?: number;
   readonly tuning?: Partial<FeedTuning>;
-  readonly bug?: Mutation | undefined;
 }
 
 /** A simulated cluster with feeds, which keeps no history unless a feed holds it. */
@@ -95,9 +93,7 @@ export class FeedWorld {
 
   static async start(t: TestContext, options: WorldOptions = {}): Promise<FeedWorld> {
     const world = new FeedWorld(options);
-    t.after(() => plantMutations([]));
     t.after(() => world.staged.cluster.stopAll());
-    plantMutations(options.bug ? [options.bug] : []);
     await world.staged.start();
     const isReady = (): boolean => !!world.staged.metaLeader() && world.nodes.every(({ feeds }) => feeds!.isAvailable);
     await world.staged.until('feeds can be made', isReady);

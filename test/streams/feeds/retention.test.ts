@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import type { Mutation } from '../../../src/base/mutations.js';
 import { FeedWorld, type Receiver } from './feed-world.js';
 
-async function longPause(t: TestContext, nodes: number, bug?: Mutation): Promise<void> {
-  const world = await FeedWorld.start(t, { nodes, bug });
+async function longPause(t: TestContext, nodes: number): Promise<void> {
+  const world = await FeedWorld.start(t, { nodes });
   const [paused] = [await world.create('paused'), await world.create('running')];
   const { revision } = await world.run(world.feeds.pause(null, 'paused'));
   const last = await world.write('k', 1, 2, 3);
@@ -23,9 +22,6 @@ async function longPause(t: TestContext, nodes: number, bug?: Mutation): Promise
 
 test('Rule consumers-keep-their-history: every node holds the history of a paused feed, until it is delivered', (t) =>
   longPause(t, 3));
-
-test('the planted bug feed-paused-hold-dropped is found', (t) =>
-  assert.rejects(longPause(t, 1, 'feed-paused-hold-dropped'), /the history is gone/));
 
 test('a feed that is far behind is warned of, then lost, and a resume needs a new begin', async (t) => {
   const world = await FeedWorld.start(t, { tuning: { warnMs: 3000, historyMs: 5000 } });

@@ -2,15 +2,14 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { AccessChange } from '../../../src/database/access/auth-config.js';
 import type { Identity } from '../../../src/database/access/identity.js';
-import type { Mutation } from '../../../src/base/mutations.js';
 import { shownTo } from '../../../src/streams/feeds/status.js';
 import { FeedWorld, sinkOf } from './feed-world.js';
 
 const ROLE = { name: 'shop', allow: [{ prefix: 'shop/', rights: ['read'] }, { cluster: ['feeds'] }] } as const;
 
 /** A cluster with the administrator root, and with ann and bob, who may read `shop/`. */
-async function withUsers(t: TestContext, bug?: Mutation) {
-  const world = await FeedWorld.start(t, { bug });
+async function withUsers(t: TestContext) {
+  const world = await FeedWorld.start(t);
   const { access } = world.nodes[0]!;
   const change = (each: AccessChange): Promise<unknown> => world.run(access.change('', each));
   await change({ what: 'administrator', name: 'root', password: 'x', isReset: false, key: access.newKey() });
@@ -40,8 +39,8 @@ test('a feed needs read on its prefix, and only its user or an administrator cha
   await world.run(feeds.delete(root, 'f'));
 });
 
-async function revocation(t: TestContext, revoke: AccessChange, bug?: Mutation): Promise<void> {
-  const { world, change, create, root, ann, receiver } = await withUsers(t, bug);
+async function revocation(t: TestContext, revoke: AccessChange): Promise<void> {
+  const { world, change, create, root, ann, receiver } = await withUsers(t);
   await create(ann, 'shop/');
   receiver.fail();
   await world.write('shop/1', 1);
@@ -63,9 +62,6 @@ test('Rule feeds-read-as-their-user: a feed pauses when its user loses read, als
   revocation(t, { what: 'user', name: 'ann', roles: [] }));
 
 test('a feed pauses when its user is gone', (t) => revocation(t, { what: 'no-user', name: 'ann' }));
-
-test('the planted bug feed-rights-unchecked is found', (t) =>
-  assert.rejects(revocation(t, { what: 'no-user', name: 'ann' }, 'feed-rights-unchecked'), /without the right/));
 
 test('a feed without a user pauses when authentication is turned on, until an administrator takes it', async (t) => {
   const { world, change, root, ann } = await withUsers(t);

@@ -2,7 +2,6 @@
 // run the trigger, and an operator may delete the checkpoint at any time. So each save compares
 // the token of the lock and the revision of the checkpoint's key.
 
-import { bugPlanted } from '../../../base/mutations.js';
 import type { HeldLock } from '../../../client/results.js';
 import type { TriggerContext } from './context.js';
 
@@ -71,7 +70,7 @@ export class CheckpointKey {
   async check(signal: AbortSignal): Promise<void> {
     const { cairn, definition } = this.#context;
     const entry = await cairn.getRaw(definition.key, { signal });
-    if ((entry?.revision ?? 0) !== this.#keyRevision && !bugPlanted('trigger-checkpoint-unfenced')) {
+    if ((entry?.revision ?? 0) !== this.#keyRevision) {
       throw new CheckpointChanged();
     }
   }
@@ -80,12 +79,11 @@ export class CheckpointKey {
   async save(position: Position, deadlineMs: number): Promise<void> {
     const { cairn, definition } = this.#context;
     const { key, selection } = definition;
-    const fences = [
+    const compare = [
       { key, revision: this.#keyRevision },
       { key: this.#lock.key, revision: this.#lock.token },
     ];
     const value: Checkpoint = { ...position, selection };
-    const compare = bugPlanted('trigger-checkpoint-unfenced') ? [] : fences;
     const request = { compare, success: [{ put: key, value }], failure: [{ get: this.#lock.key }] };
     const { succeeded, revision, results } = await cairn.txn(request, { deadlineMs });
     if (succeeded) this.#keyRevision = revision;

@@ -2,7 +2,6 @@
 
 import { createHash } from 'node:crypto';
 import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import { filterText } from '../../../client/filter-text.js';
 import { found } from '../../../client/found.js';
@@ -66,7 +65,7 @@ export class Definition {
  * another trigger: two triggers on all keys would otherwise answer each other's checkpoints for ever.
  */
 export function isBookkeeping(key: Uint8Array): boolean {
-  if (!FIRST_BYTES.has(key[0]!) || bugPlanted('trigger-feeds-on-itself')) return false;
+  if (!FIRST_BYTES.has(key[0]!)) return false;
   return BOOKKEEPING.test(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'));
 }
 

@@ -8,7 +8,6 @@
 // revision that they have reached.
 
 import { keyBehind } from '../../../base/key-ranges.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { revisionToMs } from '../../../base/times.js';
 import type { Position, StatePosition } from './checkpoint.js';
 import type { TriggerContext } from './context.js';
@@ -39,7 +38,7 @@ export class Delivery {
     await this.#resumeState();
     while (this.#position.state !== undefined) {
       await this.#deliverSlice(this.#position.state);
-      if (this.#position.state === undefined || bugPlanted('trigger-state-at-one-revision')) continue;
+      if (this.#position.state === undefined) continue;
       await this.#deliverChanges(await presentRevision(this.#context, this.#signal));
     }
     await this.#deliverChanges(Infinity);
@@ -102,14 +101,13 @@ export class Delivery {
       while (pending.overflows) {
         const list = pending.takeWholeRevisions();
         // A watch goes on behind a revision, so the position stays below one that has changes left.
-        const whole = pending.first!.revision - (bugPlanted('trigger-checkpoint-amid-revision') ? 0 : 1);
+        const whole = pending.first!.revision - 1;
         await this.#deliver(list, reaching(whole));
       }
     }
   }
 
   async #deliver(list: readonly RawChange[], behindIt: Position): Promise<void> {
-    if (bugPlanted('trigger-checkpoint-before-handler')) this.#advance(behindIt, true);
     if (list.length > 0) await this.#calls.deliver(list, this.#signal);
     this.#advance(behindIt, list.length > 0 || behindIt.state !== this.#position.state);
   }

@@ -1,7 +1,6 @@
 // Calls the handler of a trigger, which is a user's code: it may throw, change its argument, or
 // never return.
 
-import { bugPlanted } from '../../../base/mutations.js';
 import type { RawFilteredWatchEvent } from '../../../client/results.js';
 import { parsedEvent } from '../../../client/watch.js';
 import type { Timer } from '../../../ports/clock.js';
@@ -55,7 +54,6 @@ export class HandlerCalls {
           return;
         } catch (error) {
           signal.throwIfAborted();
-          if (bugPlanted('trigger-failed-list-dropped')) return;
           this.problem = `the handler failed: ${messageOf(error)}`;
           const fields = { err: error, failures, revision: list[0]!.revision, changes: list.length };
           log.warn(fields, 'the handler of a trigger failed, and gets the same changes again');

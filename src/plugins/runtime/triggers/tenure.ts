@@ -2,7 +2,6 @@
 // and a second loop saves that position now and then. So a list costs no write, and a deleted
 // checkpoint is noticed also while the handler fails.
 
-import { bugPlanted } from '../../../base/mutations.js';
 import { HistoryGoneError } from '../../../client/errors.js';
 import type { HeldLock } from '../../../client/results.js';
 import { CheckpointChanged, CheckpointKey, type Position } from './checkpoint.js';
@@ -71,11 +70,10 @@ export class Tenure {
     if (stored === null || isOther || isHistoryGone) {
       const revision = await presentRevision(this.#context, signal);
       const hasRunBefore = stored !== null || this.#listener.hasSeenCheckpoint();
-      const reset = hasRunBefore && !bugPlanted('trigger-reset-unsaid');
-      position = { revision, state: { began: revision, from: '', reset } };
+      position = { revision, state: { began: revision, from: '', reset: hasRunBefore } };
     } else {
       const { revision, state } = stored;
-      position = state === undefined || bugPlanted('trigger-state-not-resumed') ? { revision } : { revision, state };
+      position = state === undefined ? { revision } : { revision, state };
     }
     this.#unsaved = position;
     await this.#save(timings.saveMs);
@@ -110,7 +108,7 @@ export class Tenure {
       await pause(clock, timings.checkpointMs, signal);
       if (signal.aborted) return;
       const isOld = clock.monotonicMs() - this.#savedMs >= timings.idleCheckpointMs;
-      const isDue = this.#hasHandled || (isOld && !bugPlanted('trigger-idle-unsaved'));
+      const isDue = this.#hasHandled || isOld;
       if (isDue && this.#unsaved !== null) await this.#save(timings.saveMs);
       else await this.#key.check(signal);
     }

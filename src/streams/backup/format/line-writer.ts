@@ -3,7 +3,6 @@ import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { makeOneLine } from '../../../encoding/codec/items/one-line.js';
 import { writeListItem } from '../../../encoding/codec/items/list-item.js';
 import { copyBytes } from '../../../base/bytes.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { RecordView } from '../../../database/reads/record-view.js';
 import type { Change } from '../../../database/watch/change.js';
@@ -32,7 +31,6 @@ export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
   const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, place } = change;
   if (kind === 'put') {
     changed.set(bytes, recordStart, recordLength, revision);
-    if (bugPlanted('backup-expiry-left-out')) changed.expiresAtMs = 0;
     changed.key = bytes;
     changed.keyStart = keyStart;
     changed.keyLength = keyLength;
@@ -40,7 +38,7 @@ export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
     return true;
   }
   // The put of a key says when it expires. A write that expires at once is a delete.
-  if ((kind === 'expire' && place !== null) || bugPlanted('backup-deletes-left-out')) return false;
+  if (kind === 'expire' && place !== null) return false;
   const key = Buffer.from(copyBytes(bytes, keyStart, keyLength).buffer);
   const name = isUtf8(key)
     ? `"delete":${JSON.stringify(key.toString())}`

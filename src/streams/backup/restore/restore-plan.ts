@@ -1,10 +1,18 @@
 import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { instantOfTime, revisionAtMs, revisionToMs } from '../../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
 import { jsonOf, missing, readFile } from '../format/file-reader.js';
-import { earlierName, listBackup, partName, reachOf, completeName } from '../format/names.js';
-import type { ChangesFile, FullBackup, FullBackupRevisions, Restorable } from '../format/names.js';
+import {
+  earlierName,
+  listBackup,
+  partName,
+  reachOf,
+  completeName,
+  type ChangesFile,
+  type FullBackup,
+  type FullBackupRevisions,
+  type Restorable,
+} from '../format/names.js';
 
 /**
  * A revision, or a time. That means all changes within its millisecond too, as times in a list are
@@ -75,14 +83,13 @@ async function planFrom(
   }
   const earlier = full.begun === full.revision ? [] : await readEarlier(target, full);
   const own = Array.from({ length: parts - earlier.length }, (_, i) => partName(full, earlier.length + i + 1));
-  const fullRevision = bugPlanted('backup-interruption-forgotten') ? full.revision : full.begun;
   return {
     revision,
-    fullRevision,
+    fullRevision: full.begun,
     fullCount: count,
     uncounted: earlier.length,
     parts: [...earlier, ...own].map((name) => full.parts.find((part) => part.name === name) ?? missing(name)),
-    changes: covering(changes, fullRevision, revision),
+    changes: covering(changes, full.begun, revision),
   };
 }
 

@@ -5,7 +5,6 @@
 // task that ends stops the others, and the next attempt begins with the files again.
 import { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { revisionToMs } from '../../../base/times.js';
 import { every } from '../../../replication/cluster/jobs.js';
 import { sleep } from '../../../ports/backoff.js';
@@ -141,7 +140,7 @@ export class BackupRun {
 
   /** Takes the lease, and finds where the files end. `first` is a full backup that is due now. */
   async #resume(): Promise<{ changes: ConsumerRun; first: FullBackupCopier | null; last: FullBackupRevisions }> {
-    const { target, lease, settings } = this.#options;
+    const { target, lease } = this.#options;
     const integrity = this.#integrity;
     const marker = await target.read(MARKER);
     // The target was emptied or is not mounted, so nobody knows what can be restored.
@@ -154,10 +153,8 @@ export class BackupRun {
     // After a gap, the time before it can still be restored, and so can that after a full backup.
     const first = rest?.whole ? null : await FullBackupCopier.begin(this.#options, rest === null ? Infinity : 0);
     const last = first?.revisions ?? rest!.whole!;
-    const isComplete = first === null || (integrity.earlierReach !== null && bugPlanted('backup-gap-unsaid'));
-    integrity.fullRevision = isComplete ? last.revision : null;
-    const ownPosition = bugPlanted('backup-leader-own-position') ? settings().revision : null;
-    integrity.changes = copyChanges(this.#options, rest === null ? last.revision : (ownPosition ?? rest.from));
+    integrity.fullRevision = first === null ? last.revision : null;
+    integrity.changes = copyChanges(this.#options, rest === null ? last.revision : rest.from);
     return { changes: integrity.changes, first, last };
   }
 

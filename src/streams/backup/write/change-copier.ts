@@ -1,4 +1,3 @@
-import { bugPlanted } from '../../../base/mutations.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -57,7 +56,7 @@ export function copyChanges(
         lines.reset();
         failpoint('backup-changes-due');
       }
-      await target.write(changesName(bugPlanted('backup-gap-between-files') ? from + 1 : from, to), packed);
+      await target.write(changesName(from, to), packed);
     },
     onError: onError,
   });

@@ -1,6 +1,5 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { sleep } from '../../../ports/backoff.js';
@@ -78,7 +77,7 @@ export class FullBackupCopier {
       // again.
       if (this.#before !== null) await this.#writeJson(earlierName(this.revisions), { parts: this.#before.parts });
       await this.#copyParts(this.#begunMs + gentleMs);
-      if (!bugPlanted('backup-base-whole-early')) await this.#writing;
+      await this.#writing;
       const finishedAt = new Date(this.#options.clock.wallMs()).toISOString();
       const summary = { revision: this.revisions.revision, parts: this.#parts, count: this.count, finishedAt };
       return await this.#writeJson(completeName(this.revisions), summary);

@@ -5,7 +5,6 @@
 // count in the target that its meta group does not know is a copy, and is fenced for good. The
 // same lease fences an old job owner: it finds the id of its successor, and stops writing.
 import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import type { JobHold } from '../../../replication/cluster/mirror-role.js';
 import type { Revision } from '../../../base/times.js';
 import { sleep } from '../../../ports/backoff.js';
@@ -101,7 +100,7 @@ export class LeasedTarget implements BackupTarget {
     const { writer, next, heard, jobHold, clock, tuning } = this.#options;
     if (jobHold?.isPossible === true) await jobHold.pass(true);
     const found = await readLease(this);
-    this.#before = found === null || bugPlanted('backup-copy-unnoticed') ? null : await this.#still(found, isOver);
+    this.#before = found === null ? null : await this.#still(found, isOver);
     this.isLost = false;
     this.#isThere = this.#before !== null;
     this.#own = await next(this.#before);

@@ -1,5 +1,4 @@
 import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
 import { sleep } from '../../../ports/backoff.js';
 import { readFile, unpack } from '../format/file-reader.js';
@@ -96,7 +95,7 @@ export function mergeable(
     const age = Math.floor(now / span) - hourOf(file) - 1;
     if (age < 1) break;
     const last = groups.at(-1)?.at(-1);
-    const follows = last !== undefined && (last.to === file.from || bugPlanted('backup-merged-over-gap'));
+    const follows = last !== undefined && last.to === file.from;
     if (!follows || hourOf(last) !== hourOf(file) || bytes + file.bytes > mergedBytes) {
       groups.push([]);
       bytes = 0;

@@ -2,7 +2,6 @@
 // that later changes follow on, not a file that a restore may be reading, not one that another node
 // is still completing, and nothing because a clock is wrong. `outdated` decides this from the
 // listing alone. `prune` deletes in an order that leaves a valid backup after every step.
-import { bugPlanted } from '../../../base/mutations.js';
 import { durationToMs, revisionToMs } from '../../../base/times.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
 import {
@@ -74,7 +73,7 @@ export function outdated(
   }
   const old = fullBackups.filter((full) => {
     const isYoung = revisionToMs(full.revision) > nowMs - LONGEST_COPY_MS;
-    const mayBeCopied = !full.isComplete && isYoung && !bugPlanted('backup-unfinished-removed');
+    const mayBeCopied = !full.isComplete && isYoung;
     return !kept.has(full) && !mayBeCopied && full.revision < first.revision;
   });
   const interrupted = fullBackups.filter((full) => full.begun < full.revision && !old.includes(full));
@@ -92,7 +91,7 @@ export function outdated(
  * whichever is earlier. If either is a day ahead, everything that should be kept would be too old.
  */
 export function pruningMs(newestMs: number, wallMs: number): number {
-  return bugPlanted('backup-pruned-by-wall-clock') ? wallMs : Math.min(newestMs, wallMs);
+  return Math.min(newestMs, wallMs);
 }
 
 /** Deletes outdated files until `mustEnd` says so. Resolves with how much was outdated. */

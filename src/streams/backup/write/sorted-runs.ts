@@ -1,6 +1,5 @@
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { compareBytes, compareRanges, readUint32, writeUint32 } from '../../../base/bytes.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
 import type { SortedRun } from '../../../database/reads/runs/run-rpc.js';
 
@@ -59,7 +58,7 @@ class RunCursor {
  */
 export function joinRuns(runs: readonly SortedRun[]): Pick<SortedRun, 'lines' | 'next'> & { readonly count: number } {
   const ends = runs.flatMap(({ next }) => next ?? []).sort(compareBytes);
-  const next = (bugPlanted('backup-run-end-ignored') ? ends.at(-1) : ends[0]) ?? null;
+  const next = ends[0] ?? null;
   const joined = new Uint8Array(runs.reduce((sum, { lines }) => sum + lines.length, 0));
   const cursors = runs.map((run) => new RunCursor(run));
   let [length, count] = [0, 0];

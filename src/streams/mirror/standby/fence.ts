@@ -9,7 +9,6 @@
 // itself is refused only for reasons that last, so a late copy of a refused request fences nothing.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { revisionToMs, type Revision } from '../../../base/times.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { ReadTimestamps } from '../../../database/reads/timestamps/read-timestamps.js';
@@ -95,7 +94,7 @@ export class Fences {
   async #lastRevision(isForced: boolean): Promise<Revision> {
     const { rollCall, timestamps, host } = this.#options;
     const { clock, silent } = await rollCall.run();
-    if (!isForced && !bugPlanted('fence-skips-silent-nodes')) mustBeNone(silent, 'unavailable');
+    if (!isForced) mustBeNone(silent, 'unavailable');
     // A read that began before the roll call may have moved a leader's clock after that had answered.
     return Math.max(clock, await timestamps.latestClock(host.groups.map(({ partition }) => partition)));
   }
@@ -116,13 +115,11 @@ export class Fences {
 
 /** Returns the state after this request, or null if it changes nothing. */
 function fenced(state: MirrorState, historyId: string, fence: Fence): MirrorState | null {
-  if (state.history?.id !== historyId && !bugPlanted('fence-of-any-history')) return null;
+  if (state.history?.id !== historyId) return null;
   if (state.role === 'source') {
     return { ...state, role: 'mirror', generation: state.generation + 1, mark: null, fence, promotion: undefined };
   }
   const isOwn = state.fence?.successorId === fence.successorId;
-  if (!isOwn && state.fence && bugPlanted('fence-for-two-successors'))
-    return { ...state, fence: { ...state.fence, ...fence } };
   return isOwn && fence.isForced ? forced(state) : null;
 }
 

@@ -3,7 +3,6 @@
 // by `--force` or by another leader changes nothing.
 
 import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { SourceLink } from '../link.js';
@@ -65,10 +64,7 @@ export class Promoter {
     const sealed = await partitions.seal(generation, { above: promotion.firstRevision });
     const revision = Math.max(...sealed.map(({ entryRevision }) => entryRevision)) + 1;
     const plan = { generation, mark: promotion.lastRevision, revision };
-    const { keys, inexactPartitions } = await undo.run(
-      plan,
-      bugPlanted('promotion-keeps-rows-above-mark') ? [] : sealed,
-    );
+    const { keys, inexactPartitions } = await undo.run(plan, sealed);
     logger.info({ keys, mark: plan.mark }, 'the keys with changes above the mark have their value at the mark again');
     const inexact = inexactPartitions.length > 0 && { inexactPartitions };
     if (inexact)
@@ -83,7 +79,7 @@ export class Promoter {
   async close({ generation }: MirrorState, promotion: Sealing): Promise<void> {
     const { partitions, standbys, logger } = this.#options;
     const { id, isForced, lastRevision, nextRevision, firstRevision, unfencedId, inexactPartitions } = promotion;
-    if (!bugPlanted('promotion-unsealed')) await partitions.seal(generation, { above: firstRevision - 1 });
+    await partitions.seal(generation, { above: firstRevision - 1 });
     await standbys.inherit(id, promotion.standbys);
     await this.#advance(promotion, ({ history, historyFrom, unfenced = [] }) => {
       const ancestors = [...history!.ancestors, { id: history!.id, lastRevision, nextRevision }].slice(-MAX_ANCESTORS);
@@ -91,7 +87,7 @@ export class Promoter {
         role: 'source',
         history: { id, beganAt: history!.beganAt, ancestors },
         // Below that revision the history has rows that no longer count.
-        historyFrom: isForced && !bugPlanted('promotion-keeps-history') ? firstRevision - 1 : historyFrom,
+        historyFrom: isForced ? firstRevision - 1 : historyFrom,
         mark: null,
         copy: null,
         divergence: null,

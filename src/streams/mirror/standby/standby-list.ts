@@ -5,7 +5,6 @@
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { StandbyJson } from '../../../base/mirror-json.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { defineSetting, type Setting, type Settings, type Versioned } from '../../../replication/cluster/settings.js';
@@ -199,7 +198,7 @@ export class StandbyList {
       name: `standby ${name}`,
       isOn: () => {
         const revision = heldFrom();
-        return revision !== null && this.#isWithinLimit(revision) && !bugPlanted('standby-history-not-held');
+        return revision !== null && this.#isWithinLimit(revision);
       },
       fetchCheckpoint: () => {
         const revision = heldFrom();

@@ -1,7 +1,6 @@
 // Puts fences and promotions together on one node. While the setting `mirror` names unfinished work,
 // the leader of the meta group does its next step, and repeats one that has failed. Otherwise no timer runs.
 
-import { bugPlanted } from '../../../base/mutations.js';
 import type { PromotionJson } from '../../../base/promotion-json.js';
 import type { MirrorState } from '../state.js';
 import { Fences, type FencesOptions } from './fence.js';
@@ -76,7 +75,7 @@ export class Switchover {
       return task('refuse', () => promoter.refuse(promotion, 'another cluster has become the source meanwhile'));
     }
     const { lastRevision } = promotion;
-    const hasAll = lastRevision > 0 && (mark!.revision >= lastRevision || bugPlanted('promotion-before-last-revision'));
+    const hasAll = lastRevision > 0 && mark!.revision >= lastRevision;
     if (hasAll) return task('stop following', () => promoter.stopFollowing(promotion));
     // It is repeated to learn whether the source has been promoted itself.
     return task('fence', () => promoter.fence(promotion), FENCE_AGAIN_MS);

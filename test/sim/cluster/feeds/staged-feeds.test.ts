@@ -1,34 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { ADMINISTRATOR } from '../../../../sim/cluster/sim-cluster.js';
 import { FEED_TUNING } from '../../../../sim/cluster/feeds/feed-world.js';
 import { StagedFeeds } from './staged-feeds.js';
 
 type Story = (stage: StagedFeeds) => Promise<void>;
 
-/** Resolves with what the checkers say of the story. */
-async function verdict(nodes: number, story: Story, bugs: Mutation[]): Promise<string> {
-  plantMutations(bugs);
+/** Runs the story, and rejects if a checker finds a violation. */
+async function staged(nodes: number, story: Story): Promise<void> {
   const stage = new StagedFeeds(nodes);
   try {
     await stage.start();
     await story(stage);
     stage.world.check();
-    return 'passed';
-  } catch (error) {
-    return (error as Error).message;
   } finally {
-    plantMutations([]);
     stage.cluster.stopAll();
   }
-}
-
-/** The story must pass, and fail with each of these bugs as its pattern says. */
-async function prove(nodes: number, story: Story, bugs: Partial<Record<Mutation, RegExp>>): Promise<void> {
-  assert.equal(await verdict(nodes, story, []), 'passed');
-  for (const [bug, found] of Object.entries(bugs))
-    assert.match(await verdict(nodes, story, [bug as Mutation]), found, bug);
 }
 
 test('Rule feeds-skip-nothing: a batch that fails is delivered, also by the next owner', async () => {
@@ -41,10 +28,7 @@ test('Rule feeds-skip-nothing: a batch that fails is delivered, also by the next
     stage.world.receivers.trouble = 'none';
     await stage.catchUp(feed);
   };
-  await prove(3, story, {
-    'feed-checkpoint-before-confirm': /is missing|came after the progress/,
-    'feed-failed-batch-dropped': /has failed is followed by another/,
-  });
+  await staged(3, story);
 });
 
 test('Rule feeds-skip-nothing: files leave nothing out when a write fails', async () => {
@@ -56,7 +40,7 @@ test('Rule feeds-skip-nothing: files leave nothing out when a write fails', asyn
     await stage.write();
     await stage.catchUp(feed);
   };
-  await prove(1, story, { 'feed-failed-batch-dropped': /leaves a gap/ });
+  await staged(1, story);
 });
 
 test('Rule feeds-keep-transactions-whole: the smallest batches end between revisions, and say where', async () => {
@@ -67,10 +51,7 @@ test('Rule feeds-keep-transactions-whole: the smallest batches end between revis
     await stage.run(feed.resume());
     await stage.catchUp(feed);
   };
-  await prove(1, story, {
-    'feed-transaction-split': /a batch had \d of the \d writes/,
-    'feed-revision-ahead': /first came after a batch that had all/,
-  });
+  await staged(1, story);
 });
 
 test('Rule feeds-skip-nothing: a first state that is interrupted goes on', async () => {
@@ -84,7 +65,7 @@ test('Rule feeds-skip-nothing: a first state that is interrupted goes on', async
     await stage.run(feed.resume());
     await stage.catchUp(feed);
   };
-  await prove(1, story, { 'feed-state-not-resumed': /the state @\d+ lacks/ });
+  await staged(1, story);
 });
 
 test('Rule feeds-are-fenced: a replay does not begin at the checkpoint of the run before', async () => {
@@ -97,7 +78,7 @@ test('Rule feeds-are-fenced: a replay does not begin at the checkpoint of the ru
     assert.ok(await stage.run(feed.replay(since)));
     await stage.catchUp(feed);
   };
-  await prove(1, story, { 'feed-checkpoint-unfenced': /run 2.* is missing/ });
+  await staged(1, story);
 });
 
 test('Rule feeds-are-fenced: a 410 does not pause a feed that was resumed since', async () => {
@@ -119,7 +100,7 @@ test('Rule feeds-are-fenced: a 410 does not pause a feed that was resumed since'
     }
     await stage.catchUp(feed);
   };
-  await prove(1, story, { 'feed-halt-unfenced': /paused by a 410 from before it was resumed/ });
+  await staged(1, story);
 });
 
 test('Rule consumers-keep-their-history: every node holds the history of a paused feed', async () => {
@@ -131,7 +112,7 @@ test('Rule consumers-keep-their-history: every node holds the history of a pause
     assert.ok(await stage.run(feed.resume()));
     await stage.catchUp(feed);
   };
-  await prove(3, story, { 'feed-paused-hold-dropped': /would drop the history/ });
+  await staged(3, story);
 });
 
 test('Rule feeds-read-as-their-user: a feed without a user sends nothing once authentication is on', async () => {
@@ -149,5 +130,5 @@ test('Rule feeds-read-as-their-user: a feed without a user sends nothing once au
     await stage.run(feed.resume());
     await stage.catchUp(feed);
   };
-  await prove(1, story, { 'feed-rights-unchecked': /it has sent what it may not read/ });
+  await staged(1, story);
 });

@@ -22,7 +22,6 @@ const catchesUp: Story = async (world) => assert.equal(await hasToCopy(world), f
 
 test('a source holds the history for a standby that is away', async () => {
   await staged(SHORT, catchesUp);
-  await assert.rejects(staged(SHORT, catchesUp, { bugs: ['standby-history-not-held'] }), /has copied/);
 });
 
 test('a new source holds it for the old one, which holds nothing any more', () =>

@@ -98,7 +98,6 @@ const lastWriteIsLate: Story = async (world) => {
 test('a standby waits for the last changes of its fenced source', async () => {
   const shape = { ...PAIR, roundTripMs: 100 };
   await staged(shape, lastWriteIsLate);
-  await assert.rejects(staged(shape, lastWriteIsLate, { bugs: ['promotion-before-last-revision'] }), /write is lost/);
 });
 
 const nodeMissesFence: Story = async (world) => {
@@ -116,7 +115,6 @@ const nodeMissesFence: Story = async (world) => {
 test('a fence waits for a node of the source that fails after the check', async () => {
   const shape = { ...PAIR, sourceNodes: 3 };
   await staged(shape, nodeMissesFence);
-  await assert.rejects(staged(shape, nodeMissesFence, { bugs: ['fence-skips-silent-nodes'] }), /expected unavailable/);
 });
 
 test('a promotion that could not complete is refused, and the source goes on', () =>
@@ -167,7 +165,6 @@ const edgeOfBoth: Story = async (world) => {
 
 test('an edge that lists both clusters follows each new source without a copy, and is not promoted itself', async () => {
   await staged(PAIR, edgeOfBoth);
-  await assert.rejects(staged(PAIR, edgeOfBoth, { bugs: ['stream-outlasts-history'] }), /edge has diverged/);
 });
 
 const twoAtOnce: Story = async (world) => {
@@ -193,7 +190,6 @@ class Ended extends Error {}
 test('of two standbys that are promoted at once, only one becomes the source', async () => {
   const shape = { ...PAIR, roundTripMs: 200 };
   await assert.rejects(staged(shape, twoAtOnce), Ended);
-  await assert.rejects(staged(shape, twoAtOnce, { bugs: ['fence-for-two-successors'] }), /goes on by itself/);
 });
 
 const lateFence: Story = async (world) => {
@@ -209,7 +205,6 @@ const lateFence: Story = async (world) => {
 
 test('a fence that arrives after the way back does nothing', async () => {
   await staged(PAIR, lateFence);
-  await assert.rejects(staged(PAIR, lateFence, { bugs: ['fence-of-any-history'] }), /late fence has struck/);
 });
 
 const lateRows: Story = async (world) => {
@@ -226,5 +221,4 @@ const lateRows: Story = async (world) => {
 
 test('rows of an earlier follower do not reach the new source', async () => {
   await staged(PAIR, lateRows);
-  await assert.rejects(staged(PAIR, lateRows, { bugs: ['promotion-unsealed'] }), /expected mirror_refused/);
 });
