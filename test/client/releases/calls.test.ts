@@ -5,7 +5,7 @@ import { CairnClient, DeadlineError, type ClientOptions } from '../../../src/cli
 import { startServer as startMemoryServer } from '../../server/api/binary/harness.js';
 import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
 import { startServer } from '../../integration/server-process.js';
-import { CORRECT_CALLS, OLD_CALLS, type OldCall } from './calls-of-9a52274.js';
+import { CORRECT_CALLS, OLD_CALLS, type OldCall } from './calls-of-0-1-0.js';
 
 const warnings: unknown[] = [];
 process.removeAllListeners('warning');

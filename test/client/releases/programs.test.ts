@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConflictError, QueryError, SchemaError } from '../../../src/client/index.js';
-import * as third from './program-of-1de8ec2.js';
-import * as second from './program-of-21ecdda.js';
-import * as first from './program-of-9a52274.js';
+import * as third from './program-of-0-2-0.js';
+import * as second from './program-of-0-1-1.js';
+import * as first from './program-of-0-1-0.js';
 
 // The build checks the types of these programs. Here run the parts whose types the releases disagree on.
 
