@@ -16,10 +16,10 @@ import { CairnError } from './errors.js';
  */
 const VERSIONS = {
   /**
-   * Release 21ecdda, data format 2: transactions, sessions, idempotency keys, schemas, users and
+   * Release 0.1.1, data format 2: transactions, sessions, idempotency keys, schemas, users and
    * backups.
    *
-   * Later releases use the following at this version too, as 21ecdda does no harm with them:
+   * Later releases use the following at this version too, as 0.1.1 does no harm with them:
    * - `previous_in_parts` of a ChangesRequest: it skips the field and sends all previous values,
    *   which the asker accepts.
    * - `roles` beside a forwarded user: it skips the field and judges by the stored roles. So it may
@@ -39,24 +39,24 @@ const VERSIONS = {
   6: [
     /**
      * A put, patch or delete claims its idempotency key: the questions WRITE_CLAIM and FIND_RECORD,
-     * and the rows `claims/` that count claims. 21ecdda would count these claims as records, and
+     * and the rows `claims/` that count claims. 0.1.1 would count these claims as records, and
      * reach its limit too early.
      */
     'write-claims',
-    /** `beganAt` in the first cluster map. 21ecdda drops it when it removes a node. */
+    /** `beganAt` in the first cluster map. 0.1.1 drops it when it removes a node. */
     'store-begin',
     /**
-     * `version: 2` and `addressing` in the backup plan. 21ecdda ignores both, so it might write the
+     * `version: 2` and `addressing` in the backup plan. 0.1.1 ignores both, so it might write the
      * same backup to another store, or with other keys.
      */
     'backup-profiles',
     /**
-     * Stored users of another issuer whose subject has a space or more than 100 characters. 21ecdda
+     * Stored users of another issuer whose subject has a space or more than 100 characters. 0.1.1
      * could neither change nor remove them.
      */
     'long-subjects',
     /**
-     * The settings `job-owner/`, and the request `lease` of a backup. 21ecdda runs the backup whenever it leads the
+     * The settings `job-owner/`, and the request `lease` of a backup. 0.1.1 runs the backup whenever it leads the
      * meta group, so it would compete with a named owner.
      */
     'job-owners',
@@ -71,7 +71,7 @@ const VERSIONS = {
     'delete-unchanged',
     /**
      * The question COORDINATE: any partition of a transaction may decide it, and then has its
-     * idempotency record. 21ecdda looks for the record in one partition, so it would repeat the
+     * idempotency record. 0.1.1 looks for the record in one partition, so it would repeat the
      * transaction.
      */
     'busiest-key-decides',

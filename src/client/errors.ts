@@ -10,7 +10,7 @@ import type { IndexDefinitionJson } from '../base/query-json.js';
 export type Outcome = 'not_executed' | 'refused' | 'unknown';
 
 /**
- * Programs of release 9a52274 take every member for a scalar, and later ones read the list
+ * Programs of release 0.1.0 take every member for a scalar, and later ones read the list
  * `violations`. Only `any` allows both. `SchemaError.violations` has the list with its type.
  */
 // oxlint-disable-next-line typescript/no-explicit-any

@@ -6,7 +6,7 @@ export type Token = string | (() => string | Promise<string>);
 
 /**
  * The constructor takes `ClientOptions<Token>`. Without the argument `token` has no type: programs
- * of release 9a52274 read it as a string, later ones assign a function, and no other type allows
+ * of release 0.1.0 read it as a string, later ones assign a function, and no other type allows
  * both.
  */
 // oxlint-disable-next-line typescript/no-explicit-any

@@ -1,5 +1,5 @@
 /**
- * The client of release 9a52274 hardly checked its options, and programs that were written against
+ * The client of release 0.1.0 hardly checked its options, and programs that were written against
  * it must keep working. So the calls of that release take what `checkMembers` refuses, unless the
  * client is `strict`. This file turns such options into those that have the same effect as they had
  * there. Options that pass the checks never get beyond the first line of `tolerated`.

@@ -22,7 +22,7 @@ test('each version above the lowest has a feature, and the features of a release
   assert.deepEqual(ofTwelve, ['mirrors']);
 });
 
-test('the directories of release 21ecdda and of each later version have a known format (rule old-data-always-opens)', () => {
+test('the directories of release 0.1.1 and of each later version have a known format (rule old-data-always-opens)', () => {
   assert.equal(versionOfFormat(2), LOWEST_VERSION);
   for (let version = LOWEST_VERSION; version <= HIGHEST_VERSION; version++) {
     assert.equal(versionOfFormat(formatOfVersion(version)), version);
@@ -30,7 +30,7 @@ test('the directories of release 21ecdda and of each later version have a known 
   for (const format of [0, 3, 4, 5, 6.5]) assert.equal(versionOfFormat(format), null);
 });
 
-test('the readers accept the files of release 21ecdda (rule old-data-always-opens)', () => {
+test('the readers accept the files of release 0.1.1 (rule old-data-always-opens)', () => {
   for (const [kind, format] of [
     ['log', 2],
     ['table', 1],

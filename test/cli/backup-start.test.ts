@@ -61,7 +61,7 @@ test("a profile's addressing style goes only to a cluster whose version has it",
   const config = path.join(temporaryDirectory(t), 'config');
   fs.writeFileSync(config, '[default]\nendpoint_url = https://store.example\ns3 =\n  addressing_style = virtual\n');
   const words = ['backup', 'start', PLACE, '--management', `127.0.0.1:${(management.address() as AddressInfo).port}`];
-  // Release 21ecdda reports no version.
+  // Release 0.1.1 reports no version.
   for (clusterVersion of [undefined, 5, 6]) {
     const { code, err } = await runCli(words, '', { HOME: '/nonexistent', AWS_CONFIG_FILE: config });
     assert.equal(code, 0, err);

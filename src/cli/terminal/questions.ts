@@ -36,7 +36,7 @@ export async function confirm(
 export interface Password {
   readonly text: string;
   /**
-   * Releases up to 21ecdda took a byte order mark for a part of the password. Null if the file has
+   * Releases up to 0.1.1 took a byte order mark for a part of the password. Null if the file has
    * none.
    */
   readonly withMark: string | null;

@@ -318,7 +318,7 @@ export class Coordinator {
     const { group, txn } = run;
     if (!(reason instanceof CairnError)) return recordedOutcome(txn, reason) ?? answerOfAnother();
     run.contended = part;
-    // Only a node of release 21ecdda refuses a request that may be repeated without an intent. In
+    // Only a node of release 0.1.1 refuses a request that may be repeated without an intent. In
     // its cluster nothing is handed over, so this partition alone can have the record.
     const { retry } = txn;
     const mayBeRepeated = retry?.by === 'key' || retry?.isRepeated === true;

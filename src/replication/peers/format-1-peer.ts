@@ -9,8 +9,8 @@ export const FORMAT_1_MAJOR = 1;
 /** Both ends log this, so it names neither as "this node". */
 export function format1Problem(who: string): string {
   return (
-    `${who} runs release 9a52274 with data format 1, which can't work beside later releases. ` +
-    'Stop all nodes of that release, and start them with the new one: each upgrades its data (docs/reference/compatibility.md)'
+    `${who} runs release 0.1.0 with data format 1, which can't work beside later releases. ` +
+    'Stop all nodes of that release, and start them with the new one: each upgrades its data (docs/operate/upgrade.md)'
   );
 }
 

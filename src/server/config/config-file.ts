@@ -16,7 +16,7 @@ export type FileValues = Readonly<Record<string, string>>;
 
 export interface ConfigFile {
   readonly written: FileValues;
-  /** The values as releases up to 21ecdda read them. Null if they could not read the file. */
+  /** The values as releases up to 0.1.1 read them. Null if they could not read the file. */
   readonly earlier: FileValues | null;
   /** Why the file is not UTF-8, or null. Its values have U+FFFD in the place of such bytes. */
   readonly encodingProblem: string | null;

@@ -1,5 +1,5 @@
 /**
- * Releases up to 21ecdda read `data-dir: ~/x` as a folder named `~`, `node-id: 007` as 7, and a
+ * Releases up to 0.1.1 read `data-dir: ~/x` as a folder named `~`, `node-id: 007` as 7, and a
  * file with \r between its lines as one comment. A node that has run like that must neither be
  * refused nor start empty. So where the disk shows that the earlier reading was used, it stays,
  * with a warning.

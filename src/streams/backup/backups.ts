@@ -246,7 +246,7 @@ export class Backups {
     return { backup, lease, done: backup.run(), stop: () => backup.stop() };
   }
 
-  /** Only a named owner sends this request to another node, so release 21ecdda never gets it. */
+  /** Only a named owner sends this request to another node, so release 0.1.1 never gets it. */
   async #nextLease(address: string, before: Lease | null): Promise<Lease> {
     const request = { kind: 'lease', writer: this.#writer, address, before } as const;
     return (await (this.job.namedOwner === null ? this.handle(request) : this.#rpc.callLeader(request))).lease!;

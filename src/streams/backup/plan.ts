@@ -10,7 +10,7 @@ export interface BackupPlan {
   readonly epoch: number;
   /**
    * A random id, because clusters that were set up alike have the same cluster id and must not
-   * share a target. It is '' in a plan from before release 21ecdda.
+   * share a target. It is '' in a plan from before release 0.1.1.
    */
   readonly id: string;
   /** The address of the backup target, or '' if there is no backup. */
@@ -21,7 +21,7 @@ export interface BackupPlan {
   readonly baseEveryMs: number;
   /**
    * Absent if the backup was started at cluster version 5. Nodes then read no more of `~/.aws` than
-   * release 21ecdda does, so an upgrade changes neither the store nor the keys.
+   * release 0.1.1 does, so an upgrade changes neither the store nor the keys.
    */
   readonly version?: 2;
   /** The id of the key that encrypts the files, or `plain`. Absent means plain, without a choice. */

@@ -35,7 +35,7 @@ export interface BackupResponse {
   readonly writer?: string | null;
   /** The id of the job owner. */
   readonly node?: string;
-  /** The store that the owner writes to. Release 21ecdda does not send it. */
+  /** The store that the owner writes to. Release 0.1.1 does not send it. */
   readonly endpoint?: string | null;
   readonly lease?: Lease;
   readonly hasKey?: boolean;

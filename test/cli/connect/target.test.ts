@@ -85,7 +85,7 @@ test('a port that belongs to another cluster gets neither the command nor the to
   assert.deepEqual([other.tokens, node.tokens], [[], []]);
 });
 
-test('the management port of release 21ecdda is looked for behind its HTTP port', async (t) => {
+test('the management port of release 0.1.1 is looked for behind its HTTP port', async (t) => {
   const port = await localPort(2);
   const { url } = await mock(t, () => ({ code: 'route_not_found', detail: 'keys are under /api/v1/kv/' }), 404, port);
   const next = await mock(t, () => ({ code: 'route_not_found', detail: 'there are /livez, /readyz' }), 404, port + 1);

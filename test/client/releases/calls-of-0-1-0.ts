@@ -1,7 +1,7 @@
 import { runInNewContext } from 'node:vm';
 import type { CairnClient, ClientOptions } from '../../../src/client/index.js';
 
-// Calls that the client of release 9a52274 accepts and a strict client refuses, with what they give
+// Calls that the client of release 0.1.0 accepts and a strict client refuses, with what they give
 // on the client and node of that release. This file imports no client, so it can run with any.
 
 export interface OldCall {

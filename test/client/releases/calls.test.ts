@@ -20,7 +20,7 @@ async function resultOf(call: OldCall, key: string, options: ClientOptions): Pro
   }
 }
 
-test('the calls of release 9a52274', async (t) => {
+test('the calls of release 0.1.0', async (t) => {
   const server = await startServer(temporaryDirectory(t));
   afterwards(t, () => server.stop('SIGTERM'));
   const endpoints = [`${server.host}:${server.clientPort}`];

@@ -1,4 +1,4 @@
-// A program that compiles with the types of release 21ecdda. The build checks it against today's.
+// A program that compiles with the types of release 0.1.1. The build checks it against today's.
 // Do not change it to make it compile: that would be a break.
 import {
   CairnClient,

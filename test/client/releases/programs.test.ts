@@ -9,7 +9,7 @@ import * as first from './program-of-0-1-0.js';
 
 const endpoints = ['127.0.0.1:1'];
 
-test('a program of release 9a52274 reads `token` as a string and `extra` as scalars', async () => {
+test('a program of release 0.1.0 reads `token` as a string and `extra` as scalars', async () => {
   const [client, ...token] = first.connect({ endpoints, token: 'abc', region: 'eu' });
   await client.close();
   assert.deepEqual(token, ['abc', 3]);
@@ -18,13 +18,13 @@ test('a program of release 9a52274 reads `token` as a string and `extra` as scal
   assert.deepEqual(first.describe(error, 'currentRevision'), ['precondition_failed', 'refused', extra, 7]);
 });
 
-test('a program of release 21ecdda reads `violations` from `extra`', () => {
+test('a program of release 0.1.1 reads `violations` from `extra`', () => {
   const violations = [{ path: '/a', message: 'expected a number' }];
   const error = new SchemaError('schema_violation', 'message', 'refused', { extra: { violations } });
   assert.deepEqual(second.describe(error, violations).slice(0, 3), [violations, violations, violations]);
 });
 
-test('a program of release 1de8ec24 reads the path of a mistake in a query', () => {
+test('a program of release 0.2.0 reads the path of a mistake in a query', () => {
   const error = new QueryError('invalid_query', 'message', 'refused', { extra: { path: '/filter' } });
   assert.equal(third.describe(error), '/filter');
 });

@@ -81,7 +81,7 @@ test('the lag of a node is what the leaders say about it', () => {
 });
 
 test('the advice on an upgrade names the next step', () => {
-  /** `highest` lacks the nodes of release 21ecdda, which report no versions. */
+  /** `highest` lacks the nodes of release 0.1.1, which report no versions. */
   const advice = (clusterVersion: number, highest: Record<string, number>, silent: string[] = []): string | null => {
     const { items, unreachable } = views({ silent });
     const reporting = items.map((item): NodeView => {

@@ -164,7 +164,7 @@ test('a node of data format 1 is named once, with the remedy, whichever end call
   }
   for (const { warnings } of [caller, called.a]) {
     assert.equal(warnings.length, 1);
-    assert.match(JSON.stringify(warnings), /node x runs release 9a52274 with data format 1.*Stop all nodes/);
+    assert.match(JSON.stringify(warnings), /node x runs release 0\.1\.0 with data format 1.*Stop all nodes/);
   }
 });
 

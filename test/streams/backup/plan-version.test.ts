@@ -19,7 +19,7 @@ test('a key needs version 11, and plain can be chosen at every version', () => {
   assert.equal(planAt(featuresOf(11), plain!).key, 'plain');
 });
 
-test('at version 5 a backup plan has only what release 21ecdda reads', () => {
+test('at version 5 a backup plan has only what release 0.1.1 reads', () => {
   assert.deepEqual(planAt(featuresOf(5), wishes({ endpoint })), wishes({ endpoint }));
   assert.deepEqual(planAt(featuresOf(5), wishes({ endpoint, addressing: 'path' })), wishes({ endpoint }));
   for (const settings of [{ endpoint, addressing: 'virtual' }, { addressing: 'path' }]) {

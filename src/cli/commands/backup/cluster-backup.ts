@@ -30,7 +30,7 @@ type StartOptions = ManagementOptions &
 
 interface Status extends SseSettings {
   readonly address: string | null;
-  /** Release 21ecdda does not send `endpoint`. */
+  /** Release 0.1.1 does not send `endpoint`. */
   readonly endpoint?: string;
   readonly node?: string | null;
   readonly key?: string;
@@ -44,7 +44,7 @@ interface Status extends SseSettings {
 const PATH = '/api/v1/backup';
 /** The start has this long to reach a distant store, retries included. */
 const START_MS = 30_000;
-/** What a node without keys says; the second text is that of release 21ecdda. */
+/** What a node without keys says; the second text is that of release 0.1.1. */
 const NO_KEYS = /expected credentials for S3|credentials.* found no access key id/;
 
 /** Commands about the backup that the cluster itself keeps up to date. */

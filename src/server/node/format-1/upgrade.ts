@@ -68,7 +68,7 @@ function refuse(dataDir: string, { members }: NodeIdentity, error: unknown): nev
     'corruption',
     `${dataDir} is damaged and can't be upgraded from data format 1: ${error.message}. Nothing was changed, and ` +
       `the release that wrote it can still be started. In a cluster it repairs a damaged log. ${replace} ` +
-      '(docs/reference/compatibility.md)',
+      '(docs/operate/upgrade.md)',
     { cause: error },
   );
 }

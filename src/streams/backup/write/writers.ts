@@ -21,7 +21,7 @@ export interface BackupWriters {
 }
 
 interface KnownLease extends Lease {
-  /** The address of the target. Leases from before release 21ecdda lack it. */
+  /** The address of the target. Leases from before release 0.1.1 lack it. */
   readonly place?: string;
 }
 

@@ -14,7 +14,7 @@ export interface Fence {
   readonly isForced: boolean;
   /** The source has no write above this revision. It is 0 until it is chosen, and then becomes the mark. */
   readonly lastRevision: Revision;
-  /** By the wall clock: the successor took no write before this time. Release 1de8ec24 does not store it. */
+  /** By the wall clock: the successor took no write before this time. Release 0.2.0 does not store it. */
   readonly currentAtMs?: number;
 }
 

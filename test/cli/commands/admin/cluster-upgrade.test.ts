@@ -13,8 +13,8 @@ import { run } from '../../../../src/cli/program.js';
 import { MemoryService } from '../../../database/service/memory-service.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
-/** The highest version of a node. Release 21ecdda reports none. */
-type Runs = number | '21ecdda' | 'silent';
+/** The highest version of a node. Release 0.1.1 reports none. */
+type Runs = number | '0.1.1' | 'silent';
 
 interface Cluster {
   readonly management: string;
@@ -35,7 +35,7 @@ async function cluster(
     if (runs === 'silent') return [];
     const peers = ids.toSpliced(i, 1).map((nodeId) => ({ nodeId, isUp: true, roundTripMs: 1 }));
     const status = clusterStatus({ ...new MemoryService().status(), nodeId: ids[i]!, peers }, true, null);
-    const isOld = runs === '21ecdda';
+    const isOld = runs === '0.1.1';
     const own = { ...status.nodes[0], version: isOld ? '0.1.0' : '0.2.0', highestVersion: isOld ? undefined : runs };
     return { ...status, clusterVersion: isOld ? undefined : clusterVersion, nodes: [own, ...status.nodes.slice(1)] };
   });
@@ -60,8 +60,8 @@ async function cluster(
 
 test('the status says how far an upgrade has come', async (t) => {
   const steps: [number, Runs[], string][] = [
-    [5, ['21ecdda', '21ecdda'], ''],
-    [5, ['21ecdda', 6, '21ecdda'], 'cluster version 5; for version 6, restart n1, n3 with the new release'],
+    [5, ['0.1.1', '0.1.1'], ''],
+    [5, ['0.1.1', 6, '0.1.1'], 'cluster version 5; for version 6, restart n1, n3 with the new release'],
     [5, [6, 'silent'], 'cluster version 5; the nodes that answer can run 6: see `cairn cluster upgrade`'],
     [5, [7, 6], 'cluster version 5; all nodes can run 6: see `cairn cluster upgrade`'],
     [6, [6, 'silent'], 'cluster version 6'],
@@ -74,7 +74,7 @@ test('the status says how far an upgrade has come', async (t) => {
 });
 
 test('the status has the release and the highest version of each node', async (t) => {
-  const { cairn } = await cluster(t, 5, ['21ecdda', 6, 'silent']);
+  const { cairn } = await cluster(t, 5, ['0.1.1', 6, 'silent']);
   assert.match((await cairn('cluster', 'status')).out, /VERSION +CAN RUN .*\nn1 .* 0\.1\.0 +5 .*\nn2 .* 0\.2\.0 +6 /);
   const { clusterVersion, nodes } = JSON.parse((await cairn('cluster', 'status', '--json')).out) as Overview;
   assert.deepEqual([clusterVersion, ...nodes.map(({ highestVersion }) => highestVersion)], [5, 5, 6, undefined]);
@@ -124,8 +124,8 @@ test('an upgrade that is done may be repeated', async (t) => {
 
 test('a node of the old release, or a silent one, ends the upgrade with exit code 4', async (t) => {
   const cases: [Runs[], RegExp][] = [
-    [['21ecdda', '21ecdda'], /an earlier release; first restart them/],
-    [[6, '21ecdda'], /restart n2 with the new release/],
+    [['0.1.1', '0.1.1'], /an earlier release; first restart them/],
+    [[6, '0.1.1'], /restart n2 with the new release/],
     [[6, 'silent'], /a node does not answer/],
   ];
   for (const [nodes, reason] of cases) {
@@ -143,7 +143,7 @@ test('an old release that appears behind the status ends the upgrade with exit c
 
 test('doctor warns of an upgrade that is not finished', async (t) => {
   const cases: [number, Runs[], RegExp][] = [
-    [5, ['21ecdda'], /^warn\tcluster version\tthe nodes run an earlier release/m],
+    [5, ['0.1.1'], /^warn\tcluster version\tthe nodes run an earlier release/m],
     [5, [6, 6], /^warn\tcluster version\t.*all nodes can run 6: see `cairn cluster upgrade`$/m],
     [6, [6, 6], /^ok\tcluster version\tcluster version 6$/m],
   ];

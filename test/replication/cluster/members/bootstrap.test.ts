@@ -32,7 +32,7 @@ test('five founders agree on the three of them that have each partition, and the
   }
 });
 
-test('the first configurations are those of release 21ecdda, as each start computes them again', () => {
+test('the first configurations are those of release 0.1.1, as each start computes them again', () => {
   const places = [1, 2, 3, 5, 9].flatMap((nodes) => {
     const members = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
     return [1, 2, 3, 4, 5, 7].flatMap((replicationFactor) =>

@@ -1,6 +1,6 @@
 import type { Overview } from './overview.js';
 
-/** How far an upgrade of the cluster has come (docs/reference/compatibility.md). */
+/** How far an upgrade of the cluster has come (docs/operate/upgrade.md). */
 export interface UpgradeState {
   /**
    * `done`: no node that answers can run more than the cluster version. `rolling`: some can, and
