@@ -10,10 +10,9 @@ import { UserKeyMerge } from '../../src/storage/lsm/cursors/user-key-merge.js';
 import { VisibleCursor } from '../../src/storage/lsm/cursors/visible-cursor.js';
 import { LATEST, makeRowKey, SPACE_BYTES } from '../../src/storage/lsm/row-key.js';
 import type { Block } from '../../src/storage/lsm/table/block.js';
-import type { BlockSource } from '../../src/storage/lsm/table/block-source.js';
 import { DEFAULT_TABLE_OPTIONS, TableBuilder, type TableOptions } from '../../src/storage/lsm/table/table-builder.js';
 import { parseTableMeta } from '../../src/storage/lsm/table/table-meta.js';
-import { FOUND, readBlock, TableReader } from '../../src/storage/lsm/table/table-reader.js';
+import { FOUND, readBlock, TableReader, type BlockSource } from '../../src/storage/lsm/table/table-reader.js';
 
 /**
  * Measures tables and cursors in memory, on one core: `node dist/bench/micro/table.js`. 200,000

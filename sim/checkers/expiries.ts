@@ -1,6 +1,6 @@
 import { revisionToMs } from '../../src/replication/groups/revision-clock.js';
 import type { Condition, Operation } from './operation.js';
-import type { Sighting } from './sightings.js';
+import type { Sighting } from './sighting.js';
 
 /** Expiries have no client. */
 const NOBODY = -1;

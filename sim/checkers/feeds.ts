@@ -3,7 +3,8 @@ import { KnownWrites } from './known-writes.js';
 import type { Operation } from './operation.js';
 import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.js';
 import type { Transaction } from './transaction.js';
-import { checkWatches, leastEndOf, type Watched, type WatchedEvent } from './watches.js';
+import type { Watched, WatchedEvent } from './watched.js';
+import { checkWatches, leastEndOf } from './watches.js';
 
 export interface FedChange extends Pick<WatchedEvent, 'key' | 'value' | 'revision' | 'previous'> {
   readonly kind: WatchedEvent['kind'] | 'state';

@@ -1,18 +1,7 @@
 import { CommittedEntries } from './committed-entries.js';
 import { InvariantViolation } from './invariant-violation.js';
 import { LogMirror, type LogEntry } from './log-mirror.js';
-import { RevisionOrder } from './revision-order.js';
-
-/** An entry that a replica applied. */
-export interface AppliedEntry {
-  readonly index: number;
-  readonly term: number;
-  /** Of everything that the entry changes. */
-  readonly hash: number;
-  readonly revision: number;
-  /** The keys that it writes. */
-  readonly keys: readonly string[];
-}
+import { RevisionOrder, type AppliedEntry } from './revision-order.js';
 
 /** What a replica reads from its disk when its process starts. */
 export interface RecoveredReplica {

@@ -1,5 +1,15 @@
 import { META_GROUP } from '../../src/replication/groups/group-ids.js';
-import type { AppliedEntry } from './raft-invariants.js';
+
+/** An entry that a replica applied. */
+export interface AppliedEntry {
+  readonly index: number;
+  readonly term: number;
+  /** Of everything that the entry changes. */
+  readonly hash: number;
+  readonly revision: number;
+  /** The keys that it writes. */
+  readonly keys: readonly string[];
+}
 
 /**
  * Rule revisions-only-rise: revisions never repeat and never go back. Blind writes to different

@@ -1,13 +1,8 @@
 import type { Operation } from './operation.js';
 import type { Scan, ScanItem } from './scan.js';
+import type { Sighting } from './sighting.js';
 import type { StaleRead } from './stale-reads.js';
 import type { Transaction } from './transaction.js';
-
-/** The first answer that showed a value. The value was written by then. */
-export interface Sighting {
-  readonly revision: number;
-  readonly returned: number;
-}
 
 export interface Answers {
   readonly operations: readonly Operation[];

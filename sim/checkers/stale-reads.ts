@@ -1,6 +1,6 @@
 import { byKey } from './linearizability.js';
 import { describeOperation, type Operation } from './operation.js';
-import type { Sighting } from './sightings.js';
+import type { Sighting } from './sighting.js';
 
 /** A read that was allowed to lag. Times are microseconds of the clock of all operations. */
 export interface StaleRead {

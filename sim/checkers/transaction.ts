@@ -1,6 +1,6 @@
 import { shorten, type Call, type Condition, type Operation, type Outcome } from './operation.js';
 import type { ScanItem } from './scan.js';
-import type { Sighting } from './sightings.js';
+import type { Sighting } from './sighting.js';
 
 /** Each key at most once in each list. */
 export interface TransactionCall {

@@ -5,9 +5,10 @@ import type { AccessChange as SeenChange, AccessState } from '../checkers/access
 import type { Scheduler } from '../ports/scheduler.js';
 import type { ClientHistory } from './client-history.js';
 import { FrontDoor, type ClientCalls, type Pass } from './front-door.js';
+import type { Running } from './host.js';
 import { OperatorCalls } from './operator-calls.js';
 import type { Reached } from './reached.js';
-import { ADMINISTRATOR, type Running, type SimCluster } from './sim-cluster.js';
+import { ADMINISTRATOR, type SimCluster } from './sim-cluster.js';
 
 const TIMEOUT_MS = 1_500;
 const LONGEST_PAUSE_MS = 400;

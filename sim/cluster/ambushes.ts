@@ -2,8 +2,9 @@ import { DETOURS, FAILPOINTS, type Detour, type Failpoint, type FailpointWatcher
 import { Prng } from '../../src/base/prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { PlannedFault } from './fault-plan.js';
+import type { Host } from './host.js';
 import type { Reached } from './reached.js';
-import type { Host, SimCluster } from './sim-cluster.js';
+import type { SimCluster } from './sim-cluster.js';
 import { STRIKES, type Strike, type StrikeWorld } from './strikes.js';
 
 /** A place of the code where something goes wrong in this run, again and again. */

@@ -4,8 +4,9 @@ import { versionsOf, type History } from '../versions-of.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { byKey } from '../checkers/linearizability.js';
 import { shorten, type Operation } from '../checkers/operation.js';
+import type { Running } from './host.js';
 import type { Reached } from './reached.js';
-import { ADMINISTRATOR, type Running, type SimCluster } from './sim-cluster.js';
+import { ADMINISTRATOR, type SimCluster } from './sim-cluster.js';
 
 /** So small that most keys have several pages, and that an answer fits in a node's queue. */
 const PAGE = 2;

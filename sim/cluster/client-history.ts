@@ -2,7 +2,8 @@ import type { AccessCall, AccessChange } from '../checkers/access.js';
 import type { Restored } from '../checkers/backups.js';
 import type { Call, Operation, Outcome } from '../checkers/operation.js';
 import type { Scan } from '../checkers/scan.js';
-import { sightingsOf, type Sighting } from '../checkers/sightings.js';
+import type { Sighting } from '../checkers/sighting.js';
+import { sightingsOf } from '../checkers/sightings.js';
 import type { SchemaChange } from '../checkers/schemas.js';
 import type { StaleRead } from '../checkers/stale-reads.js';
 import {
@@ -12,7 +13,7 @@ import {
   type TransactionCall,
   type TransactionOutcome,
 } from '../checkers/transaction.js';
-import type { Watched } from '../checkers/watches.js';
+import type { Watched } from '../checkers/watched.js';
 import type { ScanOutcome, ScanRange, StaleOutcome } from './cluster-client.js';
 
 interface Started<Subject> {

@@ -8,7 +8,7 @@ import type { ReadOptions, Scan, ScanOptions } from '../../src/database/reads/sc
 import type { Watch, WatchEvent } from '../../src/database/watch/watch.js';
 import type { WatchOptions } from '../../src/database/watch/watches.js';
 import type { AccessCall, Need } from '../checkers/access.js';
-import type { Running } from './sim-cluster.js';
+import type { Running } from './host.js';
 
 /** What a client of the simulator needs of a watch. */
 export type ClientWatch = Pick<Watch, 'state' | 'from' | 'next' | 'close'>;

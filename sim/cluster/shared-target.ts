@@ -1,9 +1,9 @@
+import type { NodeOptions } from '../../src/server/node/node-options.js';
 import { restorable, type Restorable } from '../../src/streams/backup/format/names.js';
 import { fullBackupsOf, changesOf, LEASE, withoutParts } from '../../src/streams/backup/format/names.js';
 import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
 import type { Prng } from '../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
-import type { NodeOptions } from '../../src/server/node/node.js';
 import type { BackupFile } from '../../src/ports/backup-target.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';

@@ -24,7 +24,8 @@ import { scanPages } from './client-scan.js';
 import { askTransaction, partitionsOf } from './client-transaction.js';
 import type { BatchEntry, ClusterClient, ScanOutcome, ScanRange, StaleOutcome } from './cluster-client.js';
 import type { ClientCalls } from './front-door.js';
-import type { Running, SimCluster } from './sim-cluster.js';
+import { Host, type Running } from './host.js';
+import type { Reached } from './reached.js';
 
 const TIMEOUT_MS = 4_000;
 const EXPORT_SHARE = 0.8;
@@ -34,16 +35,27 @@ const NAMED_SHARE = 0.5;
 const NAMED_TIMEOUT_MS = [10, 100, 1000];
 const LONGEST_PAUSE_MS = 50;
 
+/** The part of a simulated cluster that its clients use. */
+interface ReachableCluster {
+  readonly hosts: readonly Host[];
+  readonly groups: number;
+  readonly reached: Reached;
+  readonly exportsWithWorkers: boolean;
+  readonly usesIdempotencyKeys: boolean;
+  enter(running: Running, user: string): ClientCalls;
+  rangeStart(startKey: string): string;
+}
+
 /** Asks any node, which sends the call on to who can answer it. */
 export class SimClient implements ClusterClient {
-  readonly #cluster: SimCluster;
+  readonly #cluster: ReachableCluster;
   readonly #scheduler: Scheduler;
   readonly #prng: Prng;
   readonly #node: string | null;
   readonly #user: string;
   readonly #names: SessionSlots;
 
-  constructor(cluster: SimCluster, scheduler: Scheduler, prng: Prng, node: string | null, user: string) {
+  constructor(cluster: ReachableCluster, scheduler: Scheduler, prng: Prng, node: string | null, user: string) {
     this.#user = user;
     this.#node = node;
     this.#cluster = cluster;

@@ -1,3 +1,4 @@
+import type { NodeOptions } from '../../src/server/node/node-options.js';
 import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
 import { gzipSync } from 'node:zlib';
 import { assert } from '../../src/base/assert.js';
@@ -10,7 +11,7 @@ import type { KeyList } from '../../src/encoding/codec/encryption-keys.js';
 import type { FeedTuning } from '../../src/streams/feeds/tuning.js';
 import type { Sinks } from '../../src/ports/sink.js';
 import type { LocalNode } from '../../src/server/node/local-node.js';
-import { openNode, type Node, type NodeOptions } from '../../src/server/node/node.js';
+import { openNode } from '../../src/server/node/node.js';
 import type { Member } from '../../src/replication/cluster/members/members.js';
 import type { Membership } from '../../src/replication/cluster/members/membership.js';
 import { makeDirectoryDurablySync } from '../../src/ports/file-io.js';
@@ -22,10 +23,9 @@ import { SimLogWriter } from '../ports/sim-log-writer.js';
 import { SimMachine } from '../sim-machine.js';
 import type { ClusterClient } from './cluster-client.js';
 import { ClusterNetwork } from './cluster-network.js';
-import type { DamagedTables } from './faults/damaged-tables.js';
 import type { Promises } from './faults/promises.js';
-import type { FlippedRecord } from './flipped-record.js';
 import type { ClientCalls } from './front-door.js';
+import { DEFAULT_LOG_WRITE_MS, Host, type Running } from './host.js';
 import { RaftWatch, type Election, type OnApplied, type OnEntry } from './raft-watch.js';
 import type { Reached } from './reached.js';
 import { BACKUP_TUNING } from './shared-target.js';
@@ -54,7 +54,7 @@ const PORT = 9091;
 const DEAD_AFTER_MS = 3000;
 /** Of an append, for each entry that one may have. */
 const APPEND_BYTES_PER_ENTRY = 500;
-export const DEFAULT_LOG_WRITE_MS = 3;
+
 /** How far ahead of time the durable bound of a node's clock may be. */
 const CLOCK_LEAD_MS = 3000;
 /** Faults leave at least so many nodes. */
@@ -71,53 +71,6 @@ const OLD_PLACE = /had another data directory/;
 
 /** Why an older release may not start. */
 const OLD_RELEASE = /has data format|can run cluster version/;
-
-export interface Running {
-  readonly machine: SimMachine;
-  readonly node: Node;
-}
-
-/** One machine of the cluster and the process on it, if one is up. */
-export class Host {
-  readonly name: string;
-  /** As `--zone`, from its next start on. '' is none. */
-  zone = '';
-  machine: SimMachine;
-  running: Running | null = null;
-  isStarting = false;
-  /** Ends the waiting for a start when the process is killed. */
-  endOfLife: () => void = () => {};
-  /** The longest that a write to the log takes. */
-  logWriteMs = DEFAULT_LOG_WRITE_MS;
-  /** Something is wrong with the disk, so that the process may end by itself. */
-  mayFail = false;
-  /** The damage to its log since it last stopped. */
-  flipped: FlippedRecord | null = null;
-  /** The damage to its tables. */
-  damagedTables: DamagedTables | null = null;
-  /** Out of service until the others have shown that they go on without it (`faults/outage.ts`). */
-  isOut = false;
-  /** It was added later, or its disk was lost. So its first start has to join the cluster. */
-  isJoiner = false;
-  hasJoined = false;
-  /** A start has ended well. Before that, nobody was answered, and the next start makes its log anew. */
-  hasBegun = false;
-  /** It was asked to leave, or has to before it can come back. */
-  isLeaving = false;
-  /** It was removed from the cluster and does not come back. */
-  isGone = false;
-  /** Of the release that is installed. If the node refuses to start with an older one, it gets the newest. */
-  highestVersion: number = HIGHEST_VERSION;
-
-  constructor(name: string, machine: SimMachine) {
-    this.name = name;
-    this.machine = machine;
-  }
-
-  get isDown(): boolean {
-    return this.running === null && !this.isStarting && !this.isGone;
-  }
-}
 
 /** What a cluster needs whose clients also write documents and ask about them (queries/). */
 export interface QuerySetup {

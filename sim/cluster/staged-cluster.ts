@@ -5,8 +5,9 @@ import { hashKey } from '../../src/database/commands/key.js';
 import { put } from '../writing.js';
 import type { Group } from '../../src/replication/groups/group.js';
 import { Scheduler } from '../ports/scheduler.js';
+import type { Host } from './host.js';
 import { Reached } from './reached.js';
-import { SimCluster, type Host, type QuerySetup } from './sim-cluster.js';
+import { SimCluster, type QuerySetup } from './sim-cluster.js';
 import { drawSwarm, type Swarm } from './swarm.js';
 import type { ZoneLayout } from './zones/zone-layout.js';
 

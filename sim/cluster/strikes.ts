@@ -1,7 +1,8 @@
 import type { Prng } from '../../src/base/prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { restart } from './faults/inflict.js';
-import { DEFAULT_LOG_WRITE_MS, type Host, type SimCluster } from './sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS, type Host } from './host.js';
+import type { SimCluster } from './sim-cluster.js';
 
 export interface StrikeWorld {
   readonly cluster: SimCluster;

@@ -6,13 +6,14 @@ import { RecordView } from '../../src/database/reads/record-view.js';
 import type { Change } from '../../src/database/watch/change.js';
 import type { WatchEvent } from '../../src/database/watch/watch.js';
 import { compareKeys, type ScanItem } from '../checkers/scan.js';
-import type { Watched, WatchedEvent } from '../checkers/watches.js';
+import type { Watched, WatchedEvent } from '../checkers/watched.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { ClientHistory, StartedScan } from './client-history.js';
 import type { ClientWatch } from './front-door.js';
+import type { Running } from './host.js';
 import type { Reached } from './reached.js';
 import { arriving } from './sim-client.js';
-import type { Running, SimCluster } from './sim-cluster.js';
+import type { SimCluster } from './sim-cluster.js';
 
 const TIMEOUT_MS = 3_000;
 const LONGEST_BACK_OFF_MS = 100;

@@ -1,16 +1,17 @@
 import { isUint8Array } from 'node:util/types';
-import { type RequestFields, type ResponseFields, wire } from '../encoding/codec/client-protocol.js';
+import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { MAX_TTL_SECONDS } from './check-options.js';
 import { ClientError, invalid } from './errors.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import type { BatchOperation, Key, PutOptions, WriteOptions } from './options.js';
-import type { WireItem } from './range.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
 import { TOLERANCES, tolerated } from './tolerated-options.js';
 import { warnOnce } from './warnings.js';
 
 // Arguments of calls as fields of the protocol's messages, and the fields of answers as results.
+
+export type WireItem = NonNullable<NonNullable<ResponseFields['rangePage']>['items']>[number];
 
 export const JSON_TYPE = 'application/json';
 export const BYTES_TYPE = 'application/octet-stream';

@@ -2,9 +2,8 @@ import { keyBehind, successorOfPrefix, without, type KeyRange } from '../base/ke
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import type { Calls } from './calls.js';
 import { ClientError, ConflictError, invalid } from './errors.js';
-import { bytesOf, NO_BYTES, wanted } from './fields.js';
+import { bytesOf, NO_BYTES, wanted, type WireItem } from './fields.js';
 import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
-import type { WireItem } from './range.js';
 import { pagesOf } from './range-items.js';
 import { readRights } from './rights.js';
 

@@ -5,7 +5,7 @@ import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/clien
 import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, UnavailableError, mayHelpToLeave, retryAfterMs } from './errors.js';
-import { NO_BYTES } from './fields.js';
+import { NO_BYTES, type WireItem } from './fields.js';
 import type { ClientPorts } from './client-ports.js';
 import type { EndpointPool } from './pool.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
@@ -30,7 +30,6 @@ export interface RangeRequest extends ConsistencyFields {
 }
 
 type Page = NonNullable<ResponseFields['rangePage']>;
-export type WireItem = NonNullable<Page['items']>[number];
 
 /** Pages that the server may send ahead of the reader. */
 const PAGES_AHEAD = 2;

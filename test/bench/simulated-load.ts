@@ -1,8 +1,9 @@
+import type { Host } from '../../sim/cluster/host.js';
 import { Prng } from '../../src/base/prng.js';
 import { CairnError } from '../../src/base/errors.js';
 import { putOf } from '../../sim/writing.js';
 import { Reached } from '../../sim/cluster/reached.js';
-import { SimCluster, type Host } from '../../sim/cluster/sim-cluster.js';
+import { SimCluster } from '../../sim/cluster/sim-cluster.js';
 import { drawSwarm } from '../../sim/cluster/swarm.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
 import { KEY_COUNT, valueOf } from '../../bench/runner/data-set.js';

@@ -1,5 +1,5 @@
+import type { Watched, WatchedEvent } from '../../sim/checkers/watched.js';
 import { HistoryGoneError, UnavailableError, type CairnClient } from '../../src/client/index.js';
-import type { Watched, WatchedEvent } from '../../sim/checkers/watches.js';
 import type { NodePlace } from './cluster.js';
 import { sleep } from './system.js';
 

@@ -10,7 +10,7 @@ import { shorten } from '../operation.js';
 import type { RowHistory } from '../queries/row-history.js';
 import type { Row } from '../queries/written-entries.js';
 import { isInRange } from '../scan.js';
-import type { Watched } from '../watches.js';
+import type { Watched } from '../watched.js';
 import { eventsOf } from './source-history.js';
 
 type Range = Pick<Watched, 'startKey' | 'endKey'>;

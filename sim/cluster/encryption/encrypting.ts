@@ -11,7 +11,8 @@ import type { Scheduler } from '../../ports/scheduler.js';
 import type { SimMachine } from '../../sim-machine.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { restart } from '../faults/inflict.js';
-import type { ClusterKeys, Host, SimCluster } from '../sim-cluster.js';
+import type { Host } from '../host.js';
+import type { ClusterKeys, SimCluster } from '../sim-cluster.js';
 import { isMissingKey, KeyFiles } from './key-files.js';
 
 const KEY_FAULTS = ['key-change', 'key-change', 'key-removal', 'wrong-key'] as const;

@@ -8,7 +8,7 @@ import {
   type KeyList,
   type MasterKey,
 } from '../../../src/encoding/codec/encryption-keys.js';
-import type { Host } from '../sim-cluster.js';
+import type { Host } from '../host.js';
 
 /** So few that a node often comes back to a key that it has had. */
 const KEY_COUNT = 4;

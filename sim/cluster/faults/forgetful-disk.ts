@@ -1,5 +1,6 @@
 import type { Prng } from '../../../src/base/prng.js';
-import type { Host, SimCluster } from '../sim-cluster.js';
+import type { Host } from '../host.js';
+import type { SimCluster } from '../sim-cluster.js';
 import { FlippedRecord } from '../flipped-record.js';
 import { restart, type Inflict } from './inflict.js';
 import { Promises } from './promises.js';

@@ -1,4 +1,4 @@
-import { DEFAULT_LOG_WRITE_MS } from '../sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS } from '../host.js';
 import { restart, type Inflict } from './inflict.js';
 
 /** A write that takes so long does not return. */

@@ -1,7 +1,8 @@
 import type { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { ClientHistory } from '../client-history.js';
-import type { Host, SimCluster } from '../sim-cluster.js';
+import type { Host } from '../host.js';
+import type { SimCluster } from '../sim-cluster.js';
 
 /** Undoes a fault. It may take its time; the run goes on until it is done. */
 export type Undo = () => Promise<void> | void;

@@ -1,5 +1,6 @@
 import { FlippedRecord } from '../flipped-record.js';
-import { DEFAULT_LOG_WRITE_MS, type Host, type SimCluster } from '../sim-cluster.js';
+import { DEFAULT_LOG_WRITE_MS, type Host } from '../host.js';
+import type { SimCluster } from '../sim-cluster.js';
 import { NEVER_MS } from './hanging-log.js';
 import { restart, type Inflict } from './inflict.js';
 import { isMajorityWithout } from './majority.js';

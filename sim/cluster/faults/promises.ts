@@ -1,6 +1,6 @@
 import { assert } from '../../../src/base/assert.js';
 import type { Group } from '../../../src/replication/groups/group.js';
-import type { Host, SimCluster } from '../sim-cluster.js';
+import type { Host } from '../host.js';
 
 interface GroupPromise {
   readonly groupId: number;
@@ -42,7 +42,7 @@ export class Promises {
   }
 
   /** Whether all other nodes run and know all this. */
-  areKnown({ hosts }: SimCluster): boolean {
+  areKnown({ hosts }: { readonly hosts: readonly Host[] }): boolean {
     const others = hosts.filter(({ name }) => name !== this.#node);
     if (others.some(({ running, machine }) => running === null || machine.events.isPaused)) return false;
     const nodes = others.map(({ running }) => running!.node);

@@ -5,8 +5,9 @@ import type { Scan } from '../../../src/database/reads/scan.js';
 import type { ScanItem } from '../../checkers/scan.js';
 import type { ScanRange } from '../cluster-client.js';
 import type { PlannedFault } from '../fault-plan.js';
+import type { Running } from '../host.js';
 import { arriving } from '../sim-client.js';
-import { ADMINISTRATOR, type Running, type SimCluster } from '../sim-cluster.js';
+import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
 import { MIN_KEPT_ENTRIES, type Fault, type Swarm } from '../swarm.js';
 import { cutPairs, type Inflict } from './inflict.js';
 

@@ -1,15 +1,11 @@
-import type { Prng } from '../../../src/base/prng.js';
 import type { FeedStatus } from '../../../src/streams/feeds/status.js';
 import type { FeedTuning } from '../../../src/streams/feeds/tuning.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { JobOwners } from '../../checkers/job-owners.js';
 import { checkRetention } from '../../checkers/retention.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Oracle } from '../features/oracle.js';
 import { stretched } from '../features/stretched.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { OperatedFeed, type FeedShape } from './operated-feed.js';
+import { OperatedFeed, type FeedShape, type FeedWorldOptions } from './operated-feed.js';
 import { Receivers } from './receivers.js';
 
 const LISTEN_MS = 20;
@@ -26,15 +22,6 @@ export const FEED_TUNING = {
   historyPollMs: 100,
   probeMs: 300,
 } satisfies Partial<FeedTuning>;
-
-export interface FeedWorldOptions {
-  readonly cluster: SimCluster;
-  readonly scheduler: Scheduler;
-  readonly prng: Prng;
-  readonly oracle: Oracle;
-  /** As in `AttachOptions`. */
-  readonly slowness: number;
-}
 
 /** The feeds of a simulated cluster, their receivers, and the checks of both. Make it before the nodes start. */
 export class FeedWorld {

@@ -1,5 +1,5 @@
-import { FeedWorld, type FeedWorldOptions } from './feed-world.js';
-import type { FeedShape, OperatedFeed } from './operated-feed.js';
+import { FeedWorld } from './feed-world.js';
+import type { FeedShape, OperatedFeed, FeedWorldOptions } from './operated-feed.js';
 
 /** With the first one, each revision is a batch of its own. */
 const MAX_BYTES = [1, 400, 4000, 65_536];

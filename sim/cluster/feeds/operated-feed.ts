@@ -1,3 +1,4 @@
+import type { Prng } from '../../../src/base/prng.js';
 import type { Identity } from '../../../src/database/access/identity.js';
 import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import type { Feeds } from '../../../src/streams/feeds/feeds.js';
@@ -6,11 +7,11 @@ import type { FeedFolder } from '../../checkers/feed-files.js';
 import type { FedBatch, FeedRun, FeedStart } from '../../checkers/feeds.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { compareKeys } from '../../checkers/scan.js';
-import { never } from '../../ports/scheduler.js';
+import { never, type Scheduler } from '../../ports/scheduler.js';
+import type { Oracle } from '../features/oracle.js';
 import { OperatorCalls } from '../operator-calls.js';
-import { ADMINISTRATOR } from '../sim-cluster.js';
+import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
 import { filesOf, messageOf } from './fed-json.js';
-import type { FeedWorldOptions } from './feed-world.js';
 import { GONE, type Receiver } from './receivers.js';
 
 const PATIENCE_MS = 1500;
@@ -24,6 +25,15 @@ export interface FeedShape {
   readonly hasFiles?: boolean;
   readonly prev?: boolean;
   readonly filter?: string;
+}
+
+export interface FeedWorldOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly oracle: Oracle;
+  /** As in `AttachOptions`. */
+  readonly slowness: number;
 }
 
 export interface OperatedFeedOptions extends FeedWorldOptions {

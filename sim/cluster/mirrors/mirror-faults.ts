@@ -2,7 +2,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { uniform } from '../../ports/delay.js';
 import type { LinkProfile } from '../../ports/sim-link.js';
 import type { PlannedFault } from '../fault-plan.js';
-import type { Host } from '../sim-cluster.js';
+import type { Host } from '../host.js';
 import type { MirrorWorld } from './mirror-world.js';
 import type { Site } from './site.js';
 

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { Prng } from '../../../src/base/prng.js';
 import type { PromotionJson } from '../../../src/base/promotion-json.js';
-import type { NodeOptions } from '../../../src/server/node/node.js';
+import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import type { Branch, Fork } from '../../checkers/mirrors/branches.js';
 import { MirrorChecker } from '../../checkers/mirrors/mirrors.js';
 import { RowHistory } from '../../checkers/queries/row-history.js';

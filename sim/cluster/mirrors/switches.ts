@@ -11,7 +11,7 @@ import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { never } from '../../ports/scheduler.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { cutPairs, restart } from '../faults/inflict.js';
-import type { Host } from '../sim-cluster.js';
+import type { Host } from '../host.js';
 import { Infliction, type MirrorFault } from './mirror-faults.js';
 import type { MirrorWorld } from './mirror-world.js';
 import { rewind } from './rewind.js';

@@ -3,9 +3,10 @@ import type { Prng } from '../../../src/base/prng.js';
 import type { Service } from '../../../src/database/service/service.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import type { Scheduler } from '../../ports/scheduler.js';
+import type { Running } from '../host.js';
 import type { Reached } from '../reached.js';
 import { arriving } from '../sim-client.js';
-import { ADMINISTRATOR, type Running, type SimCluster } from '../sim-cluster.js';
+import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
 
 const PATIENCE_MS = 2_500;
 /** No fault explains these answers to a valid request. */

@@ -1,6 +1,7 @@
 import { entryBytes } from '../../../src/replication/raft/entry.js';
 import type { Group } from '../../../src/replication/groups/group.js';
-import { MAX_UNCOMMITTED_BYTES, type Running, type SimCluster } from '../sim-cluster.js';
+import type { Running } from '../host.js';
+import { MAX_UNCOMMITTED_BYTES, type SimCluster } from '../sim-cluster.js';
 import type { Health } from './health.js';
 
 /** Segments that are written until the flush is done that the log has asked for. */

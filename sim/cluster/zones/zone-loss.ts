@@ -1,5 +1,6 @@
 import type { Scheduler } from '../../ports/scheduler.js';
-import type { Host, SimCluster } from '../sim-cluster.js';
+import type { Host } from '../host.js';
+import type { SimCluster } from '../sim-cluster.js';
 import type { Workload } from '../workload.js';
 import { keyIn } from './key-in.js';
 

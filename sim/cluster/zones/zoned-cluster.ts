@@ -1,8 +1,9 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import { cutPairs, restart, type Undo } from '../faults/inflict.js';
+import type { Host } from '../host.js';
 import { arriving } from '../sim-client.js';
-import type { Host, SimCluster } from '../sim-cluster.js';
+import type { SimCluster } from '../sim-cluster.js';
 import { zoneOf, type ZoneLayout } from './zone-layout.js';
 
 /** How a zone is lost: its processes end, its machines lose power, or no packet crosses its border. */

@@ -7,7 +7,8 @@
  * send a token elsewhere.
  */
 import { setTimeout as after } from 'node:timers/promises';
-import type { PortName, PortsAnswer } from '../../server/api/operations/ports.js';
+import type { PortName } from '../../server/api/operations/data-calls.js';
+import type { PortsAnswer } from '../../server/api/operations/ports.js';
 import { errorOf, reasonOf } from './call-http.js';
 import { clientTls } from './client-tls.js';
 import { messageOf, NotServingError, UsageError } from '../exit-code.js';

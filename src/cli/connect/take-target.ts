@@ -8,7 +8,7 @@
  * the same environment.
  */
 import type { Command } from 'commander';
-import type { PortName } from '../../server/api/operations/ports.js';
+import type { PortName } from '../../server/api/operations/data-calls.js';
 import { UsageError } from '../exit-code.js';
 import { PUBLIC_AUTHORITIES, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from '../terminal/output.js';

@@ -2,7 +2,7 @@
 // its deadline, by its caller's leaving, or by the end of the process. None is ever sent again
 // (rule plugins-cost-only-their-calls).
 
-import type { CallDone, PluginCall } from '../../server/api/operations/plugins.js';
+import type { CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
 import { statusOfProblem } from '../../server/api/http/response/plugin-problem.js';
 import { CairnError } from '../../base/errors.js';
 import type { AnswerMessage } from '../../base/plugin-messages.js';

@@ -1,4 +1,4 @@
-import type { PluginCalls } from '../../server/api/operations/plugins.js';
+import type { PluginCalls } from '../../server/api/operations/data-calls.js';
 import type { PluginJson } from '../../base/plugin-json.js';
 import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
 import type { Clock, Timer } from '../../ports/clock.js';

@@ -3,7 +3,7 @@
 // silent, and starts it again after pauses that grow while it keeps failing. Only a mistake in its
 // options ends a plugin for good, because the node reads the options once.
 
-import type { CallDone, PluginCall, ServedPlugin } from '../../server/api/operations/plugins.js';
+import type { ServedPlugin, CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';

@@ -1,8 +1,9 @@
 import { bugPlanted } from '../../base/mutations.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import type { Log, FlushedIndexOf } from '../../storage/log/log.js';
+import type { Log } from '../../storage/log/log.js';
 import type { ReplicaRange } from '../../storage/log/segment.js';
 import type { Clock } from '../../ports/clock.js';
+import type { FlushedIndexOf } from '../../storage/log/segments.js';
 import type { Group } from './group.js';
 import { copyTail } from './tail-copy.js';
 

@@ -2,7 +2,6 @@ import type { Revision } from '../../base/times.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.js';
 import { FORMAT_1_MAJOR, format1Problem } from './format-1-peer.js';
-import type { PeerAddress } from './host.js';
 import type { Refusal } from './refusal.js';
 
 /** What a node tells its peers about itself. */
@@ -32,6 +31,11 @@ export interface PeerSelf {
  * request of a node that belongs to no cluster yet.
  */
 export type Purpose = 'raft' | 'bulk' | 'join';
+
+export interface PeerAddress {
+  readonly host: string;
+  readonly port: number;
+}
 
 /** The other end of a connection, as its hello says. */
 export interface PeerIdentity {

@@ -5,16 +5,11 @@ import type { Clock } from '../../ports/clock.js';
 import type { Network } from '../../ports/network.js';
 import type { Random } from '../../ports/random.js';
 import type { Complaints } from './complaints.js';
-import type { PeerIdentity, PeerSelf } from './handshake.js';
+import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.js';
 import type { PeerLimits } from './limits.js';
 import type { Refusal } from './refusal.js';
 import type { ReceivedCall, WireResponse } from './rpc.js';
 import type { PeerCounters } from './stats.js';
-
-export interface PeerAddress {
-  readonly host: string;
-  readonly port: number;
-}
 
 /** Something that collects output during a loop turn. */
 export interface Flushable {

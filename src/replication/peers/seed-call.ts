@@ -5,8 +5,7 @@ import { decodePeerFrame, peerWire, type PeerFrameFields } from '../../encoding/
 import type { Clock } from '../../ports/clock.js';
 import type { Connection, Network } from '../../ports/network.js';
 import { format1Problem, isRefusalOfFormat1 } from './format-1-peer.js';
-import { checkHello, helloFields, type PeerSelf } from './handshake.js';
-import type { PeerAddress } from './host.js';
+import { checkHello, helloFields, type PeerSelf, type PeerAddress } from './handshake.js';
 import { DEFAULT_PEER_LIMITS } from './limits.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
 import type { Rpc } from './rpc.js';

@@ -5,8 +5,8 @@ import { commaList } from '../../base/comma-list.js';
 import { CairnError } from '../../base/errors.js';
 import { hostName, isLoopback } from '../../base/host-name.js';
 import { parseAddresses } from '../../replication/cluster/members/members.js';
+import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import type { PeerAddress } from '../../replication/peers/host.js';
 import { storedIdentity } from './earlier-reading.js';
 
 const MAX_MIRROR_PREFIXES = 100;

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { CairnError, CorruptionError } from '../../base/errors.js';
 import { HIGHEST_VERSION } from '../../base/versions.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
+import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../../storage/engine/manifest/format.js';
 import { joinCluster, type JoinClusterOptions } from '../../replication/cluster/members/join-cluster.js';
 import type { Member } from '../../replication/cluster/members/members.js';
@@ -17,7 +18,6 @@ import {
   type NodeIdentity,
 } from '../../replication/cluster/members/node-identity.js';
 import type { MirrorFrom } from '../../streams/mirror/link.js';
-import type { PeerAddress } from '../../replication/peers/host.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { refuseMissingKeys } from './keys-in-use.js';
 

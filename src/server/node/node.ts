@@ -2,11 +2,10 @@
 // This file only wires: it opens the data, builds one context, and lets each feature open itself
 // from it, lowest layer first. A feature opens its own settings and serves its own RPCs. The peer
 // port opens last, so no request meets a node that is half built.
-import { Access, type AccessConfig } from '../../database/access/access.js';
+import { Access } from '../../database/access/access.js';
 import { OpenStreams } from '../../database/access/open-streams.js';
 import { withBackupKey } from '../../streams/backup/backup-keys.js';
-import { Backups, type BackupsOptions } from '../../streams/backup/backups.js';
-import type { BackupTuning } from '../../streams/backup/write/tuning.js';
+import { Backups } from '../../streams/backup/backups.js';
 import { CairnError } from '../../base/errors.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
@@ -18,33 +17,24 @@ import { partitionMap, type PartitionMap } from '../../replication/cluster/parti
 import { Settings } from '../../replication/cluster/settings.js';
 import { Timelines } from '../../replication/cluster/timelines.js';
 import type { IndexSet } from '../../database/commands/index-set.js';
-import { Feeds, type FeedsOptions } from '../../streams/feeds/feeds.js';
-import type { FeedTuning } from '../../streams/feeds/tuning.js';
-import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
-import { Indexes, type IndexTuning } from '../../database/indexes/indexes.js';
-import type { MirrorFrom } from '../../streams/mirror/link.js';
+import { Feeds } from '../../streams/feeds/feeds.js';
+import { Indexes } from '../../database/indexes/indexes.js';
 import type { MirrorService } from '../../streams/mirror/mirror-service.js';
 import { Mirror } from '../../streams/mirror/mirror.js';
 import { Role } from '../../streams/mirror/role.js';
 import { shownRole } from '../../streams/mirror/shown-role.js';
 import { StandbyList } from '../../streams/mirror/standby/standby-list.js';
-import type { PeerLimits } from '../../replication/peers/limits.js';
 import type { PeerTransport } from '../../replication/peers/transport.js';
-import type { Network } from '../../ports/network.js';
 import { IndexPlanner } from '../../database/queries/planner/index-planner.js';
 import { Queries } from '../../database/queries/queries.js';
-import type { StepLimits } from '../../database/queries/step-server.js';
 import { NO_MEMBER } from '../../replication/raft/entry.js';
 import { HistoryBegin } from '../../database/reads/history-begin.js';
 import { MirrorView } from '../../database/reads/mirror-view.js';
 import { openReads, type Reads } from '../../database/reads/open-reads.js';
-import type { PartReadsOptions } from '../../database/reads/parts/part-reads.js';
-import type { ScanPoolLimits } from '../../database/reads/pool/scan-pool.js';
 import { openSchemaCache, Schemas } from '../../database/schemas/schemas.js';
 import { NodeService } from '../../database/service/node-service.js';
-import { RoutedService, type RoutedServiceOptions } from '../../database/service/routing/routed-service.js';
+import { RoutedService } from '../../database/service/routing/routed-service.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
-import type { NodeStatus } from '../../database/service/service.js';
 import { ValueChecker } from '../../database/schemas/value-checker.js';
 import { LeaderLocks } from '../../database/transactions/leader-locks.js';
 import { OpenRecords } from '../../database/transactions/open-records.js';
@@ -52,61 +42,16 @@ import { Transactions } from '../../database/transactions/transactions.js';
 import { Writer } from '../../database/writes/writer.js';
 import { Consumers } from '../../database/watch/consumer.js';
 import { ResumedWatches } from '../../database/watch/resumed-watches.js';
-import { Watches, type WatchesOptions } from '../../database/watch/watches.js';
+import { Watches } from '../../database/watch/watches.js';
 import { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
-import { claimIdentity, type BootstrapOptions } from './claim-identity.js';
+import { claimIdentity } from './claim-identity.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { enterFirstKey } from './keys-in-use.js';
-import { openLocalNode, type LocalNode, type LocalNodeOptions } from './local-node.js';
+import { openLocalNode, type LocalNode } from './local-node.js';
+import type { NodeOptions } from './node-options.js';
 import { nodeStatus, peerStatus } from './node-status.js';
 import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
-
-export interface NodeOptions
-  extends
-    BootstrapOptions,
-    Omit<LocalNodeOptions, 'identity' | 'keys' | 'transport' | 'roundTrips' | 'directory' | 'missingMembers'> {
-  readonly network: Network;
-  /** Where this node listens for the others; port 0: any free one. */
-  readonly host: string;
-  readonly peerPort: number;
-  /** Where others reach it; '': at `host`. */
-  readonly advertiseHost: string;
-  /** Where clients of the binary protocol reach it; 0 until that is open. */
-  readonly clientPort: () => number;
-  readonly maxValueBytes: number;
-  readonly deadAfterMs?: number;
-  /** The executor's threads for scans. Default: 1. */
-  readonly workers?: number;
-  readonly access?: AccessConfig;
-  /** For `NodeStatus`. */
-  readonly about: Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
-  /** Called when the groups are open, before the node connects to others. */
-  readonly onOpened?: (node: LocalNode) => Promise<void> | void;
-  /** Where backups can be kept. Without it this node keeps none. */
-  readonly backups?: Pick<BackupsOptions, 'openTarget' | 'compressor'>;
-  /** What feeds deliver to. Without it this node has none. */
-  readonly feeds?: Pick<FeedsOptions, 'sinks'>;
-  /** Where the cluster finds its source while it is a mirror. */
-  readonly mirrorFrom?: MirrorFrom | undefined;
-  /** The node was removed from its cluster and must be stopped. */
-  readonly onRemoved: () => void;
-  /** Sizes that users have no option for; the simulator makes them tiny. */
-  readonly tuning?: LocalNodeOptions['tuning'] & {
-    readonly peers?: Partial<PeerLimits>;
-    readonly routed?: Pick<RoutedServiceOptions, 'maxCalls' | 'maxBytes'>;
-    readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
-    readonly pool?: Partial<ScanPoolLimits>;
-    readonly queries?: Partial<StepLimits>;
-    readonly watches?: Pick<WatchesOptions, 'indexBytes'>;
-    readonly indexes?: IndexTuning;
-    readonly backups?: Partial<BackupTuning>;
-    readonly feeds?: Partial<FeedTuning>;
-    readonly mirror?: { readonly pageBytes: number };
-    /** Wraps the transport of the groups. The simulator loses single messages there. */
-    readonly carry?: (transport: RaftTransport) => RaftTransport;
-  };
-}
 
 /** A running node. serve-clients.ts opens its ports for clients. */
 export interface Node extends LocalNode, Reads {

@@ -7,11 +7,11 @@ import type { Membership } from '../../replication/cluster/members/membership.js
 import type { Contact, NodeIdentity } from '../../replication/cluster/members/node-identity.js';
 import { REPORT } from '../../replication/cluster/members/node-report.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { PeerAddress } from '../../replication/peers/host.js';
+import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { PeerTransport } from '../../replication/peers/transport.js';
 import { NO_MEMBER } from '../../replication/raft/entry.js';
 import { contactsOf } from './claim-identity.js';
-import type { NodeOptions } from './node.js';
+import type { NodeOptions } from './node-options.js';
 
 /**
  * The connections to the other nodes, and what this node knows of them before its data are open.

@@ -4,8 +4,27 @@ import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Log } from '../../storage/log/log.js';
 import { Durations, type FinishedSample, type Sample } from './durations.js';
 import { LOOP_DELAY_METRIC, type LoopDelaySummary } from './loop-delay.js';
-import { RequestMetrics } from './request-metrics.js';
+import {
+  RequestMetrics,
+  FIELD_NAMES,
+  type Protocol,
+  type RequestOutcome,
+  type RequestSeries,
+} from './request-metrics.js';
 import { Traffic } from './traffic.js';
+
+const REQUEST_HELP = {
+  http: {
+    requests: 'HTTP requests answered, by route and status',
+    aborted: 'HTTP requests whose client left before the answer',
+    duration: 'Time from the request head to the answer, by route',
+  },
+  tcp: {
+    requests: 'Requests of the binary protocol answered, by kind and error code; ok: without an error',
+    aborted: 'Requests of the binary protocol whose client left before the answer',
+    duration: 'Time from reading a request of the binary protocol to its last answer, by kind',
+  },
+} as const;
 
 export interface ObservedNode {
   readonly engine: Engine;
@@ -20,7 +39,7 @@ export interface ObservedNode {
 export class Metrics {
   readonly registry = new Registry();
   readonly traffic = new Traffic();
-  readonly http: RequestMetrics = new RequestMetrics(this, 'http', Number);
+  readonly http: RequestMetrics = this.addProtocol('http', Number);
   readonly #logWrites = new Durations();
   #logBytes = 0;
   #logRecords = 0;
@@ -35,6 +54,27 @@ export class Metrics {
       'Records written to the write-ahead log; divided by cairn_log_write_duration_seconds_count: records per sync',
       () => this.#logRecords,
     );
+  }
+
+  /** Adds the request metrics of a protocol. `statusOf` returns the HTTP status that an outcome stands for. */
+  addProtocol(protocol: Protocol, statusOf: (outcome: RequestOutcome) => number): RequestMetrics {
+    const requests = new RequestMetrics(protocol);
+    const { kind, outcome } = FIELD_NAMES[protocol];
+    const help = REQUEST_HELP[protocol];
+    const all = (): RequestSeries[] => requests.all;
+    this.traffic.add(all, statusOf);
+    this.counter(`cairn_${protocol}_requests_total`, help.requests, [kind, outcome], () =>
+      all().flatMap(({ label, outcomes }) =>
+        outcomes.map(([name, value]) => ({ labels: { [kind]: label, [outcome]: name }, value })),
+      ),
+    );
+    this.counterOf(`cairn_${protocol}_aborted_total`, help.aborted, () =>
+      all().reduce((sum, { aborted }) => sum + aborted, 0),
+    );
+    this.histogram(`cairn_${protocol}_request_duration_seconds`, help.duration, () =>
+      all().map(({ label, durations }) => [{ [kind]: label }, durations]),
+    );
+    return requests;
   }
 
   /** Counts one synced write of the log. */

@@ -3,7 +3,6 @@
 // a look-up, and prom-client reads them at each scrape. HTTP and the binary protocol share this.
 
 import { Durations } from './durations.js';
-import type { Metrics } from './metrics.js';
 
 export type Protocol = 'http' | 'tcp';
 /**
@@ -31,19 +30,6 @@ export const OK = 'ok';
 export const FIELD_NAMES = {
   http: { kind: 'route', outcome: 'status' },
   tcp: { kind: 'kind', outcome: 'code' },
-} as const;
-
-const HELP = {
-  http: {
-    requests: 'HTTP requests answered, by route and status',
-    aborted: 'HTTP requests whose client left before the answer',
-    duration: 'Time from the request head to the answer, by route',
-  },
-  tcp: {
-    requests: 'Requests of the binary protocol answered, by kind and error code; ok: without an error',
-    aborted: 'Requests of the binary protocol whose client left before the answer',
-    duration: 'Time from reading a request of the binary protocol to its last answer, by kind',
-  },
 } as const;
 
 /** The requests of one kind: how many have ended, how, and how long they took. */
@@ -83,24 +69,12 @@ export class RequestMetrics {
   readonly #protocol: Protocol;
   readonly #series = new Map<string, RequestSeries>();
 
-  /** `statusOf` gives the HTTP status that an outcome stands for. */
-  constructor(metrics: Metrics, protocol: Protocol, statusOf: (outcome: RequestOutcome) => number) {
+  constructor(protocol: Protocol) {
     this.#protocol = protocol;
-    const { kind, outcome } = FIELD_NAMES[protocol];
-    const help = HELP[protocol];
-    const all = (): RequestSeries[] => [...this.#series.values()];
-    metrics.traffic.add(all, statusOf);
-    metrics.counter(`cairn_${protocol}_requests_total`, help.requests, [kind, outcome], () =>
-      all().flatMap(({ label, outcomes }) =>
-        outcomes.map(([name, value]) => ({ labels: { [kind]: label, [outcome]: name }, value })),
-      ),
-    );
-    metrics.counterOf(`cairn_${protocol}_aborted_total`, help.aborted, () =>
-      all().reduce((sum, { aborted }) => sum + aborted, 0),
-    );
-    metrics.histogram(`cairn_${protocol}_request_duration_seconds`, help.duration, () =>
-      all().map(({ label, durations }) => [{ [kind]: label }, durations]),
-    );
+  }
+
+  get all(): RequestSeries[] {
+    return [...this.#series.values()];
   }
 
   series(kind: RequestKind, label = kind.label): RequestSeries {

@@ -1,14 +1,11 @@
 import { compareBytes, copyBytes } from '../../base/bytes.js';
-import type { KeyId } from '../../base/key-id.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
 import { RowListCursor, type RowList } from '../lsm/memtable/row-list.js';
 import { readSpace, SPACE_BYTES } from '../lsm/row-key.js';
-import type { IndexArrays } from '../lsm/table/table-index.js';
-import type { TableProperties } from '../lsm/table/properties.js';
 import type { TableFile } from '../lsm/version/table-file.js';
-import type { SyncBlockSource } from './jobs/sync-block-source.js';
+import type { SyncBlockSource, SharedTable } from './jobs/sync-block-source.js';
 import { mergeSpaces, openTables, type ScanRange } from './range-cursors.js';
 import type { OpenTable } from './tree/table-store.js';
 
@@ -22,15 +19,6 @@ export interface SharedScan {
   readonly tables: readonly (readonly SharedTable[])[];
   /** The keys that open these tables. */
   readonly keys: DirectoryKeys;
-}
-
-/** An open table of the main thread. */
-export interface SharedTable {
-  readonly file: TableFile;
-  readonly path: string;
-  readonly keyId: KeyId;
-  readonly properties: TableProperties;
-  readonly index: IndexArrays;
 }
 
 /**

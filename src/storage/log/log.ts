@@ -34,7 +34,7 @@ import { RecordContents } from './record-contents.js';
 import type { LogRecoverySink } from './recovery.js';
 import { LogRing } from './ring.js';
 import { type HardState, isSameVote, type ReplicaRange, type Segment } from './segment.js';
-import { Segments } from './segments.js';
+import { Segments, type FlushedIndexOf } from './segments.js';
 import {
   CONTROL_BYTES,
   ControlArea,
@@ -59,9 +59,6 @@ export interface LogStatistics {
   readonly writtenBytes: number;
   readonly spareCount: number;
 }
-
-/** The highest flushed index of a replica; Infinity for one that is no longer alive. */
-export type FlushedIndexOf = (group: number, replicaId: number) => number;
 
 interface DurableWaiter {
   readonly sequence: number;

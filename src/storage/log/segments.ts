@@ -2,11 +2,13 @@ import { assert } from '../../base/assert.js';
 import type { KeyId } from '../../base/key-id.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { FIRST_RECORD_OFFSET } from './format.js';
-import type { FlushedIndexOf } from './log.js';
 import type { LogOptions, LogSizes } from './log-options.js';
-import { type ReplicaRange, Segment } from './segment.js';
+import { Segment, type ReplicaRange } from './segment.js';
 import { type Spare, Spares } from './spares.js';
 import type { StartedLog } from './start.js';
+
+/** The highest flushed index of a replica; Infinity for one that is no longer alive. */
+export type FlushedIndexOf = (group: number, replicaId: number) => number;
 
 /**
  * The files of the log: which of them has room for the next record, and which of them are no longer

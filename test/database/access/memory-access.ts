@@ -3,9 +3,9 @@ import type { Access } from '../../../src/database/access/access.js';
 import { changed, type AccessChange, type AuthConfig } from '../../../src/database/access/auth-config.js';
 import { Authenticator, type AuthenticatorOptions } from '../../../src/database/access/authenticator.js';
 import { Logins } from '../../../src/database/access/logins.js';
-import type { AccessCalls, RecordedChange } from '../../../src/server/api/operations/management/access-changes.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Passwords } from '../../../src/ports/passwords.js';
+import type { AccessCalls, RecordedChange } from '../../../src/server/api/operations/management/calls.js';
 
 /** Quick, and not secret. */
 export const PLAIN_PASSWORDS: Passwords = {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { EXPIRIES, LATEST, spaceOf } from '../../../src/storage/lsm/row-key.js';
 import { hashKey } from '../../../src/database/commands/key.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { answered, TxnWorld } from '../transactions/txn-world.js';
 import { batch, deletionOf, put, putOf, remove, write } from '../../../sim/writing.js';

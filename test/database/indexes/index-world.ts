@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { watchFailpoints } from '../../../src/base/failpoints.js';
 import { plantMutations, type MUTATIONS } from '../../../src/base/mutations.js';
@@ -8,7 +9,6 @@ import type { Answer, Command, Outcome } from '../../../src/database/commands/co
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
 import type { Node } from '../../../src/server/node/node.js';
 import type { Step } from '../../../src/database/writes/step.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';
 import { neededRows, storedRows, type ReplicaAt } from './stored-rows.js';

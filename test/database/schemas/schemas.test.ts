@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import type { Command, Outcome } from '../../../src/database/commands/command.js';
@@ -8,7 +9,6 @@ import type { Patch } from '../../../src/database/commands/patch.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import type { SchemaMode } from '../../../src/database/schemas/schema-set.js';
 import type { SchemaChange } from '../../../src/database/schemas/schemas.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../transactions/txn-world.js';
 import { batch, putOf, putOperation, write } from '../../../sim/writing.js';
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
 import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
@@ -12,7 +13,6 @@ import { ResolveStep } from '../../../src/database/transactions/resolve-step.js'
 import type { OpenIntent } from '../../../src/database/transactions/open-record.js';
 import { versionsOf, type History } from '../../../sim/versions-of.js';
 import { put, write, type Written } from '../../../sim/writing.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
 
 afterEach(() => {

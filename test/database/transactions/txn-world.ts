@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import type { Outcome } from '../../../src/database/commands/command.js';
 import type { Compare } from '../../../src/database/commands/compare.js';
@@ -7,7 +8,6 @@ import type { Txn } from '../../../src/database/commands/txn.js';
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
 import type { Service } from '../../../src/database/service/service.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { plainPut } from '../../../src/database/commands/put.js';
 import { write } from '../../../sim/writing.js';
 

@@ -1,12 +1,12 @@
 // The work of watches grows no faster than their job. These tests count reads and rows, not time.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import type { KeyRange } from '../../../src/base/key-ranges.js';
 import type { BatchOperation } from '../../../src/database/commands/batch.js';
 import { peerWire } from '../../../src/encoding/codec/peer-protocol.js';
 import { CHANGES } from '../../../src/database/watch/changes-rpc.js';
 import type { WatchOptions } from '../../../src/database/watch/watches.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { EVERYTHING, keyRanges, StagedWatch } from '../../sim/cluster/staged-watch.js';
 import { batch, deletionOf, putOperation } from '../../../sim/writing.js';

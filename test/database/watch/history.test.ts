@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { LATEST } from '../../../src/storage/lsm/row-key.js';
 import type { ChangesRequest } from '../../../src/database/watch/change-reader.js';
 import type { ChangeList } from '../../../src/database/watch/change.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { EVERYTHING, StagedWatch } from '../../sim/cluster/staged-watch.js';
 import { put } from '../../../sim/writing.js';

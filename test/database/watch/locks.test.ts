@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { WatchedEvent } from '../../../sim/checkers/watched.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import type { WatchedEvent } from '../../../sim/checkers/watches.js';
 import { keyRanges, StagedWatch } from '../../sim/cluster/staged-watch.js';
 import { put } from '../../../sim/writing.js';
 import { answered, TxnWorld } from '../transactions/txn-world.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import { CairnError } from '../../../src/base/errors.js';
-import type { PeerAddress } from '../../../src/replication/peers/host.js';
+import type { PeerAddress } from '../../../src/replication/peers/handshake.js';
 import { TraceHash } from '../../../sim/ports/trace-hash.js';
 import { append, heartbeat } from './messages.js';
 import { ECHO, PEER_PORT, SMALL_QUEUES, SimPeers, allUp, at, type TestNode } from './peer-world.js';

@@ -1,6 +1,6 @@
 import { Prng } from '../../../src/base/prng.js';
 import type { Logger } from '../../../src/base/logger.js';
-import type { PeerAddress } from '../../../src/replication/peers/host.js';
+import type { PeerAddress } from '../../../src/replication/peers/handshake.js';
 import type { PeerLimits } from '../../../src/replication/peers/limits.js';
 import { BYTES, type Rpc } from '../../../src/replication/peers/rpc.js';
 import {

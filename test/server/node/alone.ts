@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { createNodeJobs, type NodeJobs } from '../../../src/server/node/node-jobs.js';
-import type { NodeOptions } from '../../../src/server/node/node.js';
+import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { SimLogWriter } from '../../../sim/ports/sim-log-writer.js';
 import { SimNetwork } from '../../../sim/ports/sim-network.js';

@@ -7,7 +7,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { atVersion, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
 import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import type { KeyList } from '../../../src/encoding/codec/encryption-keys.js';
-import type { NodeOptions } from '../../../src/server/node/node.js';
+import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { sleep } from '../../../src/ports/backoff.js';
 import { readFileSync } from '../../../src/ports/file-io.js';
 import { directoryKeys as keys, testKey } from '../../encoding/codec/test-keys.js';

@@ -1,4 +1,5 @@
-import { openNode, type Node, type NodeOptions } from '../../../src/server/node/node.js';
+import type { NodeOptions } from '../../../src/server/node/node-options.js';
+import { openNode, type Node } from '../../../src/server/node/node.js';
 import type { NodeService } from '../../../src/database/service/node-service.js';
 import type { Condition } from '../../../src/database/commands/condition.js';
 import type { BatchOperation } from '../../../src/database/commands/batch.js';

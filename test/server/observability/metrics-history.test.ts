@@ -6,7 +6,6 @@ import {
   type NodeGauges,
 } from '../../../src/server/observability/metrics-history.js';
 import { Metrics } from '../../../src/server/observability/metrics.js';
-import { RequestMetrics } from '../../../src/server/observability/request-metrics.js';
 import { GET } from '../../../src/server/api/operations/get.js';
 import { HEALTH } from '../../../src/server/api/operations/management/health.js';
 import { PUT } from '../../../src/server/api/operations/put.js';
@@ -30,7 +29,7 @@ function start(options: Partial<MetricsHistoryOptions> = {}): {
 
 test('a sample has the requests of both protocols in its ten seconds, and not earlier ones', async () => {
   const { clock, metrics, history } = start();
-  const tcp = new RequestMetrics(metrics, 'tcp', statusOfOutcome);
+  const tcp = metrics.addProtocol('tcp', statusOfOutcome);
   const send = (count: number): void => {
     for (let i = 0; i < count; i++) {
       metrics.http.series(GET).count(200, 0.1);

@@ -1,3 +1,4 @@
+import type { Host } from '../../../sim/cluster/host.js';
 import { LOWEST_VERSION, versionOfFormat } from '../../../src/base/versions.js';
 import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import type { Group } from '../../../src/replication/groups/group.js';
@@ -5,7 +6,7 @@ import { RowReader } from '../../../src/replication/groups/rows.js';
 import { CLUSTER_DATA, INDEXES, RETRIES } from '../../../src/storage/lsm/row-key.js';
 import { nodeOf, versionOf, type ClusterMap } from '../../../src/replication/cluster/members/cluster-map.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { DATA_DIR, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
 import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
 
 const RULE = 'nothing-new-before-the-version';

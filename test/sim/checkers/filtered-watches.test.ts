@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Operation } from '../../../sim/checkers/operation.js';
 import type { Scan } from '../../../sim/checkers/scan.js';
-import { checkWatches, type Watched, type WatchedEvent } from '../../../sim/checkers/watches.js';
+import type { Watched, WatchedEvent } from '../../../sim/checkers/watched.js';
+import { checkWatches } from '../../../sim/checkers/watches.js';
 
 function put(id: number, value: string): Operation {
   const call = { kind: 'put', value, condition: null } as const;

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
 import type { LogEntry } from '../../../sim/checkers/log-mirror.js';
-import { RaftInvariants, type AppliedEntry, type RecoveredReplica } from '../../../sim/checkers/raft-invariants.js';
+import { RaftInvariants, type RecoveredReplica } from '../../../sim/checkers/raft-invariants.js';
+import type { AppliedEntry } from '../../../sim/checkers/revision-order.js';
 
 const G = 1;
 const EMPTY: RecoveredReplica = {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Operation } from '../../../sim/checkers/operation.js';
-import { checkWatches, type Watched, type WatchedEvent } from '../../../sim/checkers/watches.js';
+import type { Watched, WatchedEvent } from '../../../sim/checkers/watched.js';
+import { checkWatches } from '../../../sim/checkers/watches.js';
 
 function put(id: number, key: string, revision: number, ttlMs?: number): Operation {
   const call = { kind: 'put', value: `v${id}`, condition: null, ...(ttlMs && { ttlMs }) } as const;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import type { Access, Stored } from '../../../src/database/access/access.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { put } from '../../../sim/writing.js';
 import { HistoryViolation } from '../../../sim/cluster/check-history.js';
 import { flagsOf } from '../../../sim/cluster/features/features.js';
 import { changesAccess, runCluster } from '../../../sim/cluster/run.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 afterEach(() => plantMutations([]));

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import type { Backups } from '../../../src/streams/backup/backups.js';
 import { EncryptedTarget } from '../../../src/streams/backup/encrypted-target.js';
 import { changesName, LEASE, MARKER, partName } from '../../../src/streams/backup/format/names.js';
@@ -17,7 +18,7 @@ import { MemoryTarget } from '../../../sim/ports/memory-target.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { spansOf } from '../../../sim/cluster/shared-target.js';
-import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
 import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const LIMIT_MS = 60_000;

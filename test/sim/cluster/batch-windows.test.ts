@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, test, type TestContext } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/replication/groups/host/batch-windows.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { StagedWatch } from './staged-watch.js';
 import { DeferredEntries } from '../../../sim/cluster/standing/deferred-entries.js';

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { Prng } from '../../../src/base/prng.js';
 import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
 import type { Outcome } from '../../../sim/checkers/operation.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { drawSwarm } from '../../../sim/cluster/swarm.js';
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
 import { HIGHEST_VERSION as NEW, LOWEST_VERSION as OLD } from '../../../src/base/versions.js';
@@ -7,7 +8,7 @@ import { atVersion, writeIdentity } from '../../../src/replication/cluster/membe
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { putOf, write } from '../../../sim/writing.js';
 import { storedIdentity } from '../checkers/cluster-version.js';
-import { DATA_DIR, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const MAP_MS = 10_000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { remove } from '../../../sim/writing.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const RANGE = { startKey: '', endKey: null, at: null, pageLimit: 100 } as const;

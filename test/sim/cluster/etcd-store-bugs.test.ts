@@ -2,6 +2,7 @@
 // here. 14571 is about turning authentication on, which Cairn does not have yet.
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
 import { hashKey } from '../../../src/database/commands/key.js';
@@ -9,7 +10,6 @@ import { txnOf, TxnWorld } from '../../database/transactions/txn-world.js';
 import { versionsOf } from '../../../sim/versions-of.js';
 import { put, remove, write } from '../../../sim/writing.js';
 import { areLevel } from '../../../sim/cluster/same-state.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { StagedWatch } from './staged-watch.js';
 

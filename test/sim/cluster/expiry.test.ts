@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { put as write, type PutOptions } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
 import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const SEEDS = 4;

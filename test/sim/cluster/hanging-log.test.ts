@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /** Each call is answered after 2 s at the latest, so the last one ends within 5 s. */

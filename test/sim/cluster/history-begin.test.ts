@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { revisionAtMs } from '../../../src/base/times.js';
 import { readCheckedJson, replaceCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
 import { hashKey } from '../../../src/database/commands/key.js';
-import { DATA_DIR, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { EVERYTHING, StagedWatch } from './staged-watch.js';
 

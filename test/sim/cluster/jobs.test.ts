@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test, type TestContext } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { plantMutations } from '../../../src/base/mutations.js';
@@ -14,7 +15,6 @@ import {
 import { jsonRpc, RpcEndpoint } from '../../../src/replication/cluster/leader-rpc.js';
 import type { Versioned } from '../../../src/replication/cluster/settings.js';
 import { JobOwners } from '../../../sim/checkers/job-owners.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const SETTLE_MS = 8000;

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { put, type Written } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
 import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const DAY_MS = 86_400_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { COPIED } from '../../../src/replication/groups/entry-kinds.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /** 1.1 MB in segments of 64 KiB. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
+import type { Host } from '../../../sim/cluster/host.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/pairs/pair-rounds.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /** By then each partition has its preferred leader, and keeps it. */

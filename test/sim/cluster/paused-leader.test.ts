@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
 import { areLevel, checkSameState } from '../../../sim/cluster/same-state.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /**

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { Prng } from '../../../src/base/prng.js';
 import { put } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { FlippedRecord } from '../../../sim/cluster/flipped-record.js';
 import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
 import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const KEY = Buffer.from('key');

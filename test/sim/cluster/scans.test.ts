@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
@@ -8,7 +9,7 @@ import { put, remove } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import type { ScanOutcome } from '../../../sim/cluster/cluster-client.js';
 import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster, type Host } from '../../../sim/cluster/sim-cluster.js';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
 import { drawSwarm } from '../../../sim/cluster/swarm.js';
 import { collectItems } from '../../../src/database/reads/scan-items.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 /** Of each piece of a snapshot. Meanwhile the leader flushes its memtable several times. */

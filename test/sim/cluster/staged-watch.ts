@@ -1,10 +1,10 @@
+import type { WatchedEvent } from '../../../sim/checkers/watched.js';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import type { KeyRange } from '../../../src/base/key-ranges.js';
 import { keyAfter } from '../../../src/database/reads/user-keys.js';
 import type { Watch } from '../../../src/database/watch/watch.js';
 import type { WatchOptions } from '../../../src/database/watch/watches.js';
-import type { WatchedEvent } from '../../../sim/checkers/watches.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { eventOf } from '../../../sim/cluster/watching.js';
 
 export const EVERYTHING: readonly KeyRange[] = [{ startKey: new Uint8Array(0), endKey: null }];

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
@@ -8,7 +9,6 @@ import { ClusterVersionChecker } from '../checkers/cluster-version.js';
 import { OperatorCalls } from '../../../sim/cluster/operator-calls.js';
 import { drawQuerySetup, QueryWorkload } from '../../../sim/cluster/queries/query-workload.js';
 import type { Reached } from '../../../sim/cluster/reached.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const MAX_NODES = 5;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { MapRequest } from '../../../src/replication/cluster/members/requests.js';
 import { zonesCount } from '../../../src/replication/cluster/members/zones.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { decodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { linksOf, zoneOf, type ZoneLayout } from '../../../sim/cluster/zones/zone-layout.js';
 

@@ -8,10 +8,9 @@ import { makeRowKey, SPACE_BYTES } from '../../../src/storage/lsm/row-key.js';
 import type { TableEncryption } from '../../../src/storage/lsm/table/block-codec.js';
 import { Block } from '../../../src/storage/lsm/table/block.js';
 import { directoryOf } from '../../../src/storage/lsm/table/block-directory.js';
-import type { BlockSource } from '../../../src/storage/lsm/table/block-source.js';
 import { TableBuilder, type FinishedTable, type TableOptions } from '../../../src/storage/lsm/table/table-builder.js';
 import { parseTableMeta } from '../../../src/storage/lsm/table/table-meta.js';
-import { readBlock, TableReader } from '../../../src/storage/lsm/table/table-reader.js';
+import { readBlock, TableReader, type BlockSource } from '../../../src/storage/lsm/table/table-reader.js';
 
 export const RUNS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 60);
 

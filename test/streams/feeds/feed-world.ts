@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import type { FeedRequest } from '../../../src/streams/feeds/definition.js';
 import type { Feeds } from '../../../src/streams/feeds/feeds.js';
@@ -8,7 +9,6 @@ import type { FeedTuning } from '../../../src/streams/feeds/tuning.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { sleep } from '../../../src/ports/backoff.js';
 import { SinkError, type FileSink, type MessageSink, type Sinks, type SinkSpec } from '../../../src/ports/sink.js';
-import type { Host } from '../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import type { SimMachine } from '../../../sim/sim-machine.js';
 import { put } from '../../../sim/writing.js';

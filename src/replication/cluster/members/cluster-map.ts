@@ -2,7 +2,7 @@ import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import { featuresOf, LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
-import type { PeerAddress } from '../../peers/host.js';
+import type { PeerAddress } from '../../peers/handshake.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
 import { isZone, nodesWithoutZone, zonesCount, zonesOf } from './zones.js';
 

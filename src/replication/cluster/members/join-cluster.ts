@@ -6,9 +6,9 @@ import type { Clock } from '../../../ports/clock.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Network } from '../../../ports/network.js';
 import type { Random } from '../../../ports/random.js';
+import type { PeerAddress } from '../../peers/handshake.js';
 import { versionOf } from './cluster-map.js';
 import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
-import type { PeerAddress } from '../../peers/host.js';
 import { callSeed } from '../../peers/seed-call.js';
 import { MEMBERSHIP, type ClusterResponse } from './requests.js';
 

@@ -1,6 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import { LOWEST_VERSION } from '../../../base/versions.js';
-import type { PeerAddress } from '../../peers/host.js';
+import type { PeerAddress } from '../../peers/handshake.js';
 import type { PeerTransport } from '../../peers/transport.js';
 import type { ClusterContext } from '../context.js';
 import type { Settings } from '../settings.js';

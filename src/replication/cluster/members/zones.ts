@@ -3,9 +3,17 @@
 // of a rolling restart would move data (rule zones-count-together).
 import { bugPlanted } from '../../../base/mutations.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
-import type { ClusterMap, MapNode } from './cluster-map.js';
 
-type Nodes = Pick<ClusterMap, 'nodes'>;
+interface ZonedNode {
+  readonly nodeId: string;
+  readonly zone?: string;
+}
+
+/** The part of the cluster map that concerns zones. */
+interface ZonedMap {
+  readonly nodes: readonly ZonedNode[];
+  readonly version?: number;
+}
 
 /** The form of a node id. */
 const ZONE = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
@@ -15,29 +23,29 @@ export function isZone(value: unknown): value is string {
 }
 
 /** Once this is true, no change of the map makes it false. */
-export function zonesCount({ nodes, version = LOWEST_VERSION }: Pick<ClusterMap, 'nodes' | 'version'>): boolean {
+export function zonesCount({ nodes, version = LOWEST_VERSION }: ZonedMap): boolean {
   if (!featuresOf(version).has('zones')) return false;
   return bugPlanted('zones-count-early') ? nodes.some(hasZone) : nodes.every(hasZone);
 }
 
 /** The zones of all nodes, sorted. */
-export function zonesOf({ nodes }: Nodes): string[] {
+export function zonesOf({ nodes }: ZonedMap): string[] {
   return [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].sort((a, b) => (a < b ? -1 : 1));
 }
 
-export function nodesWithoutZone({ nodes }: Nodes): string[] {
+export function nodesWithoutZone({ nodes }: ZonedMap): string[] {
   return nodes.filter((node) => !hasZone(node)).map(({ nodeId }) => nodeId);
 }
 
 /** The nodes that are known to be in another zone than this one. */
-export function inOtherZones({ nodes }: Nodes, self: string): string[] {
+export function inOtherZones({ nodes }: ZonedMap, self: string): string[] {
   const own = nodes.find(({ nodeId }) => nodeId === self)?.zone;
   if (own === undefined) return [];
   return nodes.filter((node) => hasZone(node) && node.zone !== own).map(({ nodeId }) => nodeId);
 }
 
 /** The nodes of each zone. Zones and nodes stay in the order in which they come. */
-export function byZone<Node extends Pick<MapNode, 'zone'>>(nodes: readonly Node[]): Map<string, Node[]> {
+export function byZone<Node extends Pick<ZonedNode, 'zone'>>(nodes: readonly Node[]): Map<string, Node[]> {
   const zones = new Map<string, Node[]>();
   for (const node of nodes) {
     const zone = node.zone ?? '';
@@ -47,6 +55,6 @@ export function byZone<Node extends Pick<MapNode, 'zone'>>(nodes: readonly Node[
   return zones;
 }
 
-function hasZone({ zone }: MapNode): boolean {
+function hasZone({ zone }: ZonedNode): boolean {
   return zone !== undefined;
 }

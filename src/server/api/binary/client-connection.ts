@@ -27,7 +27,7 @@ import type { Service } from '../../../database/service/service.js';
 import { FOR_KEYS, type Admission, type AuditedCall } from '../admission.js';
 import type { BodyBudget } from '../body-budget.js';
 import { networkOf } from '../client-address.js';
-import { keyText, type Body, type Session } from '../operations/binary-request.js';
+import { keyText, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
 import type { WriterPool } from '../writer-pool.js';
 import type { ClusterMapFields } from './cluster-map-answer.js';
@@ -37,7 +37,7 @@ import { authenticate, helloOf, helloResponse, type HandshakeHost } from './hand
 import type { TcpLimits } from './limits.js';
 import type { PageFrame, PageStream } from './page-stream.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
-import { LATEST_READ, stalenessField, staleRead } from './requests.js';
+import { LATEST_READ, stalenessField, staleRead, type Body } from './requests.js';
 import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
 
 /** What the connections of one server share. */

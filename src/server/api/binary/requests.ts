@@ -1,7 +1,7 @@
 import { copyBytes, equalRanges } from '../../../base/bytes.js';
 import type { CairnError } from '../../../base/errors.js';
 import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.js';
-import { wire, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import { wire, type ResponseFields, type Request } from '../../../encoding/codec/client-protocol.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { CommandFields } from '../../../database/commands/command-codec.js';
 import {
@@ -13,9 +13,13 @@ import {
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import { MAX_BOUND_BYTES } from '../../../database/reads/user-keys.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
-import type { FieldsOf } from '../operations/binary-request.js';
 import { invalidRequest, throwIf } from '../problem.js';
 import type { TcpLimits } from './limits.js';
+
+/** The members of the `oneof` of a Request in proto/client.proto. */
+export type Body = NonNullable<Request['body']>;
+
+export type FieldsOf<B extends Body> = NonNullable<Request[B]>;
 
 /** Returns null for valid JSON. */
 export type JsonCheck = (bytes: Uint8Array, start: number, length: number) => CairnError | null;

@@ -2,14 +2,13 @@ import { CairnError } from '../../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../../base/logger.js';
 import { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
 import type { Metrics } from '../../observability/metrics.js';
-import { RequestMetrics, UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
+import { UNKNOWN_KIND, type RequestSeries, type RequestMetrics } from '../../observability/request-metrics.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Listener, Network } from '../../../ports/network.js';
 import type { Source } from '../../../streams/mirror/source.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
 import { BodyBudget } from '../body-budget.js';
-import type { Body } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
 import { statusOfOutcome } from '../problem.js';
 import { WriterPool } from '../writer-pool.js';
@@ -17,7 +16,7 @@ import { AnswerWriter } from './answer-writer.js';
 import { ClientConnection, type ConnectionHost } from './client-connection.js';
 import type { ClusterMapFields } from './cluster-map-answer.js';
 import { DEFAULT_TCP_LIMITS, type TcpLimits } from './limits.js';
-import type { JsonCheck } from './requests.js';
+import type { JsonCheck, Body } from './requests.js';
 import { UnaryRequests } from './unary-requests.js';
 
 export interface TcpServerOptions extends AdmissionOptions {
@@ -81,7 +80,7 @@ export class TcpServer implements ConnectionHost {
     this.requests = this.requestsOf(this.service, '');
     this.#network = options.network;
     this.clock = options.clock;
-    this.#metrics = new RequestMetrics(options.metrics, 'tcp', statusOfOutcome);
+    this.#metrics = options.metrics.addProtocol('tcp', statusOfOutcome);
     this.getSeries = this.seriesOf('get');
     this.putSeries = this.seriesOf('put');
   }

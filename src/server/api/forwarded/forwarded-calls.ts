@@ -29,9 +29,9 @@ import type { ReadOptions } from '../../../database/reads/scan.js';
 import type { LocalService } from '../../../database/service/service.js';
 import { admitForwarded } from '../admission.js';
 import { DEFAULT_TCP_LIMITS } from '../binary/limits.js';
-import type { CommandChecks } from '../binary/requests.js';
+import type { CommandChecks, Body } from '../binary/requests.js';
 import { UnaryRequests, type AnswerSink } from '../binary/unary-requests.js';
-import type { BinaryRequest, Body } from '../operations/binary-request.js';
+import type { BinaryRequest } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
 import { NeverForwards } from './never-forwards.js';
 

@@ -88,7 +88,7 @@ export class HttpContext {
     this.logger = options.logger;
     this.mistakes = new Mistakes(options.logger);
     this.requestIds = new RequestIds(options.random);
-    this.revisionHead = new RevisionHead(this);
+    this.revisionHead = new RevisionHead((partition) => this.jsonHead(partition), this.requestIds.prefix);
     const { maxValueBytes = 1 << 20, maxBodyBytes = 16 << 20, maxBodiesBytes = 256 << 20 } = options;
     this.limits = { maxValueBytes, maxBodyBytes, maxBodiesBytes };
     this.bodies = new BodyBudget(maxBodiesBytes);

@@ -1,4 +1,4 @@
-import type { DataCalls } from '../operations/operation.js';
+import type { DataCalls } from '../operations/data-calls.js';
 import { ALL_OPERATIONS } from '../operations/table.js';
 import { HttpContext, type HttpContextOptions } from './context.js';
 import { openServer, type HttpServer, type OpenServerOptions } from './open-server.js';

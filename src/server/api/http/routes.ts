@@ -7,8 +7,9 @@ import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observ
 import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../../ports/http.js';
 import { FOR_KEYS, type Demand } from '../admission.js';
 import { addressText, networkOf } from '../client-address.js';
+import type { DataCalls } from '../operations/data-calls.js';
 import type { Parameter } from '../operations/openapi-parts.js';
-import type { DataCalls, Route } from '../operations/operation.js';
+import type { Route } from '../operations/operation.js';
 import { invalidRequest } from '../problem.js';
 import { auditedCall } from './audited-call.js';
 import { tokenOf } from './authentication.js';

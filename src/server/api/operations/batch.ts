@@ -6,7 +6,7 @@ import { putOf } from '../../../database/commands/put.js';
 import { repeatedKeys } from '../../../database/commands/repeated-keys.js';
 import { tooManyKeys } from '../../../database/commands/write-limits.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
+import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { readDeletes, readPuts, type BatchBody } from '../http/request/batch-body.js';
 import { receiveJson } from '../http/request/body.js';
@@ -15,7 +15,7 @@ import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { writeBatchResults } from '../http/response/batch-results.js';
 import { invalidRequest, prefixed } from '../problem.js';
-import { commandRequest, NO_NAMES, type FieldsOf } from './binary-request.js';
+import { commandRequest, NO_NAMES } from './binary-request.js';
 import { deleteProblem } from './delete.js';
 import {
   boolean,

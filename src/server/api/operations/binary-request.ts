@@ -6,21 +6,15 @@ import type { Request } from '../../../encoding/codec/client-protocol.js';
 import type { Command } from '../../../database/commands/command.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
 import type { Source } from '../../../streams/mirror/source.js';
-import type { RequestKind } from '../../observability/request-metrics.js';
 import type { Service } from '../../../database/service/service.js';
 import type { Admission, AuditedCall } from '../admission.js';
 import type { ClusterMapFields } from '../binary/cluster-map-answer.js';
 import type { TcpLimits } from '../binary/limits.js';
 import type { PageStream } from '../binary/page-stream.js';
 import type { RangeOwner } from '../binary/range-stream.js';
-import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
+import type { CheckedCommand, CommandChecks, Body, FieldsOf } from '../binary/requests.js';
 import type { AnswerSink } from '../binary/unary-requests.js';
 import type { WatchOwner } from '../binary/watch-stream.js';
-import type { Operation } from './operation.js';
-
-/** The members of the `oneof` of a Request in proto/client.proto. */
-export type Body = NonNullable<Request['body']>;
-export type FieldsOf<B extends Body> = NonNullable<Request[B]>;
 
 interface Accounting<B extends Body> {
   /** The name in metrics and logs, if it differs from that of HTTP. */
@@ -33,7 +27,7 @@ interface Accounting<B extends Body> {
   audited(fields: FieldsOf<B>): AuditedCall['names'];
 }
 
-interface Handler<B extends Body, Sink, IsForwarded> extends Accounting<B> {
+export interface Handler<B extends Body, Sink, IsForwarded> extends Accounting<B> {
   /** Whether other nodes may send it. Its handler then gets no connection. */
   readonly isForwarded: IsForwarded;
   /** A `CairnError` that it throws becomes the answer. */
@@ -96,14 +90,4 @@ export function commandRequest<B extends Command['kind']>(
     isForwarded: true,
     handle: (sink, request, fields) => sink.requests.write(sink, request, spec.decode(fields, sink.requests.checks)),
   };
-}
-
-/**
- * An operation that belongs to a connection or to one of its streams. It has no route and no cost.
- */
-export function connectionOperation<B extends Body>(
-  { label, traffic }: RequestKind,
-  handle: Handler<B, Session, false>['handle'],
-): Operation<B> {
-  return { label, traffic, routes: [], request: { cost: () => 0, audited: NO_NAMES, isForwarded: false, handle } };
 }

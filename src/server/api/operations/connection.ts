@@ -2,7 +2,10 @@
 
 import { CairnError } from '../../../base/errors.js';
 import { ALL_KEYS } from '../../../base/key-ranges.js';
-import { connectionOperation } from './binary-request.js';
+import type { RequestKind } from '../../observability/request-metrics.js';
+import type { Body } from '../binary/requests.js';
+import { NO_NAMES, type Session, type Handler } from './binary-request.js';
+import type { Operation } from './operation.js';
 
 /** `binary/handshake.ts` answers the first hello of a connection. */
 export const HELLO = connectionOperation<'hello'>({ label: 'hello', traffic: 'other' }, (session, { id }) =>
@@ -23,3 +26,13 @@ export const RIGHTS = connectionOperation<'rights'>({ label: 'rights', traffic: 
   const admin = identity === null || identity.clusterRefusal('admin') === null;
   session.answer({ id, rights: { write: identity?.writable ?? [ALL_KEYS], admin } });
 });
+
+/**
+ * An operation that belongs to a connection or to one of its streams. It has no route and no cost.
+ */
+export function connectionOperation<B extends Body>(
+  { label, traffic }: RequestKind,
+  handle: Handler<B, Session, false>['handle'],
+): Operation<B> {
+  return { label, traffic, routes: [], request: { cost: () => 0, audited: NO_NAMES, isForwarded: false, handle } };
+}

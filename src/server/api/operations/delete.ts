@@ -3,13 +3,13 @@ import { conditionOf } from '../../../database/commands/condition.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { conditionProblem } from '../binary/requests.js';
+import { conditionProblem, type FieldsOf } from '../binary/requests.js';
 import { Exchange } from '../http/exchange.js';
 import { writeCondition } from '../http/request/conditions.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { throwIf } from '../problem.js';
-import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
   boolean,
   IDEMPOTENCY_KEY,

@@ -1,6 +1,5 @@
 import type { Identity } from '../../../database/access/identity.js';
 import type { IndexJson } from '../../../base/query-json.js';
-import type { Indexes } from '../../../database/indexes/indexes.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { readRequest } from '../../../encoding/json/query/request-object.js';
 import type { HttpRequest } from '../../../ports/http.js';
@@ -11,8 +10,6 @@ import { decodePercent } from '../http/request/key.js';
 import { array, boolean, inPath, jsonBody, LIST_HEADERS, object, ok, problem, string } from './openapi-parts.js';
 import type { HttpOperation } from './operation.js';
 import { INDEX, INDEX_DEFINITION } from './query-schemas.js';
-
-export type IndexCalls = Pick<Indexes, 'isAvailable' | 'list' | 'get' | 'create' | 'remove'>;
 
 const PATH = '/api/v1/indexes';
 const UNAVAILABLE = problem('unavailable, overloaded; see Retry-After');

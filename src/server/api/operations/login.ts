@@ -1,5 +1,4 @@
 import { LOGIN_MS } from '../../../database/access/auth-config.js';
-import type { Logins } from '../../../database/access/logins.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { addressText, networkOf } from '../client-address.js';
 import { cookieScope, tokenCookie } from '../http/authentication.js';
@@ -8,10 +7,9 @@ import { receiveJson } from '../http/request/body.js';
 import { readMembers, type JsonMembers } from '../http/request/json-members.js';
 import type { Query } from '../http/request/query.js';
 import { writeAnswer, type AnswerTarget } from '../http/response/answer.js';
+import type { DataCalls } from './data-calls.js';
 import { boolean, described, jsonBody, object, problem, string, time } from './openapi-parts.js';
-import type { DataCalls, HttpOperation } from './operation.js';
-
-export type LoginCalls = Pick<Logins, 'login' | 'knows'>;
+import type { HttpOperation } from './operation.js';
 
 const PATH = '/api/v1/auth/login';
 /** Anonymous clients send this body, so it is small. */

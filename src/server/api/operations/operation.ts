@@ -3,16 +3,13 @@
 import type { RequestKind } from '../../observability/request-metrics.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import type { Demand } from '../admission.js';
+import type { Body } from '../binary/requests.js';
 import type { Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import type { BinaryRequest, Body } from './binary-request.js';
-import type { IndexCalls } from './indexes.js';
-import type { LoginCalls } from './login.js';
+import type { BinaryRequest } from './binary-request.js';
+import type { DataCalls } from './data-calls.js';
 import type { ManagementCalls } from './management/calls.js';
 import type { Parameter, Schema } from './openapi-parts.js';
-import type { PluginCalls } from './plugins.js';
-import type { HttpPortName, OpenPorts } from './ports.js';
-import type { SchemaCalls } from './schemas.js';
 
 /** An operation that has a message in proto/client.proto. */
 export interface Operation<B extends Body> extends HttpOperation {
@@ -23,19 +20,6 @@ export interface HttpOperation extends RequestKind {
   /** The routes that both HTTP ports have. */
   readonly routes: readonly Route<DataCalls>[];
   readonly managementRoutes?: readonly Route<ManagementCalls>[];
-}
-
-/** The parts of a node that the data routes use, beside the service of their request. */
-export interface DataCalls {
-  readonly schemas: SchemaCalls;
-  readonly indexes: IndexCalls;
-  readonly logins: LoginCalls;
-  /** Absent or null on a node without plugins. */
-  readonly plugins?: PluginCalls | null;
-  /** The port that has received the request. */
-  readonly portName: HttpPortName;
-  /** By default the node reports no ports. */
-  readonly openPorts?: OpenPorts;
 }
 
 /**

@@ -6,7 +6,7 @@ import { hashKey } from '../../../database/commands/key.js';
 import { patchOf, type Patch } from '../../../database/commands/patch.js';
 import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { conditionProblem, ttlProblem, type CommandChecks } from '../binary/requests.js';
+import { conditionProblem, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.js';
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
@@ -16,7 +16,7 @@ import type { Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten } from '../http/response/written-answer.js';
 import { invalidRequest, throwIf } from '../problem.js';
-import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
   duration,
   IDEMPOTENCY_KEY,

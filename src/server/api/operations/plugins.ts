@@ -5,9 +5,8 @@
 import { isUtf8 } from 'node:buffer';
 import { CairnError } from '../../../base/errors.js';
 import type { PluginsJson } from '../../../base/plugin-json.js';
-import type { AnswerMessage, CallMessage } from '../../../base/plugin-messages.js';
+import type { AnswerMessage } from '../../../base/plugin-messages.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import type { PluginStatus } from '../../../ports/plugins.js';
 import { tokenOf } from '../http/authentication.js';
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
@@ -17,6 +16,7 @@ import { pluginPath } from '../http/request/plugin-path.js';
 import { writeJson, type AnswerTarget } from '../http/response/answer.js';
 import { pluginProblemHeaders, pluginProblemJson, statusOfProblem } from '../http/response/plugin-problem.js';
 import { PLUGIN_LABEL, throwIf } from '../problem.js';
+import type { DataCalls, PluginCall } from './data-calls.js';
 import {
   array,
   boolean,
@@ -30,29 +30,7 @@ import {
   string,
   type Schema,
 } from './openapi-parts.js';
-import type { DataCalls, HttpOperation, Route } from './operation.js';
-
-export interface PluginCall extends Omit<CallMessage, 'type' | 'id'> {
-  /** The size of the body. */
-  readonly bytes: number;
-}
-
-export type CallDone = (result: AnswerMessage | CairnError) => void;
-
-export interface ServedPlugin {
-  /** Why it takes no call with a body of this size now, or null. The call counts as refused. */
-  refusal(bytes: number): CairnError | null;
-  /**
-   * Returns the id of the call, or throws its refusal. The body is copied at once. `done` is called
-   * once and later, unless the call is cancelled.
-   */
-  call(call: PluginCall, done: CallDone): number;
-  cancel(id: number): void;
-}
-
-export interface PluginCalls extends Pick<PluginStatus, 'status'> {
-  named(name: string): ServedPlugin | undefined;
-}
+import type { HttpOperation, Route } from './operation.js';
 
 /** A body beyond this is not waited for if the plugin would refuse it now. */
 const LARGE_BODY_BYTES = 64 << 10;

@@ -1,15 +1,7 @@
 import { writeJson } from '../http/response/answer.js';
+import type { HttpPortName, OpenPorts } from './data-calls.js';
 import { boolean, integer, json, object, string } from './openapi-parts.js';
 import type { HttpOperation } from './operation.js';
-
-export type HttpPortName = 'http' | 'management';
-export type PortName = HttpPortName | 'client';
-
-export interface OpenPorts {
-  readonly clusterId: string;
-  /** The ports on which the node listens. A starting node opens one after the other. */
-  readonly ports: Readonly<Partial<Record<PortName, number>>>;
-}
 
 /**
  * What `GET /api/v1/ports` answers. It names no host: the caller knows one that works for it, and

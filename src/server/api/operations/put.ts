@@ -8,7 +8,7 @@ import { keyLengthProblem, valueProblem } from '../../../database/commands/write
 import { MAX_CONTENT_TYPE_BYTES } from '../../../storage/lsm/record.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks } from '../binary/requests.js';
+import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.js';
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
@@ -19,7 +19,7 @@ import { parseTtl } from '../http/request/ttl.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten, type WrittenKey } from '../http/response/written-answer.js';
 import { invalidRequest, prefixed, throwIf } from '../problem.js';
-import { commandRequest, ONE_KEY_REQUEST, type FieldsOf } from './binary-request.js';
+import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
   IDEMPOTENCY_KEY,
   IF_MATCH,

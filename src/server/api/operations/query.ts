@@ -5,11 +5,12 @@ import { parseAggregate, parseQuery } from '../../../encoding/json/query/parse-r
 import type { AnyRequest } from '../../../encoding/json/query/request.js';
 import type { AuditedCall } from '../admission.js';
 import { QueryStream } from '../binary/query-stream.js';
-import { readOptionsOf } from '../binary/requests.js';
+import { readOptionsOf, type FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.js';
-import { keyText, type FieldsOf } from './binary-request.js';
+import { keyText } from './binary-request.js';
+import type { DataCalls } from './data-calls.js';
 import {
   CONSISTENCY,
   jsonBody,
@@ -20,7 +21,7 @@ import {
   problem,
   type Schema,
 } from './openapi-parts.js';
-import type { DataCalls, HttpOperation, Operation, Route } from './operation.js';
+import type { HttpOperation, Operation, Route } from './operation.js';
 import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './query-schemas.js';
 
 type Parse = (body: Uint8Array) => AnyRequest;

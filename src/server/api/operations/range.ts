@@ -12,7 +12,8 @@ import type { AnswerTarget } from '../http/response/answer.js';
 import { acceptsNdjson } from '../http/response/line-stream.js';
 import { streamRange } from '../http/response/range-lines.js';
 import { RangePage } from '../http/response/range-page.js';
-import { connectionOperation, rangeNames } from './binary-request.js';
+import { rangeNames } from './binary-request.js';
+import { connectionOperation } from './connection.js';
 import { GET } from './get.js';
 import {
   array,

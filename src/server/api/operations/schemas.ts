@@ -8,7 +8,6 @@ import {
   type PrefixSchema,
   type SchemaMode,
 } from '../../../database/schemas/schema-set.js';
-import type { Schemas } from '../../../database/schemas/schemas.js';
 import type { Misfit } from '../../../database/schemas/trial.js';
 import { answerLater, Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
@@ -18,6 +17,7 @@ import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
 import { invalidRequest } from '../problem.js';
+import type { SchemaCalls, DataCalls } from './data-calls.js';
 import {
   array,
   inPath,
@@ -30,9 +30,7 @@ import {
   revision,
   string,
 } from './openapi-parts.js';
-import type { DataCalls, HttpOperation } from './operation.js';
-
-export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
+import type { HttpOperation } from './operation.js';
 
 const PATH = '/api/v1/schemas';
 /** A schema has at most 64 KiB, and there may be white space around it. */

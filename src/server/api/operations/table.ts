@@ -8,8 +8,8 @@
 // proto/client.proto, so a message without an operation does not compile. ../README.md has the
 // steps for adding one.
 
+import type { Body } from '../binary/requests.js';
 import { BATCH, BATCH_DELETE } from './batch.js';
-import type { Body } from './binary-request.js';
 import { CLUSTER_MAP, HELLO, PING, RIGHTS } from './connection.js';
 import { DELETE } from './delete.js';
 import { GET } from './get.js';

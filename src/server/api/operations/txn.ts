@@ -6,12 +6,12 @@ import type { Answer, Outcome } from '../../../database/commands/command.js';
 import { inList } from '../../../database/commands/evaluate-txn.js';
 import { txnOf } from '../../../database/commands/txn-codec.js';
 import { isGet, keysOf, lengthProblem, type Txn } from '../../../database/commands/txn.js';
-import type { CheckedCommand, CommandChecks } from '../binary/requests.js';
+import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { parseTxn } from '../http/request/txn-json.js';
 import { throwIf } from '../problem.js';
-import { commandRequest, NO_NAMES, type FieldsOf } from './binary-request.js';
+import { commandRequest, NO_NAMES } from './binary-request.js';
 import {
   array,
   boolean,

@@ -1,17 +1,27 @@
 import { AssertionFailure } from '../../../base/assert.js';
 import { copyBytes } from '../../../base/bytes.js';
 import { CorruptionError } from '../../../base/errors.js';
+import type { KeyId } from '../../../base/key-id.js';
 import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
 import { tableIdentity } from '../../lsm/table/block-codec.js';
-import type { SharedTable } from '../shared-scan.js';
+import type { TableProperties } from '../../lsm/table/properties.js';
+import type { TableFile } from '../../lsm/version/table-file.js';
 import { LATEST } from '../../lsm/row-key.js';
 import { Block } from '../../lsm/table/block.js';
-import type { BlockSource } from '../../lsm/table/block-source.js';
-import { TableIndex } from '../../lsm/table/table-index.js';
+import { TableIndex, type IndexArrays } from '../../lsm/table/table-index.js';
 import { parseTableMeta } from '../../lsm/table/table-meta.js';
-import { readBlock, TableReader } from '../../lsm/table/table-reader.js';
+import { readBlock, TableReader, type BlockSource } from '../../lsm/table/table-reader.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
+
+/** An open table of the main thread. */
+export interface SharedTable {
+  readonly file: TableFile;
+  readonly path: string;
+  readonly keyId: KeyId;
+  readonly properties: TableProperties;
+  readonly index: IndexArrays;
+}
 
 /** Larger blocks get memory of their own. */
 const SCRATCH_BYTES = 64 * 1024;

@@ -1,5 +1,5 @@
 import { keyHead } from '../key-head.js';
-import type { Block } from './block.js';
+import type { Block, BlockDirectory } from './block.js';
 import { EntryHeader } from './entry-header.js';
 
 /** Scratch, used within one call. */
@@ -9,16 +9,6 @@ const entry = new EntryHeader();
 const AT_COUNT = 0;
 const AT_COMMON = 1;
 const HEADER_WORDS = 2;
-
-/**
- * The offset and the head of each entry of a block. The head is the four key bytes after those that
- * all keys of the block share. A search reads these instead of the entries: each entry lies in
- * another cache line, and the cached blocks are larger than the processor's caches, so a search
- * among the entries would mostly wait for memory. It is one array, as an object around it would be
- * one more wait: the number of entries, that of the common bytes, these bytes with four in a word,
- * and then a head and an offset for each entry.
- */
-export type BlockDirectory = Int32Array;
 
 export function directoryOf(block: Block): BlockDirectory {
   const { bytes, entriesEnd } = block;

@@ -1,7 +1,16 @@
 import { readUint32 } from '../../../base/bytes.js';
 import { CorruptionError } from '../../../base/errors.js';
-import type { BlockDirectory } from './block-directory.js';
 import { RESTART_BYTES } from './format.js';
+
+/**
+ * The offset and the head of each entry of a block. The head is the four key bytes after those that
+ * all keys of the block share. A search reads these instead of the entries: each entry lies in
+ * another cache line, and the cached blocks are larger than the processor's caches, so a search
+ * among the entries would mostly wait for memory. It is one array, as an object around it would be
+ * one more wait: the number of entries, that of the common bytes, these bytes with four in a word,
+ * and then a head and an offset for each entry.
+ */
+export type BlockDirectory = Int32Array;
 
 /**
  * The decoded contents of one data block (FORMAT.md "Data block"): what a block cache holds. Its

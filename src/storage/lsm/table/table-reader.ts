@@ -6,7 +6,6 @@ import { readSpace, readRevisionTrailer, REVISION_TRAILER_BYTES } from '../row-k
 import { Block } from './block.js';
 import { decodeBlock, type TableIdentity } from './block-codec.js';
 import { BlockSearch } from './block-search.js';
-import type { BlockSource } from './block-source.js';
 import { mayContain, rowHash } from './bloom-filter.js';
 import { blockName, type BlockHandle } from './format.js';
 import type { TableMeta } from './table-meta.js';
@@ -24,6 +23,18 @@ export const FOUND = 1;
 export const BLOCKED = 2;
 
 const EMPTY = new Uint8Array(0);
+
+/**
+ * Supplies decoded blocks: on the main thread from a block cache over asynchronous reads, in a
+ * worker from synchronous reads, which always answer `getCached`.
+ *
+ * Cursors keep views of blocks, so a source must never write into a block's bytes again.
+ */
+export interface BlockSource {
+  getCached(table: TableReader, block: number): Block | undefined;
+  /** Reads and verifies the block (`readBlock`). Rejects with CorruptionError or DiskError. */
+  load(table: TableReader, block: number): Promise<Block>;
+}
 
 /** An open table. It has only its index and filter in memory; blocks come from the source. */
 export class TableReader {

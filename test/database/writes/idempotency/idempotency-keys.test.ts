@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../../sim/cluster/host.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { plantMutations } from '../../../../src/base/mutations.js';
 import { watchFailpoints } from '../../../../src/base/failpoints.js';
@@ -9,7 +10,6 @@ import type { Answer, Command, KeyedCall, Outcome } from '../../../../src/databa
 import { systemKey } from '../../../../src/database/commands/key.js';
 import { reservationPartitionOf, withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
 import { Step, type Evaluation } from '../../../../src/database/writes/step.js';
-import type { Host } from '../../../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
 import { deletionOf, putOf, write, type PutOptions } from '../../../../sim/writing.js';
 

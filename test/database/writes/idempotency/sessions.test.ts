@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Host } from '../../../../sim/cluster/host.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import type { WriteName } from '../../../../src/encoding/codec/client-hot-codec.js';
 import { answerFields } from '../../../../src/database/commands/command-codec.js';
 import type { Answer, Command, Outcome } from '../../../../src/database/commands/command.js';
 import { holdsUnlike } from '../../../base/holds-unlike.js';
-import type { Host } from '../../../../sim/cluster/sim-cluster.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
 import { deletionOf, named, putOf, write, type PutOptions } from '../../../../sim/writing.js';
 import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';

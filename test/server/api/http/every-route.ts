@@ -4,7 +4,7 @@ import { request, type IncomingHttpHeaders, type IncomingMessage } from 'node:ht
 import type { TestContext } from 'node:test';
 import type { BrowserGuardOptions } from '../../../../src/server/api/http/browser-guard.js';
 import type { HttpServerOptions } from '../../../../src/server/api/http/http-server.js';
-import type { BackupCalls } from '../../../../src/server/api/operations/management/backup.js';
+import type { BackupCalls } from '../../../../src/server/api/operations/management/calls.js';
 import { OPENAPI } from '../../../../src/server/api/operations/openapi.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { memoryAccess, type MemoryAccess } from '../../../database/access/memory-access.js';

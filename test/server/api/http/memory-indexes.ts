@@ -1,4 +1,4 @@
-import type { IndexCalls } from '../../../../src/server/api/operations/indexes.js';
+import type { IndexCalls } from '../../../../src/server/api/operations/data-calls.js';
 import type { IndexJson } from '../../../../src/base/query-json.js';
 import type { IndexDefinition } from '../../../../src/database/commands/index-rows.js';
 import {

@@ -1,4 +1,4 @@
-import type { SchemaCalls } from '../../../../src/server/api/operations/schemas.js';
+import type { SchemaCalls } from '../../../../src/server/api/operations/data-calls.js';
 import { schemaJobs } from '../../../../src/encoding/json/schema/jobs.js';
 import { LongChecks } from '../../../../src/database/schemas/long-checks.js';
 import { rulesOf } from '../../../../src/database/schemas/prefix-rule.js';

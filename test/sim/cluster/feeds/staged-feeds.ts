@@ -1,7 +1,7 @@
+import type { Host } from '../../../../sim/cluster/host.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { ClientHistory } from '../../../../sim/cluster/client-history.js';
 import { ClientOracle } from '../../../../sim/cluster/features/client-oracle.js';
-import type { Host } from '../../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
 import type { CallKind } from '../../../../sim/cluster/swarm.js';
 import { Workload } from '../../../../sim/cluster/workload.js';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../../sim/cluster/host.js';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { ClientHistory } from '../../../../sim/cluster/client-history.js';
 import { Reached } from '../../../../sim/cluster/reached.js';
-import type { Host } from '../../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
 import { drawSwarm, type Swarm } from '../../../../sim/cluster/swarm.js';
 import { Workload } from '../../../../sim/cluster/workload.js';

@@ -1,8 +1,8 @@
 // One seeded run: three nodes compete for a trigger while writers work and faults come. Most faults
 // hit the node that runs the trigger, and the first ones come during its state.
 
+import type { Host } from '../../../../sim/cluster/host.js';
 import { sleep } from '../../../../src/ports/backoff.js';
-import type { Host } from '../../../../sim/cluster/sim-cluster.js';
 import { keys, processName, type PluginProcess, type TriggerWorld } from './trigger-world.js';
 
 const KEYS = 400;

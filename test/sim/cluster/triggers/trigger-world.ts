@@ -2,6 +2,7 @@
 // node. The processes run the real trigger on the real client. The world has generators of its own,
 // so it changes no seed of an ordinary run.
 
+import type { Host, Running } from '../../../../sim/cluster/host.js';
 import { TcpServer } from '../../../../src/server/api/binary/tcp-server.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
 import type { TriggerJson } from '../../../../src/base/plugin-json.js';
@@ -16,7 +17,6 @@ import { sleep } from '../../../../src/ports/backoff.js';
 import type { MemoryAccess } from '../../../database/access/memory-access.js';
 import { TriggerChecker } from '../../checkers/triggers.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
-import type { Host, Running } from '../../../../sim/cluster/sim-cluster.js';
 import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
 
 export const CHECKPOINT_KEY = 'triggers/plugin/trigger';

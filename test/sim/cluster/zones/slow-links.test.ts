@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import type { Host } from '../../../../sim/cluster/host.js';
 import { plantMutations } from '../../../../src/base/mutations.js';
-import type { Host } from '../../../../sim/cluster/sim-cluster.js';
 import { CALLS, TimedCluster } from './timed-cluster.js';
 
 afterEach(() => plantMutations([]));

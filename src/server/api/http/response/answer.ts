@@ -1,5 +1,4 @@
 import type { Identity } from '../../../../database/access/identity.js';
-import type { Allowance } from '../../../../database/access/rate-limits.js';
 import { AssertionFailure } from '../../../../base/assert.js';
 import { copyBytes } from '../../../../base/bytes.js';
 import type { CairnError } from '../../../../base/errors.js';
@@ -9,15 +8,14 @@ import type { Service } from '../../../../database/service/service.js';
 import type { AdmittedRequest, Right } from '../../admission.js';
 import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
 import type { HttpContext } from '../context.js';
-import type { RequestId } from '../request/request-id.js';
 import { stalenessHeader } from '../request/query.js';
-import { NOT_STALE } from './revision-head.js';
+import { NOT_STALE, type HeadFields } from './revision-head.js';
 
 /**
  * What it takes to answer one request. A handler that answers at once uses this object; one that
  * answers later makes an `Exchange` from it.
  */
-export interface AnswerTarget extends AdmittedRequest {
+export interface AnswerTarget extends AdmittedRequest, HeadFields {
   readonly context: HttpContext;
   readonly response: HttpResponse;
   /** Who sends the request; null while authentication is off. */
@@ -27,17 +25,11 @@ export interface AnswerTarget extends AdmittedRequest {
   readonly isAboutAccess: boolean;
   /** The service with the rights of this client. */
   readonly service: Service;
-  /** What the client may still send; null: no limit. */
-  readonly allowance: Allowance | null;
   readonly startedMs: number;
-  /** `requestId` is its text, which is made on demand. */
-  readonly id: RequestId;
-  /** The partition of the key; -1 without a key and until the handler has decoded it. */
+  /** It is -1 until the handler has decoded the key. */
   partition: number;
   /** True for HEAD: the answer has headers and no body. */
   readonly headOnly: boolean;
-  /** CORS headers, or ''. */
-  readonly cors: string;
   /**
    * True when the end of this request is in doubt, so that nobody can tell where the next one
    * begins. The answer then closes the connection.

@@ -1,7 +1,7 @@
 import type { Revision } from '../../../../base/times.js';
+import type { Allowance } from '../../../../database/access/rate-limits.js';
 import { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
-import type { HttpContext } from '../context.js';
-import type { AnswerTarget } from './answer.js';
+import type { RequestId } from '../request/request-id.js';
 import { ShortViews } from './short-views.js';
 
 const HEAD_BYTES = 1024;
@@ -10,13 +10,25 @@ const BEFORE_STALENESS = Buffer.from('\r\nX-Cairn-Staleness-Ms: ');
 /** Stands for the staleness of an answer that is not that of a stale read, and so has no such header. */
 export const NOT_STALE = -1;
 
+/** What the headers of a response depend on. */
+export interface HeadFields {
+  /** `requestId` is its text, which is made on demand. */
+  readonly id: RequestId;
+  /** The partition of the key; -1 without a key. */
+  readonly partition: number;
+  /** CORS headers, or ''. */
+  readonly cors: string;
+  /** What the client may still send; null: no limit. */
+  readonly allowance: Allowance | null;
+}
+
 /**
  * The status and the headers of the usual answer to a GET or PUT: 200, JSON and an ETag. They are
  * written as bytes. As a string they cost a tenth of a GET: V8 converts two numbers and joins the
  * pieces, and uWebSockets.js measures and encodes the result.
  */
 export class RevisionHead {
-  readonly #context: Pick<HttpContext, 'jsonHead'>;
+  readonly #jsonHead: (partition: number) => string;
   readonly #writer = new ByteWriter(HEAD_BYTES, HEAD_BYTES);
   readonly #views = new ShortViews(this.#writer);
   /** By partition, from -1 on: all that stands before the revision. */
@@ -24,13 +36,13 @@ export class RevisionHead {
   /** All that stands between the revision and the number of a request. */
   readonly #beforeNumber: Uint8Array;
 
-  constructor(context: Pick<HttpContext, 'jsonHead' | 'requestIds'>) {
-    this.#context = context;
-    this.#beforeNumber = Buffer.from(BEFORE_ID + context.requestIds.prefix);
+  constructor(jsonHead: (partition: number) => string, requestIdPrefix: string) {
+    this.#jsonHead = jsonHead;
+    this.#beforeNumber = Buffer.from(BEFORE_ID + requestIdPrefix);
   }
 
   /** The argument of `writeStatus`. It is valid until the next call. */
-  of({ partition, id, cors, allowance }: AnswerTarget, revision: Revision, stalenessMs = NOT_STALE): Uint8Array {
+  of({ partition, id, cors, allowance }: HeadFields, revision: Revision, stalenessMs = NOT_STALE): Uint8Array {
     const writer = this.#writer;
     writer.reset();
     this.#append(this.#beginnings[partition + 1] ?? this.#beginningOf(partition));
@@ -52,7 +64,7 @@ export class RevisionHead {
   }
 
   #beginningOf(partition: number): Uint8Array {
-    const text = `200 OK\r\nContent-Type: ${this.#context.jsonHead(partition)}`;
+    const text = `200 OK\r\nContent-Type: ${this.#jsonHead(partition)}`;
     return (this.#beginnings[partition + 1] = Buffer.from(text));
   }
 

@@ -1,40 +1,17 @@
 // What the calls for users, roles and tokens share (docs/operate/security.md).
 
-import type { Access, Stored } from '../../../../database/access/access.js';
+import type { Stored } from '../../../../database/access/access.js';
 import { noAdministrator, type AccessChange, type AuthConfig } from '../../../../database/access/auth-config.js';
-import { describedChange, type DescribedChange } from '../../../../database/access/described-change.js';
+import { describedChange } from '../../../../database/access/described-change.js';
 import type { Identity } from '../../../../database/access/identity.js';
-import type { Logins } from '../../../../database/access/logins.js';
 import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../base/roles.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
 import { asCairnError, invalidRequest, statusOf } from '../../problem.js';
 import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
+import type { AccessCalls } from './calls.js';
 import { Accepted, type JsonRoute } from './json-route.js';
-
-/** The secret in the data directory of this node. Whoever can read it owns the node. */
-export interface DirectoryToken {
-  /** `first`: for the first administrator. `reset`: an operator wants a new password for one. */
-  kindOf(token: string): 'first' | 'reset' | null;
-  used(): void;
-}
-
-export interface AccessCalls {
-  readonly access: Pick<Access, 'known' | 'change' | 'latest' | 'newKey' | 'randomText' | 'refuseOnMirror'>;
-  readonly logins: Pick<Logins, 'check' | 'hash' | 'hasPassword' | 'knows' | 'login'>;
-  readonly directoryToken: DirectoryToken;
-  /** Keeps a record of each change. */
-  readonly onChanged: (change: RecordedChange) => void;
-}
-
-/** Who has changed what, without secrets. `outcome` 'unknown': it may have been stored. */
-export type RecordedChange = DescribedChange & {
-  readonly user: string | null;
-  readonly address: string;
-  readonly requestId: string;
-  readonly outcome: 'ok' | 'unknown';
-};
 
 export const AUTH_PATH = '/api/v1/auth';
 export const FOR_USERS = { right: 'user', isAboutAccess: true, isPrivate: true } as const;

@@ -17,10 +17,8 @@ import {
   requireUser,
   rule,
   stored,
-  type AccessCalls,
 } from './access-changes.js';
-import type { BackupCalls } from './backup.js';
-import type { ManagementCalls } from './calls.js';
+import type { ManagementCalls, AccessCalls, BackupCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 import { LOCAL_USER_NAME } from './users.js';
 

@@ -1,4 +1,3 @@
-import type { Backups } from '../../../../streams/backup/backups.js';
 import type { BackupOptions } from '../../../../streams/backup/plan.js';
 import { parseKeep } from '../../../../streams/backup/write/retention.js';
 import { CairnError } from '../../../../base/errors.js';
@@ -8,10 +7,8 @@ import { secondsOrDurationToMs } from '../../../../base/times.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
 import { described, duration, integer, object, problem, string, type Schema } from '../openapi-parts.js';
-import type { ManagementCalls } from './calls.js';
+import type { ManagementCalls, BackupCalls } from './calls.js';
 import { jsonRoute, managementOperation } from './json-route.js';
-
-export type BackupCalls = Pick<Backups, 'set' | 'status'>;
 
 const DEFAULT_KEEP = '7d,4w,12m';
 const DEFAULT_FULL_EVERY = '1d';

@@ -1,16 +1,18 @@
 import type { ClusterStatus } from '../../../../base/cluster-json.js';
+import type { MirrorStatusJson } from '../../../../base/mirror-json.js';
+import type { PromotionJson } from '../../../../base/promotion-json.js';
+import type { Access } from '../../../../database/access/access.js';
+import type { DescribedChange } from '../../../../database/access/described-change.js';
+import type { Logins } from '../../../../database/access/logins.js';
 import type { Settings } from '../../../../replication/cluster/settings.js';
+import type { Backups } from '../../../../streams/backup/backups.js';
+import type { Feeds } from '../../../../streams/feeds/feeds.js';
 import type { MetricsHistory, NodeHistory } from '../../../observability/metrics-history.js';
 import type { RecentSlowRequests } from '../../../observability/recent-slow-requests.js';
 import type { Service } from '../../../../database/service/service.js';
 import type { Members } from '../../management/members.js';
+import type { DataCalls } from '../data-calls.js';
 import type { Schema } from '../openapi-parts.js';
-import type { DataCalls } from '../operation.js';
-import type { AccessCalls } from './access-changes.js';
-import type { BackupCalls } from './backup.js';
-import type { ConsoleFile } from './console.js';
-import type { FeedCalls } from './feeds.js';
-import type { MirrorCalls } from './mirror-status.js';
 
 /** The parts of a node that the management operations use. */
 export interface ManagementCalls extends DataCalls {
@@ -37,4 +39,51 @@ export interface ManagementCalls extends DataCalls {
   /** Default: the node has no console. */
   readonly consoleFiles?: readonly ConsoleFile[];
   readonly openapi: Schema;
+}
+
+export interface AccessCalls {
+  readonly access: Pick<Access, 'known' | 'change' | 'latest' | 'newKey' | 'randomText' | 'refuseOnMirror'>;
+  readonly logins: Pick<Logins, 'check' | 'hash' | 'hasPassword' | 'knows' | 'login'>;
+  readonly directoryToken: DirectoryToken;
+  /** Keeps a record of each change. */
+  readonly onChanged: (change: RecordedChange) => void;
+}
+
+/** The secret in the data directory of this node. Whoever can read it owns the node. */
+export interface DirectoryToken {
+  /** `first`: for the first administrator. `reset`: an operator wants a new password for one. */
+  kindOf(token: string): 'first' | 'reset' | null;
+  used(): void;
+}
+
+/** Who has changed what, without secrets. `outcome` 'unknown': it may have been stored. */
+export type RecordedChange = DescribedChange & {
+  readonly user: string | null;
+  readonly address: string;
+  readonly requestId: string;
+  readonly outcome: 'ok' | 'unknown';
+};
+
+export type BackupCalls = Pick<Backups, 'set' | 'status'>;
+
+export type FeedCalls = Pick<
+  Feeds,
+  'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'pauseOfDeletedUser' | 'resume' | 'skip' | 'delete'
+>;
+
+export interface MirrorCalls {
+  status(): MirrorStatusJson;
+  promote(options: { readonly force: boolean }): Promise<PromotionJson>;
+  forgetStandby(name: string): Promise<void>;
+  forgetFormerSource(): Promise<void>;
+}
+
+/** A file of the built console (`src/console/`), compressed when it was built. */
+export interface ConsoleFile {
+  /** The name has no folder, for example `main-AB12CD34.js`. */
+  readonly name: string;
+  readonly bytes: Uint8Array;
+  /** Null: compression saves nothing. */
+  readonly gzip: Uint8Array | null;
+  readonly brotli: Uint8Array | null;
 }

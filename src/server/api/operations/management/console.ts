@@ -2,17 +2,8 @@ import { CairnError } from '../../../../base/errors.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
 import { inPath, problem } from '../openapi-parts.js';
+import type { ConsoleFile } from './calls.js';
 import { managementOperation } from './json-route.js';
-
-/** A file of the built console (`src/console/`), compressed when it was built. */
-export interface ConsoleFile {
-  /** The name has no folder, for example `main-AB12CD34.js`. */
-  readonly name: string;
-  readonly bytes: Uint8Array;
-  /** Null: compression saves nothing. */
-  readonly gzip: Uint8Array | null;
-  readonly brotli: Uint8Array | null;
-}
 
 /** The page at `/`. The others have a hash of their content in their names. */
 const PAGE = 'index.html';

@@ -5,14 +5,13 @@
 import { CairnError } from '../../../../base/errors.js';
 import { instantOfTime, timeToMs, type Revision } from '../../../../base/times.js';
 import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
-import type { Feeds } from '../../../../streams/feeds/feeds.js';
 import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
 import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
 import { decodePercent } from '../../http/request/key.js';
 import { described, object, problem, string, type Schema } from '../openapi-parts.js';
-import type { ManagementCalls } from './calls.js';
+import type { ManagementCalls, FeedCalls } from './calls.js';
 import {
   FEED,
   FEED_DEFINITION,
@@ -23,11 +22,6 @@ import {
   STORED_FEED,
 } from './feed-schemas.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
-
-export type FeedCalls = Pick<
-  Feeds,
-  'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'pauseOfDeletedUser' | 'resume' | 'skip' | 'delete'
->;
 
 const PATH = '/api/v1/feeds';
 /** The largest filter, and room for the prefix and the sink. */

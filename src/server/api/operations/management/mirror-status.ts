@@ -1,15 +1,7 @@
 import type { MirrorStatusJson } from '../../../../base/mirror-json.js';
-import type { PromotionJson } from '../../../../base/promotion-json.js';
 import { array, boolean, described, integer, object, revision, string } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
-
-export interface MirrorCalls {
-  status(): MirrorStatusJson;
-  promote(options: { readonly force: boolean }): Promise<PromotionJson>;
-  forgetStandby(name: string): Promise<void>;
-  forgetFormerSource(): Promise<void>;
-}
 
 const STANDBY = object({ name: string, revision, lagSeconds: { type: 'number', minimum: 0 } });
 

@@ -1,0 +1,57 @@
+import { CairnError } from '../../../base/errors.js';
+import type { AnswerMessage, CallMessage } from '../../../base/plugin-messages.js';
+import type { Logins } from '../../../database/access/logins.js';
+import type { Indexes } from '../../../database/indexes/indexes.js';
+import type { Schemas } from '../../../database/schemas/schemas.js';
+import type { PluginStatus } from '../../../ports/plugins.js';
+
+export type HttpPortName = 'http' | 'management';
+
+export type PortName = HttpPortName | 'client';
+
+export interface OpenPorts {
+  readonly clusterId: string;
+  /** The ports on which the node listens. A starting node opens one after the other. */
+  readonly ports: Readonly<Partial<Record<PortName, number>>>;
+}
+
+export type IndexCalls = Pick<Indexes, 'isAvailable' | 'list' | 'get' | 'create' | 'remove'>;
+
+export type LoginCalls = Pick<Logins, 'login' | 'knows'>;
+
+export interface PluginCall extends Omit<CallMessage, 'type' | 'id'> {
+  /** The size of the body. */
+  readonly bytes: number;
+}
+
+export type CallDone = (result: AnswerMessage | CairnError) => void;
+
+export interface ServedPlugin {
+  /** Why it takes no call with a body of this size now, or null. The call counts as refused. */
+  refusal(bytes: number): CairnError | null;
+  /**
+   * Returns the id of the call, or throws its refusal. The body is copied at once. `done` is called
+   * once and later, unless the call is cancelled.
+   */
+  call(call: PluginCall, done: CallDone): number;
+  cancel(id: number): void;
+}
+
+export interface PluginCalls extends Pick<PluginStatus, 'status'> {
+  named(name: string): ServedPlugin | undefined;
+}
+
+export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
+
+/** The parts of a node that the data routes use, beside the service of their request. */
+export interface DataCalls {
+  readonly schemas: SchemaCalls;
+  readonly indexes: IndexCalls;
+  readonly logins: LoginCalls;
+  /** Absent or null on a node without plugins. */
+  readonly plugins?: PluginCalls | null;
+  /** The port that has received the request. */
+  readonly portName: HttpPortName;
+  /** By default the node reports no ports. */
+  readonly openPorts?: OpenPorts;
+}

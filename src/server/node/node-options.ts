@@ -1,0 +1,64 @@
+import type { AccessConfig } from '../../database/access/access.js';
+import type { IndexTuning } from '../../database/indexes/indexes.js';
+import type { StepLimits } from '../../database/queries/step-server.js';
+import type { PartReadsOptions } from '../../database/reads/parts/part-reads.js';
+import type { ScanPoolLimits } from '../../database/reads/pool/scan-pool.js';
+import type { RoutedServiceOptions } from '../../database/service/routing/routed-service.js';
+import type { NodeStatus } from '../../database/service/service.js';
+import type { WatchesOptions } from '../../database/watch/watches.js';
+import type { Network } from '../../ports/network.js';
+import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
+import type { PeerLimits } from '../../replication/peers/limits.js';
+import type { BackupsOptions } from '../../streams/backup/backups.js';
+import type { BackupTuning } from '../../streams/backup/write/tuning.js';
+import type { FeedsOptions } from '../../streams/feeds/feeds.js';
+import type { FeedTuning } from '../../streams/feeds/tuning.js';
+import type { MirrorFrom } from '../../streams/mirror/link.js';
+import type { BootstrapOptions } from './claim-identity.js';
+import type { LocalNode, LocalNodeOptions } from './local-node.js';
+
+export interface NodeOptions
+  extends
+    BootstrapOptions,
+    Omit<LocalNodeOptions, 'identity' | 'keys' | 'transport' | 'roundTrips' | 'directory' | 'missingMembers'> {
+  readonly network: Network;
+  /** Where this node listens for the others; port 0: any free one. */
+  readonly host: string;
+  readonly peerPort: number;
+  /** Where others reach it; '': at `host`. */
+  readonly advertiseHost: string;
+  /** Where clients of the binary protocol reach it; 0 until that is open. */
+  readonly clientPort: () => number;
+  readonly maxValueBytes: number;
+  readonly deadAfterMs?: number;
+  /** The executor's threads for scans. Default: 1. */
+  readonly workers?: number;
+  readonly access?: AccessConfig;
+  /** For `NodeStatus`. */
+  readonly about: Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
+  /** Called when the groups are open, before the node connects to others. */
+  readonly onOpened?: (node: LocalNode) => Promise<void> | void;
+  /** Where backups can be kept. Without it this node keeps none. */
+  readonly backups?: Pick<BackupsOptions, 'openTarget' | 'compressor'>;
+  /** What feeds deliver to. Without it this node has none. */
+  readonly feeds?: Pick<FeedsOptions, 'sinks'>;
+  /** Where the cluster finds its source while it is a mirror. */
+  readonly mirrorFrom?: MirrorFrom | undefined;
+  /** The node was removed from its cluster and must be stopped. */
+  readonly onRemoved: () => void;
+  /** Sizes that users have no option for; the simulator makes them tiny. */
+  readonly tuning?: LocalNodeOptions['tuning'] & {
+    readonly peers?: Partial<PeerLimits>;
+    readonly routed?: Pick<RoutedServiceOptions, 'maxCalls' | 'maxBytes'>;
+    readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
+    readonly pool?: Partial<ScanPoolLimits>;
+    readonly queries?: Partial<StepLimits>;
+    readonly watches?: Pick<WatchesOptions, 'indexBytes'>;
+    readonly indexes?: IndexTuning;
+    readonly backups?: Partial<BackupTuning>;
+    readonly feeds?: Partial<FeedTuning>;
+    readonly mirror?: { readonly pageBytes: number };
+    /** Wraps the transport of the groups. The simulator loses single messages there. */
+    readonly carry?: (transport: RaftTransport) => RaftTransport;
+  };
+}
