@@ -10,7 +10,6 @@
 // An owner that is cut off keeps running until it hears of its successor. So a job must fence what
 // it writes. The backup does that with a lease, which the leader grants only after `requireOwner`.
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { backOffMs, succeedsWithin } from '../../ports/backoff.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClusterContext } from './context.js';
@@ -152,7 +151,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     const { host, nodeId, clock } = this.#context;
     const { namedOwner } = this;
     const plan = this.#spec.wanted();
-    const isOwner = namedOwner === nodeId || (host.meta.isServing && (!namedOwner || bugPlanted('job-owner-ignored')));
+    const isOwner = namedOwner === nodeId || (host.meta.isServing && !namedOwner);
     // A tenure has one owner: an epoch of the setting names one node, and a term has one leader.
     const tenure = `${this.#owner.current?.epoch ?? 0}/${namedOwner === null ? host.meta.raft.term : ''}`;
     if (!isOwner || this.duty?.tenure !== tenure) {
@@ -192,7 +191,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     try {
       status = await this.#spec.call(namedOwner ?? nodeId, { kind: 'progress' }, CALL_TIMEOUT_MS);
     } catch (error) {
-      if (!(error instanceof CairnError) || namedOwner === null || bugPlanted('job-dead-owner-kept')) throw error;
+      if (!(error instanceof CairnError) || namedOwner === null) throw error;
       if (this.#silence?.term !== term) this.#silence = { term, sinceMs: askedMs };
       if (term !== host.meta.raft.term || clock.monotonicMs() - this.#silence.sinceMs < MAX_SILENCE_MS) return;
       await this.#assign(epoch, null);
@@ -210,7 +209,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
   async #handOver(owner: string, epoch: number, plan: Plan): Promise<void> {
     const { host, features, clock, random, logger } = this.#context;
     // Below cluster version 6 every job runs on the leader, so the leadership has to move.
-    const movesLeader = !features.has('job-owners') || bugPlanted('job-moves-leader');
+    const movesLeader = !features.has('job-owners');
     const { configuration } = host.meta.raft;
     const others = configuration.members
       .filter(({ id, nodeId }) => nodeId !== owner && (!movesLeader || configuration.isVoter(id)))

@@ -10,7 +10,6 @@ import type { Identity } from '../../database/access/identity.js';
 import { NO_RATE_LIMITS, type Allowance, type RateLimits } from '../../database/access/rate-limits.js';
 import type { ClusterRight } from '../../base/roles.js';
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Principal } from '../../base/principal.js';
 import type { AuditLog } from '../observability/audit-log.js';
 import { FIELD_NAMES, type RequestOutcome, type RequestSeries } from '../observability/request-metrics.js';
@@ -158,7 +157,7 @@ export class Admission {
  */
 export function admitForwarded(access: Authenticator | undefined, user: Principal): boolean {
   if (access?.isEnabled !== true) return false;
-  if (user === '' && !bugPlanted('access-forwarded-unchecked')) {
+  if (user === '') {
     const text = 'authentication was turned on; send the request again with a token';
     // After a restart, this node may not know yet that it was turned off again.
     throw access.problem ?? new CairnError('unauthenticated', text);

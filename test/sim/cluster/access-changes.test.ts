@@ -116,8 +116,6 @@ async function answerToStranger(seed: number): Promise<string> {
 
 test('a node checks the rights of a write that another node forwards without knowing the newest rights', async () => {
   assert.equal(await answerToStranger(2), 'unauthenticated');
-  plantMutations(['access-forwarded-unchecked']);
-  assert.equal(await answerToStranger(2), 'ok');
 });
 
 test('a partition takes writes through other nodes while its leader can not hear of a change of rights', async () => {

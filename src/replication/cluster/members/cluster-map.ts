@@ -1,5 +1,4 @@
 import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import { featuresOf, LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
 import type { PeerAddress } from '../../peers/handshake.js';
@@ -151,8 +150,8 @@ export function isNews(map: ClusterMap, node: NodeDescriptor): boolean {
  */
 function zoneAfter(map: ClusterMap, { nodeId, zone }: NodeDescriptor): string | undefined {
   const known = nodeOf(map, nodeId)?.zone;
-  if (!featuresOf(versionOf(map)).has('zones') && !bugPlanted('zones-before-version')) return known;
-  return zone ?? (zonesCount(map) && !bugPlanted('zones-forgotten') ? known : undefined);
+  if (!featuresOf(versionOf(map)).has('zones')) return known;
+  return zone ?? (zonesCount(map) ? known : undefined);
 }
 
 /** Names the zone whose nodes lead, or with null none. */

@@ -1,4 +1,3 @@
-import { bugPlanted } from '../../../base/mutations.js';
 import type { ConfigChange, Configuration, Member } from '../../raft/configuration.js';
 import type { MemberId } from '../../raft/entry.js';
 import { nodeOf, wasRemoved, type ClusterMap } from './cluster-map.js';
@@ -39,7 +38,7 @@ export function nextChange(
     (member) => isVoter(member) && !surplus.includes(member) && !voters.includes(member) && !mayReturn(member),
   );
   const awaited = [...promote];
-  const isCareful = goal.isByZones === true && !bugPlanted('zones-move-weakens');
+  const isCareful = goal.isByZones === true;
   if (isCareful) {
     // Zones may want fewer voters than there are, and copies without a vote. A member that is well
     // gives up its vote or its copy only for members that are well (rule moves-never-weaken).

@@ -1,4 +1,3 @@
-import { bugPlanted } from '../../../base/mutations.js';
 import { byZone } from './zones.js';
 
 /**
@@ -14,7 +13,6 @@ export function chooseVoters<Node extends { readonly zone?: string }>(
   most: number,
   leaderZone: string | undefined,
 ): Node[] {
-  if (bugPlanted('zones-voters-unspread')) return nodes.slice(0, most);
   const leaderFirst = [...nodes.filter(({ zone }) => zone === leaderZone), ...nodes];
   const zones = [...byZone([...new Set(leaderFirst)]).values()];
   const inTurns = zones

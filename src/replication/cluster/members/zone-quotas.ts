@@ -1,5 +1,3 @@
-import { bugPlanted } from '../../../base/mutations.js';
-
 export interface ZoneSize {
   readonly name: string;
   readonly nodes: number;
@@ -31,9 +29,8 @@ export function zoneQuotas(
   let cap = 1;
   while (sum(zones.map(({ nodes }) => Math.min(nodes, cap))) < replicas) cap++;
   const quotas = zones.map(({ name, nodes, weight }) => {
-    const isUncapped = bugPlanted('zones-cap-ignored');
-    const least = Math.max(isUncapped ? 0 : Math.min(nodes, cap - 1), name === leaderZone ? 1 : 0);
-    return { least, most: isUncapped ? nodes : Math.min(nodes, cap), share: least * partitions, weight };
+    const least = Math.max(Math.min(nodes, cap - 1), name === leaderZone ? 1 : 0);
+    return { least, most: Math.min(nodes, cap), share: least * partitions, weight };
   });
   // The rest goes by weight, one replica at a time (the Sainte-Laguë method).
   for (let left = replicas * partitions - sum(quotas.map(({ share }) => share)); left > 0; left--) {

@@ -1,7 +1,6 @@
 // A zone is what may fail as a whole: a rack, a data centre or a region. Each node announces its
 // own, and the cluster map keeps it. Zones count only when every node has one. Otherwise each step
 // of a rolling restart would move data (rule zones-count-together).
-import { bugPlanted } from '../../../base/mutations.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 
 interface ZonedNode {
@@ -25,7 +24,7 @@ export function isZone(value: unknown): value is string {
 /** Once this is true, no change of the map makes it false. */
 export function zonesCount({ nodes, version = LOWEST_VERSION }: ZonedMap): boolean {
   if (!featuresOf(version).has('zones')) return false;
-  return bugPlanted('zones-count-early') ? nodes.some(hasZone) : nodes.every(hasZone);
+  return nodes.every(hasZone);
 }
 
 /** The zones of all nodes, sorted. */

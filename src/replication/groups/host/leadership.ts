@@ -1,6 +1,5 @@
 import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import type { Clock } from '../../../ports/clock.js';
 import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { MemberProgress, Raft } from '../../raft/raft.js';
@@ -185,7 +184,7 @@ export class Leadership {
    * trip with which the hand-over begins.
    */
   #canTake({ raft }: Group, heir: MemberProgress): boolean {
-    const isDistant = this.#zones.distant.includes(heir.nodeId) && !bugPlanted('zones-heir-must-match');
+    const isDistant = this.#zones.distant.includes(heir.nodeId);
     const keepsUp = isDistant || heir.match + heir.deferredEntries >= raft.commitIndex;
     return isHeir(heir) && keepsUp && (this.#unwilling.get(heir.nodeId) ?? 0) <= this.#tick;
   }
@@ -205,7 +204,7 @@ export class Leadership {
       if (nodeId === null || goal?.nodes.includes(nodeId) === false) return undefined;
       return members.find((member) => member.nodeId === nodeId && voters.includes(member.id))?.id;
     };
-    const isFollowed = origin !== null && (this.#mayLead(origin) || bugPlanted('zones-leader-follows-writes'));
+    const isFollowed = origin !== null && this.#mayLead(origin);
     return voterOn(isFollowed ? origin : null) ?? voterOn(goal?.leader ?? null) ?? raft.id;
   }
 

@@ -1,11 +1,8 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../../src/base/mutations.js';
+import { test } from 'node:test';
 import { Prng } from '../../../../src/base/prng.js';
 import { runZones } from '../../../../sim/cluster/zones/run-zones.js';
 import { drawScenario } from '../../../../sim/cluster/zones/scenario.js';
-
-afterEach(() => plantMutations([]));
 
 /** Zone a has three of five nodes and leads. It is cut off, so nobody is told of its loss. */
 async function verdict(): Promise<string> {
@@ -24,9 +21,4 @@ async function verdict(): Promise<string> {
 
 test('rule zones-bear-one-loss: two nodes serve with every write within 5 s after the loss of the other three', async () => {
   assert.equal(await verdict(), 'passed');
-});
-
-test('the checker finds a zone that has the majority of a partition, and of the meta group', async () => {
-  plantMutations(['zones-cap-ignored', 'zones-voters-unspread']);
-  assert.match(await verdict(), /zones-bear-one-loss: .* partition \d does not serve, .*the meta group does not serve/);
 });
