@@ -1,6 +1,7 @@
 // A zone is what may fail as a whole: a rack, a data centre or a region. Each node announces its
 // own, and the cluster map keeps it. Zones count only when every node has one. Otherwise each step
 // of a rolling restart would move data (rule zones-count-together).
+import { groupBy } from '../../../base/group-by.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 
 interface ZonedNode {
@@ -45,13 +46,7 @@ export function inOtherZones({ nodes }: ZonedMap, self: string): string[] {
 
 /** The nodes of each zone. Zones and nodes stay in the order in which they come. */
 export function byZone<Node extends Pick<ZonedNode, 'zone'>>(nodes: readonly Node[]): Map<string, Node[]> {
-  const zones = new Map<string, Node[]>();
-  for (const node of nodes) {
-    const zone = node.zone ?? '';
-    if (zones.has(zone)) zones.get(zone)!.push(node);
-    else zones.set(zone, [node]);
-  }
-  return zones;
+  return groupBy(nodes, ({ zone }) => zone ?? '');
 }
 
 function hasZone({ zone }: ZonedNode): boolean {

@@ -3,8 +3,8 @@
 // from the voters that the groups have. The node computes it here, with its sentences, and the
 // `cairn` command, the console and the metrics only show it.
 import type { Loss, ZoneEntry, ZoneFacts, ZoneRoundTrip, ZoneStatus } from '../../../base/cluster-json.js';
+import { groupBy } from '../../../base/group-by.js';
 import { isHarmless, lossWithout, type ActualVoters } from './zone-loss.js';
-import { medianRoundTrips } from './zone-round-trips.js';
 import { summaryOf, warningsOf } from './zone-words.js';
 
 /** A member of the cluster as this node sees it. */
@@ -86,4 +86,18 @@ function measuredRoundTrips({ self, nodes }: ZoneInputs): ZoneRoundTrip[] {
   return nodes.flatMap(({ zone: to, isUp, roundTripMs: ms }) =>
     to === null || ms === null || !isUp ? [] : { from, to, ms },
   );
+}
+
+/**
+ * Returns one round trip for each pair of zones, sorted by name. It is the lower median of the
+ * measurements, so that one busy node does not pass for a slow link.
+ */
+function medianRoundTrips(measured: readonly ZoneRoundTrip[]): ZoneRoundTrip[] {
+  const byPair = groupBy(measured, ({ from, to }) => `${from} ${to}`);
+  return [...byPair.keys()]
+    .toSorted((a, b) => (a < b ? -1 : 1))
+    .map((pair) => {
+      const trips = byPair.get(pair)!.toSorted((a, b) => a.ms - b.ms);
+      return trips[(trips.length - 1) >> 1]!;
+    });
 }

@@ -6,7 +6,7 @@ import type { LoggedEntry } from '../../../storage/log/entry-reader.js';
 import type { LogRecoverySink } from '../../../storage/log/recovery.js';
 import type { GroupState } from '../../../storage/lsm/version/version-edit.js';
 import { decodeConfiguration } from '../../raft/configuration-codec.js';
-import type { Configuration } from '../../raft/configuration.js';
+import { initialConfiguration, NO_CONFIGURATION, type Configuration } from '../../raft/configuration.js';
 import { entryBytes, NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../../raft/entry.js';
 import type { ConfigurationAt } from '../../raft/membership.js';
 import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
@@ -15,7 +15,6 @@ import { TRANSACTIONS } from '../../../storage/lsm/row-key.js';
 import { applyWrite, hasNamespace } from '../apply.js';
 import { COPIED, COPY_ENDS, kindOfEntry } from '../entry-kinds.js';
 import { MANY_KEYS } from '../rows.js';
-import { bootstrapConfiguration } from './bootstrap-configuration.js';
 import { partitionOfGroup } from '../group-ids.js';
 import { TailBehindDamage } from './tail-behind-damage.js';
 
@@ -442,4 +441,9 @@ class Recovering {
     if (drop === 0) return;
     this.#entries = this.#entries.slice(drop);
   }
+}
+
+/** The first configuration of a group, as this node knows it: an empty one if it has no replica. */
+function bootstrapConfiguration(nodeId: string, initialReplicas: readonly string[]): Configuration {
+  return initialReplicas.includes(nodeId) ? initialConfiguration(initialReplicas) : NO_CONFIGURATION;
 }

@@ -1,5 +1,6 @@
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Random } from '../../../ports/random.js';
+import { Memtable } from '../../lsm/memtable/memtable.js';
 import {
   runBuildSnapshotTable,
   type BuildSnapshotTableInput,
@@ -7,7 +8,6 @@ import {
 } from './build-snapshot-table.js';
 import { compactionSliceSteps, type CompactionSliceInput, type CompactionSliceOutput } from './compaction-slice.js';
 import { flushSteps, type FlushInput, type FlushOutput } from './flush.js';
-import { prepareArena, type PrepareArenaInput } from './prepare-arena.js';
 import { runSteps } from './steps.js';
 
 /**
@@ -39,4 +39,20 @@ export function createEngineJobs(disk: SyncDisk, random: Random): EngineJobFunct
     buildSnapshotTable: (input) => runBuildSnapshotTable(disk, random, input),
     prepareArena: (input) => prepareArena(input),
   };
+}
+
+interface PrepareArenaInput {
+  readonly buffer: SharedArrayBuffer;
+  /** True when the arena held a memtable, which nobody reads any more; false for a new arena. */
+  readonly recycled: boolean;
+}
+
+/**
+ * Makes an arena ready for a memtable: page faults and zeroing cost the main thread up to 75 ms per
+ * 100 MB otherwise.
+ */
+function prepareArena(input: PrepareArenaInput): null {
+  if (input.recycled) Memtable.zero(input.buffer);
+  else Memtable.prefault(input.buffer);
+  return null;
 }

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { BlockCache } from '../../../../src/storage/engine/cache/block-cache.js';
-import { RecentMisses } from '../../../../src/storage/engine/cache/recent-misses.js';
+import { BlockCache, RecentMisses } from '../../../../src/storage/engine/cache/block-cache.js';
 import { ReadLimiter } from '../../../../src/storage/engine/cache/read-limiter.js';
 import { Block } from '../../../../src/storage/lsm/table/block.js';
 
