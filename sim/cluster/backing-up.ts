@@ -241,8 +241,8 @@ export class BackingUp {
         name: 'laggard',
         isOn: () => true,
         fetchCheckpoint: () => Promise.resolve(checkpoint),
-        pollIntervalMs: LAG_MS,
-        maxHistoryMs: Infinity,
+        historyPollMs: LAG_MS,
+        historyMs: Infinity,
         minFreeBytes: 0,
       });
       await scheduler.sleep(LAG_MS);

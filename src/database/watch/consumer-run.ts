@@ -1,126 +1,97 @@
-import { CairnError } from '../../base/errors.js';
-import { ALL_KEYS } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import { sleep } from '../../ports/backoff.js';
+// The delivery loop of the backup and of each feed.
+//
+// A destination must get every change in order, although both the watch and the destination can fail at any time.
+// So the loop delivers one batch at a time, and retries that batch until it succeeds. If reading fails, the loop
+// opens a new source at the checkpoint. Each consumer supplies its own batch format and retry policy.
+
 import type { Clock } from '../../ports/clock.js';
-import type { Change } from './change.js';
-import type { Watch } from './watch.js';
-import type { Watches } from './watches.js';
 
-/** The destination of a consumer. It collects changes into a batch, and stores the batch. */
-export interface ChangeSink {
-  /** A batch is committed when it reaches this size or age. */
-  readonly maxBatchBytes: number;
-  readonly maxBatchMs: number;
-  /** While nothing changes, an empty batch advances the checkpoint at this interval. */
-  readonly idleBatchMs: number;
-  readonly retryMs: number;
-  /** The size of the batch. It is 0 only for an empty one. */
-  bytes(): number;
-  add(change: Change): void;
-  clear(): void;
+export interface BatchSource<Batch> {
+  /** Waits for the next batch. Resolves with null after `close`. */
+  next(): Promise<Batch | null>;
+  close(): void;
+}
+
+export interface DeliverySteps<Batch> {
+  /** Starts to read the changes above the consumer's current checkpoint. */
+  open(): BatchSource<Batch>;
+  /** Makes one attempt to deliver the batch, and advances the checkpoint if the attempt succeeds. */
+  deliver(batch: Batch): Promise<void>;
   /**
-   * Stores the batch durably. It has all changes above `from` up to `to`, and no others. After a
-   * rejection the call is repeated with the same batch.
+   * Returns the delay before the next attempt, in milliseconds. `batch` is null if reading has failed.
+   * To give up, call `stop`, or throw an error for `run` to reject with.
    */
-  commit(from: Revision, to: Revision): Promise<void>;
-  /** Reports a failure of the watch or of `commit`, which is retried. */
-  onError(error: Error): void;
+  onFailure(error: unknown, batch: Batch | null): number;
 }
 
-export interface ConsumerRunOptions {
-  readonly name: string;
-  readonly watches: Pick<Watches, 'open'>;
-  readonly clock: Clock;
-  readonly sink: ChangeSink;
-}
-
-/**
- * The first batch of a watch starts with this share of its age, as its changes have waited already.
- */
-const WAITED_SHARE = 0.8;
-
-/** Delivers all changes above a checkpoint to a sink, in batches of whole revisions. */
-export class ConsumerRun {
-  /** The sink has stored all changes up to this revision. */
-  checkpoint: Revision;
-  /** Nothing has changed between `checkpoint` and this revision. */
-  seenUpTo: Revision;
-  /** When the watch last advanced. */
-  advancedMs: number;
-  readonly #options: ConsumerRunOptions;
-  #watch: Watch | null = null;
+export class ConsumerRun<Batch> {
+  readonly #clock: Clock;
+  readonly #steps: DeliverySteps<Batch>;
+  #source: BatchSource<Batch> | null = null;
+  #pending: Batch | null = null;
   #isStopped = false;
+  #endDelay: (() => void) | null = null;
 
-  constructor(options: ConsumerRunOptions, checkpoint: Revision) {
-    this.#options = options;
-    this.checkpoint = this.seenUpTo = checkpoint;
-    this.advancedMs = options.clock.monotonicMs();
+  constructor(clock: Clock, steps: DeliverySteps<Batch>) {
+    this.#clock = clock;
+    this.#steps = steps;
   }
 
-  /** Runs until `stop`. Rejects with `history_gone` if no node has the next changes any more. */
+  /** The batch that is being delivered or waits for a retry. */
+  get pending(): Batch | null {
+    return this.#pending;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  /** Resolves after `stop`, when the current attempt has ended. */
   async run(): Promise<void> {
-    const { name, watches, clock, sink } = this.#options;
-    const options = { ranges: [ALL_KEYS], withState: false, withPrevious: false, consumer: name };
     while (!this.#isStopped) {
+      const batch = this.#pending;
       try {
-        this.#watch = await watches.open({ ...options, since: this.checkpoint });
-        await this.#follow(this.#watch);
+        if (batch === null) {
+          this.#source ??= this.#steps.open();
+          this.#pending = await this.#source.next();
+          if (this.#pending === null) this.closeSource();
+        } else {
+          await this.#steps.deliver(batch);
+          this.#pending = null;
+        }
       } catch (error) {
-        if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
-        sink.onError(error);
-        await sleep(clock, sink.retryMs);
-      } finally {
-        this.#watch?.close();
+        if (batch === null) this.closeSource();
+        const delayMs = this.#steps.onFailure(error, batch);
+        if (!this.#isStopped && this.#pending === batch) await this.#delay(delayMs);
       }
     }
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#watch?.close();
+    this.closeSource();
+    this.#endDelay?.();
   }
 
-  async #follow(watch: Watch): Promise<void> {
-    const { clock, sink } = this.#options;
-    sink.clear();
-    let batchMs = clock.monotonicMs() - WAITED_SHARE * sink.maxBatchMs;
-    let last = 0;
-    let delivered = this.seenUpTo;
-    while (!this.#isStopped) {
-      const event = await watch.next();
-      if (event === null) return;
-      if (watch.deliveredRevision > delivered)
-        [delivered, this.advancedMs] = [watch.deliveredRevision, clock.monotonicMs()];
-      if (event.kind === 'changes') {
-        for (const change of event.changes) sink.add(change);
-        last = event.changes.at(-1)!.revision;
-      }
-      const bytes = sink.bytes();
-      if (bytes === 0) this.seenUpTo = Math.max(this.seenUpTo, watch.deliveredRevision);
-      const maxAgeMs = bytes === 0 ? sink.idleBatchMs : sink.maxBatchMs;
-      const isDue = bytes >= sink.maxBatchBytes || clock.monotonicMs() - batchMs >= maxAgeMs;
-      // More changes of the last revision may follow.
-      const isWhole = watch.deliveredRevision >= last;
-      if (!isDue || !isWhole) continue;
-      await this.#commit(watch.deliveredRevision);
-      batchMs = clock.monotonicMs();
-    }
+  /** Stops retrying the pending batch. The caller must advance the checkpoint past that batch. */
+  skip(): void {
+    this.#pending = null;
+    this.#endDelay?.();
   }
 
-  async #commit(to: Revision): Promise<void> {
-    const { clock, sink } = this.#options;
-    while (to > this.checkpoint && !this.#isStopped) {
-      try {
-        await sink.commit(this.checkpoint, to);
-      } catch (error) {
-        sink.onError(error as Error);
-        await sleep(clock, sink.retryMs);
-        continue;
-      }
-      sink.clear();
-      this.checkpoint = to;
-      this.seenUpTo = Math.max(this.seenUpTo, to);
-    }
+  /** Releases the watch. The loop opens a new source when it needs the next batch. */
+  closeSource(): void {
+    this.#source?.close();
+    this.#source = null;
+  }
+
+  #delay(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#clock.setTimer(delayMs, resolve);
+      this.#endDelay = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
   }
 }

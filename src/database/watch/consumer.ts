@@ -15,8 +15,32 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Disk } from '../../ports/disk.js';
-import { ConsumerRun, type ChangeSink } from './consumer-run.js';
 import type { Watches } from './watches.js';
+import { ALL_KEYS } from '../../base/key-ranges.js';
+import { MIN_FREE_BYTES } from './version-spills.js';
+import type { Watch } from './watch.js';
+
+/** The limits of a retention hold. They are part of the tuning of backups and feeds. */
+export interface HoldLimits {
+  /** The maximum age of the history that a consumer retains. */
+  readonly historyMs: number;
+  /** The hold is suspended while the disk has less free space than this. */
+  readonly minFreeBytes: number;
+  /** The interval at which each node moves the hold to the consumer's checkpoint. */
+  readonly historyPollMs: number;
+}
+
+export interface StoredHoldLimits extends HoldLimits {
+  /** Each node warns when a consumer lags by this much, and repeats the warning at this interval. */
+  readonly warnMs: number;
+}
+
+export const DEFAULT_HOLD_LIMITS: StoredHoldLimits = {
+  historyMs: 86_400_000,
+  minFreeBytes: MIN_FREE_BYTES,
+  historyPollMs: 5000,
+  warnMs: 3_600_000,
+};
 
 export interface ConsumersOptions {
   readonly engine: Pick<Engine, 'keepFrom'>;
@@ -28,7 +52,7 @@ export interface ConsumersOptions {
   readonly logger: Logger;
 }
 
-export interface ConsumerSpec {
+export interface ConsumerSpec extends HoldLimits {
   readonly name: string;
   /** A consumer that is off holds nothing. Every compaction calls this. */
   readonly isOn: () => boolean;
@@ -37,11 +61,6 @@ export interface ConsumerSpec {
    * Null or a CairnError leaves the last known checkpoint in place.
    */
   readonly fetchCheckpoint: () => Promise<Revision | null>;
-  readonly pollIntervalMs: number;
-  /** The hold keeps no history that is older than this. */
-  readonly maxHistoryMs: number;
-  /** The hold is suspended while the disk has less free space than this. */
-  readonly minFreeBytes: number;
 }
 
 /** All consumers that this node holds history for. */
@@ -102,15 +121,15 @@ export class Consumer {
 
   /** The versions that are visible from this revision on must stay. Infinity holds nothing. */
   get heldFrom(): Revision {
-    const { isOn, maxHistoryMs } = this.#spec;
+    const { isOn, historyMs } = this.#spec;
     if (!isOn() || !this.hasRoom) return Infinity;
-    return Math.max(this.#checkpoint, this.#options.host.now() - maxHistoryMs * REVISIONS_PER_MS);
+    return Math.max(this.#checkpoint, this.#options.host.now() - historyMs * REVISIONS_PER_MS);
   }
 
-  /** Prepares to deliver all changes above `checkpoint` to the sink, on this node. */
-  follow(checkpoint: Revision, sink: ChangeSink): ConsumerRun {
-    const { watches, clock } = this.#options;
-    return new ConsumerRun({ name: this.#spec.name, watches, clock, sink }, checkpoint);
+  /** Opens a watch of all keys for this consumer. */
+  watch(since: Revision): Promise<Watch> {
+    const consumer = this.#spec.name;
+    return this.#options.watches.open({ ranges: [ALL_KEYS], since, withState: false, withPrevious: false, consumer });
   }
 
   close(): void {
@@ -121,7 +140,7 @@ export class Consumer {
   async #poll(): Promise<void> {
     if (this.#spec.isOn()) await this.#refresh();
     else this.#checkpoint = 0;
-    this.#timer &&= this.#options.clock.setTimer(this.#spec.pollIntervalMs, () => void this.#poll());
+    this.#timer &&= this.#options.clock.setTimer(this.#spec.historyPollMs, () => void this.#poll());
   }
 
   async #refresh(): Promise<void> {
@@ -137,5 +156,63 @@ export class Consumer {
       logger.warn({ freeBytes }, `the disk is nearly full: old versions are dropped before the ${name} has read them`);
     }
     this.hasRoom = freeBytes >= minFreeBytes;
+  }
+}
+
+/** A feed or a standby. Its checkpoint is in a cluster setting, so every node can read the checkpoint locally. */
+export interface StoredConsumer {
+  readonly name: string;
+  /** Changes when the checkpoint may move back. The hold then retains all history until its next poll. */
+  readonly runId?: string;
+  /** Returns null if the consumer needs no history. */
+  checkpoint(): Revision | null;
+  /** A consumer beyond its age limit retains nothing, because it could not resume from a part of its history. */
+  isWithinLimit(checkpoint: Revision): boolean;
+  warnOfLag(lagMs: number): void;
+}
+
+type StoredHoldsOptions = Pick<ConsumersOptions, 'host' | 'clock'> & { readonly consumers: Consumers };
+
+/** Maintains one retention hold for each consumer that a cluster setting lists. */
+export class StoredHolds {
+  readonly #options: StoredHoldsOptions;
+  readonly #limits: StoredHoldLimits;
+  #listed = new Map<string, StoredConsumer>();
+
+  constructor(options: StoredHoldsOptions, limits: StoredHoldLimits) {
+    this.#options = options;
+    this.#limits = limits;
+  }
+
+  /** Adds and drops holds to match the list. */
+  update(list: readonly StoredConsumer[]): void {
+    const before = this.#listed;
+    this.#listed = new Map(list.map((consumer) => [consumer.name, consumer]));
+    const stays = (name: string): boolean =>
+      before.has(name) && this.#listed.has(name) && before.get(name)!.runId === this.#listed.get(name)!.runId;
+    for (const name of before.keys()) if (!stays(name)) this.#options.consumers.drop(name);
+    for (const name of this.#listed.keys()) if (!stays(name)) this.#add(name);
+  }
+
+  #add(name: string): void {
+    const { consumers, host, clock } = this.#options;
+    const { historyPollMs, minFreeBytes, warnMs } = this.#limits;
+    const consumer = (): StoredConsumer => this.#listed.get(name)!;
+    let warnedMs = -Infinity;
+    const isOn = (): boolean => {
+      const checkpoint = consumer().checkpoint();
+      return checkpoint !== null && consumer().isWithinLimit(checkpoint);
+    };
+    const fetchCheckpoint = (): Promise<Revision | null> => {
+      const checkpoint = consumer().checkpoint();
+      const lagMs = checkpoint === null ? 0 : (host.now() - checkpoint) / REVISIONS_PER_MS;
+      if (lagMs >= warnMs && clock.monotonicMs() - warnedMs >= warnMs) {
+        warnedMs = clock.monotonicMs();
+        consumer().warnOfLag(lagMs);
+      }
+      return Promise.resolve(checkpoint);
+    };
+    // `isOn` applies the age limit.
+    consumers.add({ name, isOn, fetchCheckpoint, historyPollMs, historyMs: Infinity, minFreeBytes });
   }
 }

@@ -96,9 +96,7 @@ export class Backups {
       name: 'backup',
       isOn: () => this.#wanted !== null,
       fetchCheckpoint: () => this.#fetchCheckpoint(),
-      pollIntervalMs: this.#tuning.historyPollMs,
-      maxHistoryMs: this.#tuning.historyMs,
-      minFreeBytes: this.#tuning.minFreeBytes,
+      ...this.#tuning,
     });
   }
 

@@ -64,7 +64,7 @@ export function isAhead(a: Position, b: Position): boolean {
   return a.stateFrom === null && a.revision > b.revision;
 }
 
-export function lagMs({ revision }: Position, now: Revision): number {
+export function lagMs({ revision }: Pick<Position, 'revision'>, now: Revision): number {
   return Math.max(0, (now - revision) / REVISIONS_PER_MS);
 }
 

@@ -18,6 +18,7 @@ import { positionOf, type Checkpoint, type Position } from './checkpoints.js';
 import type { Feed, Halt } from './definition.js';
 import { isDenial } from './rights.js';
 import type { FeedCounters } from './status.js';
+import { ConsumerRun, type BatchSource } from '../../database/watch/consumer-run.js';
 
 /** A sink of any type. */
 export interface Sender extends Pick<MessageSink, 'prepare'> {
@@ -40,7 +41,7 @@ export interface FeedRunOptions extends BatchReaderOptions {
 }
 
 /** After so many failures in a row, or before a pause of so many shortest ones, the watch is closed. */
-const PATIENCE = 3;
+const LONG_OUTAGE_RETRIES = 3;
 const MAX_ERROR_CHARACTERS = 500;
 
 export class FeedRun {
@@ -54,16 +55,12 @@ export class FeedRun {
   readonly #options: FeedRunOptions;
   readonly #sender: Sender;
   readonly #counters: FeedCounters;
+  readonly #loop: ConsumerRun<Batch>;
   #position: Position;
-  #reader: BatchReader | null = null;
   #error: string | null = null;
   #failures = 0;
-  /** The batch that the position has to pass next, while it is being delivered. */
-  #pending: Batch | null = null;
   /** Describes the pending batch from its first failure at the sink on. */
   #failedBatch: FailedBatchJson | null = null;
-  #isStopped = false;
-  #endPause: (() => void) | null = null;
 
   /** `before` is the stopped run of the same feed on this node, which may have got further. */
   constructor(options: FeedRunOptions, feed: Feed, stored: readonly Checkpoint[] | undefined, before?: FeedRun) {
@@ -72,12 +69,17 @@ export class FeedRun {
     this.#sender = options.openSender(feed);
     this.#counters = options.countersOf(feed);
     this.#position = positionOf(feed, stored, before && [before.checkpoint]);
-    this.ended = this.#follow(before).then(() => this.#run());
+    this.#loop = new ConsumerRun(options.clock, {
+      open: () => this.#open(),
+      deliver: (batch) => this.#deliver(batch),
+      onFailure: (error, batch) => this.#failed(errorOrThrow(error), batch),
+    });
+    this.ended = this.#follow(before).then(() => this.#loop.run());
   }
 
   get checkpoint(): Checkpoint {
     const { name, id, run } = this.feed;
-    return { name, id, run, position: this.#position, error: this.#isStopped ? null : this.#error };
+    return { name, id, run, position: this.#position, error: this.#loop.isStopped ? null : this.#error };
   }
 
   /** What the definition has to say after `fatal`. */
@@ -86,7 +88,7 @@ export class FeedRun {
   }
 
   get failedBatch(): FailedBatchJson | null {
-    return this.#isStopped ? null : this.#failedBatch;
+    return this.#loop.isStopped ? null : this.#failedBatch;
   }
 
   /** Passes the failed batch as if the sink had confirmed it. Returns false if that batch has another id. */
@@ -94,17 +96,15 @@ export class FeedRun {
     if (this.failedBatch?.id !== batchId) return false;
     this.#options.logger.warn(this.#logFields, 'a user has skipped a batch of the feed');
     this.#counters.skipped += this.failedBatch.changes;
-    this.#pass(this.#pending!);
-    this.#endPause?.();
+    this.#pass(this.#loop.pending!);
+    this.#loop.skip();
     return true;
   }
 
   /** A batch that is under way has `graceMs` to be confirmed, which saves its repetition. */
   stop(graceMs = 0): void {
-    const wasStopped = this.#isStopped;
-    this.#isStopped = true;
-    this.#closeReader();
-    this.#endPause?.();
+    const wasStopped = this.#loop.isStopped;
+    this.#loop.stop();
     if (graceMs === 0) this.#sender.close();
     else if (!wasStopped)
       void succeedsWithin(this.#options.clock, this.ended, graceMs).then(() => this.#sender.close());
@@ -112,7 +112,7 @@ export class FeedRun {
 
   /** Ends a run whose user has lost the right to read, also amid a long pause. */
   checkRights(): void {
-    const refusal = this.#isStopped ? null : this.#options.refusal(this.feed);
+    const refusal = this.#loop.isStopped ? null : this.#options.refusal(this.feed);
     if (refusal !== null && isDenial(refusal)) this.end(refusal);
   }
 
@@ -128,49 +128,31 @@ export class FeedRun {
     this.#position = positionOf(this.feed, [this.checkpoint], [before.checkpoint]);
   }
 
-  async #run(): Promise<void> {
-    while (!this.#isStopped) {
-      let batch: Batch | null;
-      try {
-        this.#reader ??= new BatchReader(this.#options, this.feed, this.#position, (body) =>
-          this.#sender.prepare?.(body),
-        );
-        batch = await this.#reader.next();
-        if (batch?.body === null)
-          await this.#sender.checkUnchanged?.(batch.position.batchRevision, batch.position.revision);
-      } catch (error) {
-        this.#closeReader();
-        await this.#failed(errorOrThrow(error), null);
-        continue;
-      }
-      if (batch === null) continue;
-      if (batch.body === null) this.#confirmed(batch);
-      else await this.#deliver(batch, batch.body);
-    }
+  #open(): BatchSource<Batch> {
+    const reader = new BatchReader(this.#options, this.feed, this.#position, (body) => this.#sender.prepare?.(body));
+    const next = async (): Promise<Batch | null> => {
+      const batch = await reader.next();
+      if (batch?.body === null)
+        await this.#sender.checkUnchanged?.(batch.position.batchRevision, batch.position.revision);
+      return batch;
+    };
+    return { next, close: () => reader.close() };
   }
 
-  async #deliver(batch: Batch, body: Uint8Array): Promise<void> {
-    const from = this.#position.batchRevision;
+  async #deliver(batch: Batch): Promise<void> {
+    const { jobHold } = this.#options;
+    const { body, position, revisions } = batch;
+    if (body === null) return this.#confirmed(batch);
     this.isIdle = false;
-    this.#pending = batch;
-    while (!this.#isStopped && this.#pending === batch) {
-      try {
-        const { jobHold } = this.#options;
-        if (jobHold.isPossible) await jobHold.pass(this.#failures > 0);
-        if (this.#isStopped || this.#pending !== batch) return;
-        const refusal = this.#options.refusal(this.feed);
-        if (refusal !== null) throw refusal;
-        await this.#sender.send(body, from, batch.position.batchRevision, batch.revisions);
-        this.#counters.batches++;
-        this.#counters.changes += batch.revisions.length;
-        this.#counters.bytes += body.length;
-        return this.#confirmed(batch);
-      } catch (error) {
-        const failure = errorOrThrow(error);
-        // A user may have skipped the batch during this attempt.
-        if (this.#pending === batch) await this.#failed(failure, batch);
-      }
-    }
+    if (jobHold.isPossible) await jobHold.pass(this.#failures > 0);
+    if (this.#loop.isStopped || this.#loop.pending !== batch) return;
+    const refusal = this.#options.refusal(this.feed);
+    if (refusal !== null) throw refusal;
+    await this.#sender.send(body, this.#position.batchRevision, position.batchRevision, revisions);
+    this.#counters.batches++;
+    this.#counters.changes += revisions.length;
+    this.#counters.bytes += body.length;
+    this.#confirmed(batch);
   }
 
   #confirmed(batch: Batch): void {
@@ -181,18 +163,22 @@ export class FeedRun {
   #pass({ position, body }: Batch): void {
     this.#position = position;
     this.isIdle = body === null;
-    this.#pending = this.#failedBatch = null;
+    this.#failedBatch = null;
     this.#failures = 0;
     this.#error = null;
   }
 
-  /** Ends the run, or waits until the next attempt. `batch` is null if the watch has failed. */
-  async #failed(error: CairnError, batch: Batch | null): Promise<void> {
-    if (this.#isStopped) return;
+  /** Ends the run, or returns the delay before the next attempt. `batch` is null if the watch has failed. */
+  #failed(error: CairnError, batch: Batch | null): number {
+    // A user may have skipped the batch during this attempt.
+    if (this.#loop.isStopped || this.#loop.pending !== batch) return 0;
     const { random, logger, tuning } = this.#options;
     this.#counters.failures++;
     this.isIdle = false;
-    if (haltFor(error, this.feed, this.#position) !== null) return this.end(error);
+    if (haltFor(error, this.feed, this.#position) !== null) {
+      this.end(error);
+      return 0;
+    }
     const reason = error.message.slice(0, MAX_ERROR_CHARACTERS);
     const isFirstAtSink = batch !== null && error instanceof SinkError && this.#failedBatch === null;
     if (isFirstAtSink) this.#failedBatch = describeBatch(batch);
@@ -205,30 +191,15 @@ export class FeedRun {
     const pauseMs = Math.max(ownMs, (error instanceof SinkError && error.retryAfterMs) || 0);
     // An open watch keeps recent changes in memory, and its state scan pins the history without a
     // limit. But a new watch would repeat the expiries of an instant from their begin.
-    const isLong = this.#failures >= PATIENCE || pauseMs > PATIENCE * 2 * tuning.firstRetryMs;
-    if (isLong && batch?.isAmid === false) this.#closeReader();
-    await this.#pause(pauseMs);
+    const isLong = this.#failures >= LONG_OUTAGE_RETRIES || pauseMs > LONG_OUTAGE_RETRIES * 2 * tuning.firstRetryMs;
+    if (isLong && batch?.isAmid === false) this.#loop.closeSource();
+    return pauseMs;
   }
 
   /** The log has no keys, because its readers need no right to them. */
   get #logFields(): Record<string, unknown> {
     const { id, firstRevision, lastRevision, changes } = this.#failedBatch ?? {};
     return { feed: this.feed.name, batch: id, firstRevision, lastRevision, changes };
-  }
-
-  #pause(pauseMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#options.clock.setTimer(pauseMs, resolve);
-      this.#endPause = () => {
-        timer.cancel();
-        resolve();
-      };
-    });
-  }
-
-  #closeReader(): void {
-    this.#reader?.close();
-    this.#reader = null;
   }
 }
 

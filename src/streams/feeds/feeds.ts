@@ -12,10 +12,10 @@ import { singletonJob, type SingletonJob } from '../../replication/cluster/jobs.
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import type { Setting, Settings, Versioned } from '../../replication/cluster/settings.js';
 import type { Service } from '../../database/service/service.js';
-import type { Consumers } from '../../database/watch/consumer.js';
+import { type Consumers, StoredHolds, type StoredConsumer } from '../../database/watch/consumer.js';
 import type { Watch } from '../../database/watch/watch.js';
 import type { Watches, WatchOptions } from '../../database/watch/watches.js';
-import { FEED_CHECKPOINTS, type FeedCheckpoints } from './checkpoints.js';
+import { FEED_CHECKPOINTS, type FeedCheckpoints, lagMs, positionOf } from './checkpoints.js';
 import {
   FEED_DEFINITIONS,
   feedNamed,
@@ -28,7 +28,6 @@ import {
 import { controlled, FeedEdits, noFeed, type FeedEditsOptions } from './feed-edits.js';
 import type { Sender } from './feed-run.js';
 import { FeedRuns } from './feed-runs.js';
-import { Holds } from './holds.js';
 import { FEEDS, type FeedsRequest, type FeedsResponse } from './requests.js';
 import { readRefusal } from './rights.js';
 import { FileSender } from './sinks/file-sender.js';
@@ -57,6 +56,11 @@ type Job = SingletonJob<Versioned, FeedRuns, FeedsResponse>;
 const PLAN: Versioned = { epoch: 1 };
 /** A status waits so long for the owner, and then shows what is stored. */
 const CALL_TIMEOUT_MS = 1000;
+/**
+ * After a start, a node retains history of any age for this share of the age limit: about 15 minutes. A cluster that
+ * was shut down for days has missed no change, but its first compaction would otherwise lose all feeds.
+ */
+const START_SHARE = 0.01;
 const SUSPENDED: Halt = {
   state: 'paused',
   error: 'this cluster is a mirror, so its feeds wait for a promotion; create the feed on the source',
@@ -70,7 +74,9 @@ export class Feeds {
   readonly #definitions: Setting<FeedDefinitions>;
   readonly #checkpoints: Setting<FeedCheckpoints>;
   readonly #edits: FeedEdits;
-  readonly #holds: Holds;
+  readonly #holds: StoredHolds;
+  /** The monotonic time from which the age limit of the retention holds applies. */
+  readonly #limitedFromMs: number;
   readonly #rpc: RpcEndpoint<FeedsRequest, FeedsResponse>;
   /** By the id of the feed. */
   readonly #counters = new Map<string, FeedCounters>();
@@ -86,7 +92,8 @@ export class Feeds {
     this.#definitions = definitions;
     this.#checkpoints = checkpoints;
     this.#edits = new FeedEdits({ ...options, definitions, checkpoints, known: options.access.known });
-    this.#holds = new Holds({ ...options, checkpoints, tuning: this.#tuning });
+    this.#holds = new StoredHolds(options, this.#tuning);
+    this.#limitedFromMs = options.clock.monotonicMs() + START_SHARE * this.#tuning.historyMs;
     this.#rpc = new RpcEndpoint(options, FEEDS, CALL_TIMEOUT_MS, (request) => this.#handle(request));
   }
 
@@ -215,7 +222,7 @@ export class Feeds {
   #follow(): void {
     if (this.#phase === 'opened' || this.#phase === 'closed') return;
     const feeds = this.#all;
-    this.#holds.follow(feeds);
+    this.#holds.update(feeds.map((feed) => this.#consumerOf(feed)));
     for (const id of this.#counters.keys()) if (!feeds.some((feed) => feed.id === id)) this.#counters.delete(id);
     if (this.#phase === 'with job') this.job.reconcile();
     else if (feeds.length > 0) {
@@ -223,6 +230,25 @@ export class Feeds {
       this.job.start();
     }
     this.job.duty?.run?.reconcile();
+  }
+
+  /** The retention hold follows the stored checkpoint, because the next owner resumes there. */
+  #consumerOf(feed: Feed): StoredConsumer {
+    const { host, clock, logger } = this.#options;
+    const { historyMs } = this.#tuning;
+    const graceMs = (): number => this.#limitedFromMs - clock.monotonicMs();
+    return {
+      name: `feed ${feed.name}`,
+      runId: `${feed.id}/${feed.run}`,
+      checkpoint: () =>
+        feed.halt?.state === 'lost' ? null : positionOf(feed, this.#checkpoints.current?.feeds).revision,
+      isWithinLimit: (revision) => lagMs({ revision }, host.now()) <= historyMs || graceMs() > 0,
+      warnOfLag(behindMs) {
+        const lostInSeconds = Math.round(Math.max(historyMs - behindMs, graceMs()) / 1000);
+        const text = 'a feed is far behind, and keeps the old versions of all keys: mend its sink, resume or delete it';
+        logger.warn({ feed: feed.name, lagSeconds: Math.round(behindMs / 1000), lostInSeconds }, text);
+      },
+    };
   }
 
   #run(): FeedRuns {

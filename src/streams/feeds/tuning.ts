@@ -1,7 +1,7 @@
-import { MIN_FREE_BYTES } from '../../database/watch/version-spills.js';
+import { DEFAULT_HOLD_LIMITS, type StoredHoldLimits } from '../../database/watch/consumer.js';
 
 /** Times and sizes that users have no option for; the simulator makes them tiny. */
-export interface FeedTuning {
+export interface FeedTuning extends StoredHoldLimits {
   /** The checkpoints of all feeds are stored so often, in one entry. */
   readonly checkpointMs: number;
   /** The shortest and the longest pause before a batch is sent again. */
@@ -13,14 +13,6 @@ export interface FeedTuning {
   readonly fileMs: number;
   /** A feed stops at a revision whose changes take more than this. */
   readonly maxRevisionBytes: number;
-  /** Old versions that a feed has not delivered are kept for at most so long. */
-  readonly historyMs: number;
-  /** They are kept only while so much of the disk is free. */
-  readonly minFreeBytes: number;
-  /** Each node moves its holds to the stored checkpoints so often. */
-  readonly historyPollMs: number;
-  /** Each node warns of a feed that is so far behind, and repeats that at this interval. */
-  readonly warnMs: number;
   /** While a feed fails, the leader of the meta group looks for a better owner so often. */
   readonly probeMs: number;
 }
@@ -32,9 +24,6 @@ export const DEFAULT_FEED_TUNING: FeedTuning = {
   graceMs: 1000,
   fileMs: 5000,
   maxRevisionBytes: 256 << 20,
-  historyMs: 86_400_000,
-  minFreeBytes: MIN_FREE_BYTES,
-  historyPollMs: 5000,
-  warnMs: 3_600_000,
+  ...DEFAULT_HOLD_LIMITS,
   probeMs: 5000,
 };

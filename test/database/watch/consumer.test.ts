@@ -1,29 +1,44 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { gunzipSync } from 'node:zlib';
 import type { Node } from '../../../src/server/node/node.js';
 import type { Consumer, ConsumerSpec } from '../../../src/database/watch/consumer.js';
-import type { ChangeSink } from '../../../src/database/watch/consumer-run.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { eventOf } from '../../../sim/cluster/watching.js';
+import { ChangeCopier } from '../../../src/streams/backup/write/change-copier.js';
+import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.js';
+import { changesOf } from '../../../src/streams/backup/format/names.js';
+import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
+import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
 
-/** Stores the values that it gets. */
-class Sink implements ChangeSink {
-  readonly maxBatchBytes = 1000;
-  readonly maxBatchMs = 100;
-  readonly idleBatchMs = 1000;
-  readonly retryMs = 50;
-  readonly stored: unknown[] = [];
-  isDown = false;
+/** Copies the changes of a consumer to files in memory, as the backup does. */
+class Sink {
+  readonly copier: ChangeCopier;
+  readonly #target: MemoryTarget;
+  fault: TargetFault | null = null;
   errors = 0;
-  #batch: unknown[] = [];
-  bytes = (): number => this.#batch.length;
-  add: ChangeSink['add'] = (change) => void this.#batch.push(eventOf(change, 0).value);
-  clear = (): void => void (this.#batch = []);
-  onError = (): void => void this.errors++;
 
-  async commit(): Promise<void> {
-    if (this.isDown) throw new Error('the sink is down');
-    this.stored.push(...this.#batch);
+  constructor({ staged }: World, { consumer, checkpoint }: ReturnType<World['add']>) {
+    const { clock } = staged.cluster.hosts[0]!.running!.machine;
+    const target = (this.#target = new MemoryTarget({ clock, fault: () => this.fault }));
+    const tuning = { ...DEFAULT_TUNING, fileMs: 100, quietMs: 1000, pauseMs: 50 };
+    const onError = (): void => void this.errors++;
+    this.copier = new ChangeCopier(
+      { target, consumer, clock, tuning, onError, compressor: INLINE_COMPRESSOR },
+      checkpoint,
+    );
+  }
+
+  /** The values in the files. Each change must lie between the two revisions in the name of its file. */
+  get stored(): unknown[] {
+    return [...this.#target.files].flatMap(([name, bytes]) => {
+      const { from, to } = changesOf([{ name, bytes: bytes.length }])[0]!;
+      const lines = gunzipSync(bytes).toString().split('\n').filter(Boolean);
+      return lines.map((line) => {
+        const { value, revision } = JSON.parse(line) as { value: unknown; revision: number };
+        assert.ok(from < revision && revision <= to, `${name} has a change at ${revision}`);
+        return value;
+      });
+    });
   }
 }
 
@@ -50,7 +65,7 @@ class World {
   add(name: string, spec: Partial<ConsumerSpec> = {}): { consumer: Consumer; checkpoint: number } {
     const checkpoint = Math.max(...this.nodes.map(({ host }) => host.now()));
     const fetchCheckpoint = (): Promise<number> => Promise.resolve(checkpoint);
-    const all = { name, isOn: () => true, fetchCheckpoint, pollIntervalMs: 100, maxHistoryMs: 3_600_000 };
+    const all = { name, isOn: () => true, fetchCheckpoint, historyPollMs: 100, historyMs: 3_600_000 };
     const [consumer] = this.nodes.map(({ consumers }) => consumers.add({ ...all, minFreeBytes: 0, ...spec }));
     return { consumer: consumer!, checkpoint };
   }
@@ -72,9 +87,9 @@ class World {
   }
 
   /** The values from the checkpoint on, up to `last`. */
-  async read({ consumer, checkpoint }: ReturnType<World['add']>, last: string): Promise<unknown[]> {
-    const sink = new Sink();
-    const run = consumer.follow(checkpoint, sink);
+  async read(added: ReturnType<World['add']>, last: string): Promise<unknown[]> {
+    const sink = new Sink(this, added);
+    const run = sink.copier.loop;
     const read = this.staged.scheduler.sleep(5000).then(() => run.stop());
     await this.staged.run(Promise.all([run.run(), read]));
     assert.equal(sink.stored.at(-1), last);
@@ -103,7 +118,7 @@ test('Rule consumers-keep-their-history: every node holds from the lowest checkp
 });
 
 for (const [why, spec] of [
-  ['is too far behind', { maxHistoryMs: 500 }],
+  ['is too far behind', { historyMs: 500 }],
   ['needs more free space than the disk has', { minFreeBytes: Infinity }],
   ['is off', { isOn: () => false }],
 ] as const) {
@@ -122,40 +137,26 @@ for (const [why, spec] of [
 test('a consumer whose sink is down delays no other, keeps its recent changes, and misses nothing', async (t) => {
   const world = await World.start(t, 1);
   const { staged } = world;
-  const [down, up] = [new Sink(), new Sink()];
-  down.isDown = true;
-  const runs = [down, up].map((sink, i) => {
-    const { consumer, checkpoint } = world.add(`consumer ${i}`);
-    const run = consumer.follow(checkpoint, sink);
-    void run.run();
-    return run;
-  });
+  const [down, up] = [new Sink(world, world.add('down')), new Sink(world, world.add('up'))];
+  down.fault = 'fails';
+  const runs = [down.copier, up.copier];
+  for (const { loop } of runs) void loop.run();
   await world.write('a', 'b', 'c');
   await staged.until('one consumer has everything', () => up.stored.length === 3);
   assert.ok(down.errors > 0 && runs[0]!.checkpoint < runs[1]!.checkpoint);
   assert.ok(world.nodes[0]!.watches.recent.hasAllAfter(0, runs[0]!.seenUpTo));
-  down.isDown = false;
+  down.fault = null;
   await staged.until('both have everything', () => down.stored.length === 3);
   assert.deepEqual([down.stored, up.stored], Array(2).fill(['a', 'b', 'c']));
-  for (const run of runs) run.stop();
+  for (const { loop } of runs) loop.stop();
 });
 
 test('the checkpoint of a consumer that catches up never passes a change that the sink lacks', async (t) => {
   const world = await World.start(t, 1);
   const { staged } = world;
-  const { consumer, checkpoint } = world.add('slow');
-  const sink = new Sink();
-  const revisions: number[] = [];
-  let committedTo = checkpoint;
-  sink.add = ({ revision }) => {
-    assert.ok(revision > committedTo, 'the checkpoint has passed this change');
-    revisions.push(revision);
-  };
-  t.mock.method(sink, 'commit', async (_: number, to: number) => {
-    committedTo = to;
-    await staged.scheduler.sleep(300);
-  });
-  const run = consumer.follow(checkpoint, Object.assign(sink, { idleBatchMs: 0 }));
+  const sink = new Sink(world, world.add('slow'));
+  sink.fault = { slowMs: 300 };
+  const run = sink.copier.loop;
   const write = async (): Promise<void> => {
     await staged.scheduler.sleep(10);
     for (let i = 0; i < 200; i++) {
@@ -166,7 +167,7 @@ test('the checkpoint of a consumer that catches up never passes a change that th
     run.stop();
   };
   await staged.run(Promise.all([run.run(), write()]));
-  assert.equal(revisions.length, 200);
+  assert.equal(sink.stored.length, 200);
 });
 
 test('two consumers cannot have one name', async (t) => {

@@ -10,8 +10,7 @@ import { every } from '../../../replication/cluster/jobs.js';
 import { sleep } from '../../../ports/backoff.js';
 import { LEASE, listBackup, MARKER, type FullBackupRevisions } from '../format/names.js';
 import { checkOwner, claim, type Owner } from '../ownership.js';
-import type { ConsumerRun } from '../../../database/watch/consumer-run.js';
-import { copyChanges, type CopierOptions } from './change-copier.js';
+import { ChangeCopier, type CopierOptions } from './change-copier.js';
 import { FullBackupCopier } from './full-backup-copier.js';
 import { Integrity } from './integrity.js';
 import { continuationOf } from './interrupted-full-backup.js';
@@ -103,7 +102,7 @@ export class BackupRun {
 
   stop(): void {
     this.#isStopped = true;
-    this.#integrity.changes?.stop();
+    this.#integrity.changes?.loop.stop();
     this.#full?.stop();
   }
 
@@ -132,14 +131,14 @@ export class BackupRun {
       await Promise.race(tasks);
     } finally {
       isOver = true;
-      changes.stop();
+      changes.loop.stop();
       this.#full?.stop();
       await Promise.allSettled(tasks);
     }
   }
 
   /** Takes the lease, and finds where the files end. `first` is a full backup that is due now. */
-  async #resume(): Promise<{ changes: ConsumerRun; first: FullBackupCopier | null; last: FullBackupRevisions }> {
+  async #resume(): Promise<{ changes: ChangeCopier; first: FullBackupCopier | null; last: FullBackupRevisions }> {
     const { target, lease } = this.#options;
     const integrity = this.#integrity;
     const marker = await target.read(MARKER);
@@ -154,13 +153,13 @@ export class BackupRun {
     const first = rest?.whole ? null : await FullBackupCopier.begin(this.#options, rest === null ? Infinity : 0);
     const last = first?.revisions ?? rest!.whole!;
     integrity.fullRevision = first === null ? last.revision : null;
-    integrity.changes = copyChanges(this.#options, rest === null ? last.revision : rest.from);
+    integrity.changes = new ChangeCopier(this.#options, rest === null ? last.revision : rest.from);
     return { changes: integrity.changes, first, last };
   }
 
-  async #followChanges(changes: ConsumerRun): Promise<void> {
+  async #followChanges(changes: ChangeCopier): Promise<void> {
     try {
-      await changes.run();
+      await changes.loop.run();
     } catch (error) {
       if ((error as CairnError).code !== 'history_gone') throw error;
       this.#lostAt = changes.checkpoint;
@@ -172,7 +171,7 @@ export class BackupRun {
 
   /** Copies `next`, and then a full backup whenever one is due or the check asks for one. */
   async #copyFullBackups(
-    changes: ConsumerRun,
+    changes: ChangeCopier,
     next: FullBackupCopier | null,
     last: FullBackupRevisions,
     mustEnd: () => boolean,

@@ -6,14 +6,13 @@ import { CairnError } from '../../../base/errors.js';
 import { sleep } from '../../../ports/backoff.js';
 import { listBackup, type FullBackupRevisions } from '../format/names.js';
 import { planRestore } from '../restore/restore-plan.js';
-import type { ConsumerRun } from '../../../database/watch/consumer-run.js';
-import type { CopierOptions } from './change-copier.js';
+import type { CopierOptions, ChangeCopier } from './change-copier.js';
 import { mergeChanges } from './merged-changes.js';
 
 /** Knows up to which revision the backup can be restored, and checks the files against that. */
 export class Integrity {
   /** Writes the incremental files. Null until the run has read the target. */
-  changes: ConsumerRun | null = null;
+  changes: ChangeCopier | null = null;
   /** The revision of the complete full backup that `changes` follows. Null while none does. */
   fullRevision: number | null = null;
   /** What can be restored until `changes` has reached `fullRevision`. Null for nothing. */

@@ -1,7 +1,7 @@
-import { MIN_FREE_BYTES } from '../../../database/watch/version-spills.js';
+import { DEFAULT_HOLD_LIMITS, type HoldLimits } from '../../../database/watch/consumer.js';
 
 /** Times and sizes that users have no option for; the simulator makes them tiny. */
-export interface BackupTuning {
+export interface BackupTuning extends HoldLimits {
   /** An incremental file has at most the changes of this time. */
   readonly fileMs: number;
   /** While nothing changes, an empty incremental file is written so often. */
@@ -14,12 +14,6 @@ export interface BackupTuning {
   readonly pageItems: number;
   /** A full backup that follows a complete one pauses for so long. Old versions stay meanwhile. */
   readonly gentleMs: number;
-  /** Old versions that are not in the backup yet are kept for at most so long. */
-  readonly historyMs: number;
-  /** They are kept only while so much of the disk is free. */
-  readonly minFreeBytes: number;
-  /** Each node asks the job owner so often how far the backup has got. */
-  readonly historyPollMs: number;
   /** A failed write to the target is retried after this pause. */
   readonly pauseMs: number;
   /** A backup that has not read further for so long is failing. */
@@ -49,8 +43,7 @@ export const DEFAULT_TUNING: BackupTuning = {
   partBytes: 8 << 20,
   pageItems: 1000,
   gentleMs: 3_600_000,
-  historyMs: 86_400_000,
-  minFreeBytes: MIN_FREE_BYTES,
+  ...DEFAULT_HOLD_LIMITS,
   historyPollMs: 10_000,
   pauseMs: 1000,
   stalledMs: 30_000,

@@ -8,8 +8,13 @@ import type { StandbyJson } from '../../../base/mirror-json.js';
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { defineSetting, type Setting, type Settings, type Versioned } from '../../../replication/cluster/settings.js';
-import { DEFAULT_FEED_TUNING, type FeedTuning } from '../../feeds/tuning.js';
-import type { Consumers } from '../../../database/watch/consumer.js';
+import {
+  type Consumers,
+  DEFAULT_HOLD_LIMITS,
+  StoredHolds,
+  type StoredConsumer,
+  type StoredHoldLimits,
+} from '../../../database/watch/consumer.js';
 
 const MAX_STANDBYS = 8;
 /** A mark is stored at most so often. That is a little less than the time between two beats. */
@@ -17,8 +22,6 @@ const STORE_MS = 900;
 
 /** The clock of this node may be a little behind a mark that has come from another one. */
 const MAX_AHEAD_MS = 1000;
-
-type HoldLimits = Pick<FeedTuning, 'historyMs' | 'minFreeBytes' | 'historyPollMs' | 'warnMs'>;
 
 export interface ListedStandby {
   readonly name: string;
@@ -53,17 +56,16 @@ export interface StandbyListOptions extends Pick<ClusterContext, 'host' | 'engin
   readonly consumers: Consumers;
   /** The id of this cluster's history, or null if it has none. */
   readonly historyId: () => string | null;
-  readonly tuning?: { readonly feeds?: Partial<HoldLimits> };
+  readonly tuning?: { readonly feeds?: Partial<StoredHoldLimits> };
 }
 
 export class StandbyList {
   /** Is called after each change of the list. */
   onChanged: () => void = () => {};
   readonly #options: StandbyListOptions;
-  readonly #limits: HoldLimits;
+  readonly #limits: StoredHoldLimits;
   readonly #limitedFromMs: number;
-  /** The names that have a hold on this node. */
-  readonly #holds = new Set<string>();
+  readonly #holds: StoredHolds;
   /** By name: when this node began to store a mark last. */
   readonly #storedMs = new Map<string, number>();
   #setting!: Setting<StoredList>;
@@ -71,7 +73,8 @@ export class StandbyList {
 
   private constructor(options: StandbyListOptions) {
     this.#options = options;
-    this.#limits = { ...DEFAULT_FEED_TUNING, ...options.tuning?.feeds };
+    this.#limits = { ...DEFAULT_HOLD_LIMITS, ...options.tuning?.feeds };
+    this.#holds = new StoredHolds(options, this.#limits);
     this.#limitedFromMs = options.clock.monotonicMs() + this.#limits.historyMs;
   }
 
@@ -179,41 +182,19 @@ export class StandbyList {
 
   /** The holds of a list that does not count are off, and stay until the list is replaced. */
   #adjustHolds({ standbys }: StoredList): void {
-    for (const name of this.#holds) {
-      if (standbys.some((each) => each.name === name)) continue;
-      this.#options.consumers.drop(`standby ${name}`);
-      this.#holds.delete(name);
-      this.#storedMs.delete(name);
-    }
-    for (const { name } of standbys) if (!this.#holds.has(name)) this.#hold(name);
+    const names = standbys.map(({ name }) => name);
+    for (const name of this.#storedMs.keys()) if (!names.includes(name)) this.#storedMs.delete(name);
+    this.#holds.update(names.map((name) => this.#consumerOf(name)));
   }
 
-  #hold(name: string): void {
-    const { consumers, clock, logger } = this.#options;
-    const { historyPollMs, minFreeBytes, warnMs } = this.#limits;
-    const heldFrom = (): Revision | null => this.all.find((each) => each.name === name)?.heldFrom ?? null;
-    let warnedMs = -Infinity;
-    this.#holds.add(name);
-    consumers.add({
+  #consumerOf(name: string): StoredConsumer {
+    const text = 'a standby is far behind, and keeps the old versions of all keys: mend or forget it';
+    return {
       name: `standby ${name}`,
-      isOn: () => {
-        const revision = heldFrom();
-        return revision !== null && this.#isWithinLimit(revision);
-      },
-      fetchCheckpoint: () => {
-        const revision = heldFrom();
-        if (revision !== null && this.#ageMs(revision) >= warnMs && clock.monotonicMs() - warnedMs >= warnMs) {
-          warnedMs = clock.monotonicMs();
-          const text = 'a standby is far behind, and keeps the old versions of all keys: mend or forget it';
-          logger.warn({ standby: name, lagSeconds: Math.round(this.#ageMs(revision) / 1000) }, text);
-        }
-        return Promise.resolve(revision);
-      },
-      pollIntervalMs: historyPollMs,
-      // `isOn` has the limit.
-      maxHistoryMs: Infinity,
-      minFreeBytes,
-    });
+      checkpoint: () => this.all.find((each) => each.name === name)?.heldFrom ?? null,
+      isWithinLimit: (revision) => this.#isWithinLimit(revision),
+      warnOfLag: (lagMs) => this.#options.logger.warn({ standby: name, lagSeconds: Math.round(lagMs / 1000) }, text),
+    };
   }
 
   /**
