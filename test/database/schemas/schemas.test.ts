@@ -6,9 +6,11 @@ import { plantMutations } from '../../../src/base/mutations.js';
 import type { Command, Outcome } from '../../../src/database/commands/command.js';
 import type { TxnOperation } from '../../../src/database/commands/txn-operation.js';
 import type { Patch } from '../../../src/database/commands/patch.js';
+import { CommitStep } from '../../../src/database/transactions/commit-step.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import type { SchemaMode } from '../../../src/database/schemas/schema-set.js';
 import type { SchemaChange } from '../../../src/database/schemas/schemas.js';
+import type { Writer } from '../../../src/database/writes/writer.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../transactions/txn-world.js';
 import { batch, putOf, putOperation, write } from '../../../sim/writing.js';
 
@@ -333,5 +335,25 @@ test('the answer to a change names the partitions that may still take what it re
   assert.equal(codeOf(await world.write(behind, world.keysOf(0, 1)[0]!, 'text')), 'ok');
   plantMutations(['schema-answered-early']);
   assert.deepEqual((await world.set(between, NUMBERS)).pending, [], 'otherwise it names none');
+  world.cluster.stopAll();
+});
+
+test('a transaction is checked again if a schema is set between its prepare and its commit', async (t) => {
+  const { world, node } = await started(14, 1);
+  const [primary, other] = world.keysApart(2) as [string, string];
+  const { writer } = node.running!.node;
+  const writeNow = writer.write.bind(writer);
+  const commits: Parameters<Writer['write']>[] = [];
+  const delayed = t.mock.method(writer, 'write', (...call: Parameters<Writer['write']>) => {
+    if (!(call[1] instanceof CommitStep)) return writeNow(...call);
+    commits.push(call);
+    return null;
+  });
+  const outcome = world.txn(node, { put: { [primary]: { n: 1 }, [other]: 'text' } });
+  await world.until('the transaction is prepared', () => commits.length > 0);
+  await world.set(node, NUMBERS);
+  delayed.mock.restore();
+  assert.equal(writeNow(...commits[0]!), null);
+  assert.equal(codeOf(await world.run(outcome)), 'schema_violation');
   world.cluster.stopAll();
 });
