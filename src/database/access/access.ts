@@ -4,7 +4,6 @@
 // right again and stores a change by compare-and-swap. A barrier then waits until all nodes have
 // applied it. authenticator.ts enforces the setting, and freshness.ts bounds how stale it can be.
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
 import { revisionToMs } from '../../base/times.js';
 import { requireFeature, type Feature } from '../../base/versions.js';
@@ -141,7 +140,7 @@ export class Access {
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const request = { kind: 'change', by: userField(by)!, roles: rolesField(by), change } as const;
     const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => ({ ...request, epoch }));
-    return { epoch, pending: bugPlanted('access-answered-early') ? [] : await this.#pendingNodes(epoch) };
+    return { epoch, pending: await this.#pendingNodes(epoch) };
   }
 
   /**
@@ -151,7 +150,7 @@ export class Access {
    */
   async #mustAllKnowUsers(): Promise<void> {
     const set = await this.latest();
-    if (set === null || set.isEnabled || bugPlanted('access-enabled-unheard')) return;
+    if (set === null || set.isEnabled) return;
     const missing = await this.#pendingNodes(set.epoch);
     if (missing.length === 0) return;
     const nodes = missing.join(', ');

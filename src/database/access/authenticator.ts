@@ -3,7 +3,6 @@
 // token's text, or takes the user from an mTLS certificate. The grants of the user's roles (RBAC)
 // are cached until the setting changes. If the setting may be stale, it fails closed.
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { rolesField, userField, type Principal } from '../../base/principal.js';
 import type { Clock } from '../../ports/clock.js';
 import { LISTED, type AuthConfig, type User } from './auth-config.js';
@@ -77,7 +76,7 @@ export class Authenticator implements IdentitySource {
    * This node has lost what it knew, or can't read it. Nothing counts until the next `confirmed`.
    */
   forgot(isDamaged: boolean): void {
-    this.#isBehind = !bugPlanted('access-damage-ignored');
+    this.#isBehind = true;
     this.#isDamaged = isDamaged;
     this.tick();
   }
@@ -340,7 +339,7 @@ function whyEnded(set: AuthConfig, user: User | undefined, { tokenId, since, key
   if (keyId !== undefined && tokenId.startsWith(LISTED)) {
     return set.tokens.some((token) => token.id === tokenId && token.user === user?.name) ? null : 'it was revoked';
   }
-  if (since !== undefined && since !== user?.since && !bugPlanted('access-old-login-counts')) {
+  if (since !== undefined && since !== user?.since) {
     return 'the password has changed, or all logins of the user were revoked';
   }
   return set.revoked.some(({ id }) => id === tokenId) ? 'it was revoked' : null;

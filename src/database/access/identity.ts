@@ -1,7 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
 import { successorOfPrefix, type KeyRange as KeyBounds } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { principalOf, type Principal } from '../../base/principal.js';
 import type { Service } from '../service/service.js';
 import type { Watch } from '../watch/watch.js';
@@ -73,8 +72,7 @@ export class Identity {
   /** Why it counts for nothing now, or null. */
   refusal(): CairnError | null {
     const { version, nowMs } = this.#source;
-    const isKept = this.#grants !== null && bugPlanted('access-old-rights-kept');
-    if (this.#version !== version && !isKept) this.#look(version);
+    if (this.#version !== version) this.#look(version);
     // Not kept: a clock that was wrong for a moment must not end the token.
     return this.#refusal ?? (nowMs >= this.proof.expiresAtMs ? EXPIRED : null);
   }

@@ -1,5 +1,4 @@
 import type { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { StreamGuard } from '../service/routing/routed-service.js';
 import type { Scan } from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
@@ -27,7 +26,7 @@ export class OpenStreams implements StreamGuard {
   async openWatch(open: () => Promise<Watch>): Promise<Watch> {
     this.#mustBeOpen();
     const watch = await open();
-    if (!bugPlanted('access-open-stream-kept')) this.#known.follow({ watch, refusal: this.refusal });
+    this.#known.follow({ watch, refusal: this.refusal });
     return watch;
   }
 

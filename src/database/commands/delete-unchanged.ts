@@ -1,6 +1,5 @@
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
@@ -47,7 +46,7 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
       const version = state.read(key);
       if (version === NOT_HERE) isKnown = false;
       if (!isKnown || version === null) continue;
-      if (version.revision > upTo && !bugPlanted('range-delete-takes-newer-keys')) continue;
+      if (version.revision > upTo) continue;
       applyChange(rows, state.indexes, key, null, 0, staleRowsOf(key, version), revision);
       deletedCount++;
     }

@@ -1,5 +1,4 @@
 import type { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Outcome } from '../commands/command.js';
 import type { Index } from '../commands/index-rows.js';
 import type { Key } from '../commands/key.js';
@@ -60,21 +59,19 @@ export class BuildStep extends IndexStep {
   override readonly keys: readonly Key[];
   override readonly maxWaitMs: number;
   readonly #index: Index;
-  readonly #keys: readonly Key[];
   readonly #isLast: boolean;
 
   /** `isLast`: no key follows these, so the index is ready after them. */
   constructor(owner: StepOwner, index: Index, keys: readonly Key[], isLast: boolean, maxWaitMs: number) {
     super(owner, index.id);
-    this.keys = bugPlanted('index-build-ignores-locks') ? [] : keys;
+    this.keys = keys;
     this.maxWaitMs = maxWaitMs;
     this.#index = index;
-    this.#keys = keys;
     this.#isLast = isLast;
   }
 
   protected take({ state, revision, rows }: Evaluation, maxBytes: number): void {
-    const keys = this.#keys;
+    const { keys } = this;
     let count = 0;
     while (count < keys.length && state.indexes.build(rows, this.#index, keys[count]!, revision, maxBytes)) count++;
     this.takenCount = count;
@@ -105,7 +102,7 @@ export class RemovalStep extends IndexStep {
       count++;
     }
     this.takenCount = count;
-    const isDone = (this.#isLast && count === this.#rows.length) || bugPlanted('index-removal-ends-early');
+    const isDone = this.#isLast && count === this.#rows.length;
     this.progress = isDone ? null : { phase: 'removing', last: this.#rows[count - 1]! };
   }
 }

@@ -12,7 +12,6 @@
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import { indexStart, type Index } from '../commands/index-rows.js';
@@ -177,7 +176,7 @@ export class PartitionWork implements StepOwner {
     if (task.index === null || task.progress!.last.length > 0) return true;
     if (!records.isRead(partition)) return false;
     const hasOlder = records.of(partition).intents.values.some(({ revision }) => revision < task.revision);
-    if (!hasOlder || bugPlanted('index-build-before-older-locks')) return true;
+    if (!hasOlder) return true;
     if (!task.hasWaited) counts.waitsForOlderLocks++;
     task.hasWaited = true;
     return false;
@@ -226,7 +225,7 @@ export class PartitionWork implements StepOwner {
     if (index === null) return new RemovalStep(this, id, listed, isListedAll);
     const { locks } = this.#options;
     const isLocked = (key: Uint8Array): boolean => locks.isKeyLocked(this.#group, key);
-    const locked = bugPlanted('index-build-ignores-locks') ? -1 : listed.findIndex(isLocked);
+    const locked = listed.findIndex(isLocked);
     if (locked === 0) return null;
     const keys = (locked < 0 ? listed : listed.slice(0, locked)).map((key) => this.#keyOf(key));
     return new BuildStep(this, index, keys, isListedAll && locked < 0, 0);

@@ -1,4 +1,3 @@
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { Key } from '../commands/key.js';
 import type { Version } from '../commands/state.js';
@@ -48,15 +47,15 @@ export class ReplicaIndexes {
   }
 
   #isWhole(group: Group, id: number, at: Revision, readyAt: Revision): Eventually<boolean> {
-    if (readyAt === Infinity) return bugPlanted('index-read-while-building');
-    if (readyAt > at && !bugPlanted('index-read-before-ready')) return false;
+    if (readyAt === Infinity) return false;
+    if (readyAt > at) return false;
     const epoch = this.adoptedEpoch(group);
     return typeof epoch === 'number' ? this.#isKept(id, epoch) : epoch.then((adopted) => this.#isKept(id, adopted));
   }
 
   #isKept(id: number, adoptedEpoch: number): boolean {
     const { epoch, indexes } = this.#known;
-    return indexes.find(id) !== undefined && (adoptedEpoch <= epoch || bugPlanted('index-read-after-removal'));
+    return indexes.find(id) !== undefined && adoptedEpoch <= epoch;
   }
 
   /** The revision from which the replica has the index ready, or Infinity. */

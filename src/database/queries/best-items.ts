@@ -10,7 +10,6 @@
 
 import { readUint32, writeUint32 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 import { writeListItem } from '../../encoding/codec/items/list-item.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
@@ -187,7 +186,7 @@ export class BestItems {
     this.#pageBytes += itemBytes + 1;
     this.#bound = null;
     while (this.#pageBytes > MAX_PAGE_BYTES && this.count > 1) {
-      if (!bugPlanted('query-dropped-item-forgotten')) this.#ceiling = RankView.of(this.lastRank);
+      this.#ceiling = RankView.of(this.lastRank);
       this.#dropLast();
     }
   }

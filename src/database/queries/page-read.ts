@@ -4,7 +4,6 @@
 // position, and no key counts twice or is left out (rule steps-count-once).
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Principal } from '../../base/principal.js';
 import { featureMissing, type Features } from '../../base/versions.js';
 import type { PeerCall } from '../../replication/peers/rpc.js';
@@ -100,8 +99,7 @@ export class PageRead {
       if (!(error instanceof CairnError) || OF_THE_QUERY.has(error.code)) throw error;
       if (!this.#goesOn()) return;
       parts.failed(nodeId, error, this.#failures);
-      if (bugPlanted('query-step-counted-twice')) progress.position = START;
-      if (!bugPlanted('query-rest-lost')) await this.#readFrom(partitions, progress);
+      await this.#readFrom(partitions, progress);
     }
   }
 

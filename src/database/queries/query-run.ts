@@ -1,5 +1,4 @@
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { Principal } from '../../base/principal.js';
 import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
@@ -61,8 +60,7 @@ export class QueryRun implements PageReader {
 
   /** The JSON of the answer. */
   answer(): Promise<Uint8Array> {
-    const cursor = bugPlanted('query-page-at-another-instant') ? null : this.#cursor;
-    const at = cursor?.revision ?? this.#request.at ?? this.#client.instant ?? 0;
+    const at = this.#cursor?.revision ?? this.#request.at ?? this.#client.instant ?? 0;
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {

@@ -1,5 +1,4 @@
 import { compareBytes } from '../../base/bytes.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Executor } from '../../ports/executor.js';
@@ -100,7 +99,7 @@ export class ScanCandidates implements Candidates {
 
   #isBehindPage(): boolean {
     const { bound } = this.#collector;
-    return bound !== null && (compareBytes(bound.key, this.position) < 0 || bugPlanted('query-full-page-ends-all'));
+    return bound !== null && compareBytes(bound.key, this.position) < 0;
   }
 }
 

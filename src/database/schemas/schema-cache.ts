@@ -1,6 +1,5 @@
 import { CairnError, CorruptionError, type Violation } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { CLUSTER_DATA } from '../../storage/lsm/row-key.js';
@@ -75,7 +74,7 @@ export class SchemaCache {
       adopted = { term: raft.term, epoch: version === null ? 0 : epochOf(version) };
       this.#adopted[partition] = adopted;
     }
-    if (adopted.epoch <= this.epoch || bugPlanted('schema-leader-behind')) return null;
+    if (adopted.epoch <= this.epoch) return null;
     return new CairnError('not_ready', `the schemas of partition ${partition} are being read`);
   }
 
@@ -91,9 +90,7 @@ export class SchemaCache {
     for (const { id } of this.indexes.all) {
       if (id > this.#adopted[partition]!.epoch) writeProgress(rows, id, partition, NOT_BEGUN);
     }
-    if (!bugPlanted('schema-adoption-unwritten')) {
-      rows.put(CLUSTER_DATA, ADOPTED, Buffer.from(String(this.epoch)), 0, '');
-    }
+    rows.put(CLUSTER_DATA, ADOPTED, Buffer.from(String(this.epoch)), 0, '');
   }
 
   /** The entry is in the log. */

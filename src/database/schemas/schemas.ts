@@ -4,7 +4,6 @@
 // Later leaders read that row, and take no writes until they know the epoch (rule
 // schemas-never-go-back).
 import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -139,7 +138,6 @@ export class Schemas {
 
   async #adoptAll(epoch: number): Promise<Omit<SchemaChange, 'version'>> {
     const { host, clock, calls, requestTimeoutMs } = this.#options;
-    if (bugPlanted('schema-answered-early')) return { revision: host.now(), pending: [] };
     const adopt = (partition: number, leftMs: number): Promise<SchemaResponse> => {
       const deadlineMs = clock.monotonicMs() + Math.min(ASK_MS, leftMs);
       return calls.ask(partition, SCHEMAS, { kind: 'adopt', partition, epoch }, (own) => this.handle(own), deadlineMs);

@@ -10,8 +10,7 @@ import { keysOf, type Txn } from '../commands/txn.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { NeedsFetch } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
-import { Step, type Evaluation } from '../writes/step.js';
-import type { Age } from '../writes/step.js';
+import { Step, type Age, type Evaluation } from '../writes/step.js';
 import { tooFarAhead } from './resolve-step.js';
 import { Effort } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
@@ -94,7 +93,7 @@ export class CommitStep extends Step {
     const { group, state, limits, rows } = evaluation;
     const { idempotency, txn, others, cleanupQueue } = this.#options;
     const hasOlderSchemas = others.some(({ prepared }) => prepared.schemaEpoch < state.schemaEpoch);
-    if (hasOlderSchemas && !bugPlanted('schema-lock-outlives-set')) {
+    if (hasOlderSchemas) {
       return keyLocked('the schemas have changed since a partition has checked its values');
     }
     const { retry } = txn;

@@ -14,9 +14,8 @@ import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
-import { Step, type Evaluation } from '../writes/step.js';
+import { Step, type Age, type Evaluation } from '../writes/step.js';
 import type { Attempt } from './attempt.js';
-import type { Age } from '../writes/step.js';
 import { Effort, MAX_PART_READ_BYTES } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import type { LeaderLocks } from './leader-locks.js';
@@ -216,7 +215,7 @@ function resolvedSize(
     if (worst === null) continue;
     size.isIndexed = true;
     size.rowCount += worst.rowCount;
-    if (!bugPlanted('index-rows-not-in-lock-size')) size.bytes += worst.bytes;
+    size.bytes += worst.bytes;
   }
   return size;
 }

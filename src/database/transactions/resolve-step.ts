@@ -94,7 +94,7 @@ export class ResolveStep extends Step {
     const { committed } = this.#options;
     if (committed !== null && record !== null) {
       // The rows of a later index might not fit. Its build waits for this intent.
-      state.indexes.leaveOutAfter(bugPlanted('index-resolve-without-rows') ? 0 : record.indexEpoch);
+      state.indexes.leaveOutAfter(record.indexEpoch);
       const changes = committed.succeeded ? record.success : record.failure;
       const own = bugPlanted('txn-written-at-end') ? 0 : committed.revision;
       writeChanges(changes, state, committed.revision, rows, limits.maxEntryBytes, own);

@@ -1,4 +1,3 @@
-import { bugPlanted } from '../../base/mutations.js';
 import type { VersionView } from '../../encoding/codec/versions.js';
 import type { Matcher } from '../../encoding/json/filter/matcher.js';
 import { RecordView } from '../reads/record-view.js';
@@ -21,7 +20,6 @@ export function filteredKind(matcher: Matcher, change: Change): ChangeKind | nul
   if (kind === 'put') {
     written.set(bytes, recordStart, recordLength, revision);
     if (isMatch(matcher, written)) return 'put';
-    if (bugPlanted('watch-leave-forgotten')) return null;
   }
   const hasMatched = previous?.contentType === '' && matcher.matches(previous.value, 0, previous.value.length);
   if (!hasMatched) return null;

@@ -7,7 +7,6 @@
 // refuses the write before it comes to a key that was not read.
 
 import { equalRanges } from '../../base/bytes.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { IndexRows, type Index } from '../commands/index-rows.js';
 import type { IndexSet } from '../commands/index-set.js';
@@ -126,6 +125,6 @@ export class FetchedRows {
   find({ key, replicaId, set, successor }: MissingValue): FetchedValue | null {
     const value = this.#byName.get(keyName(key.bytes));
     if (value?.wanted.set !== set || value.wanted.replicaId !== replicaId || !value.serves(successor)) return null;
-    return value.read.isCurrent || bugPlanted('index-fetched-outlives-flush') ? value : null;
+    return value.read.isCurrent ? value : null;
   }
 }

@@ -4,7 +4,6 @@
 // to find all such keys. The writer then drops it, has them read, and evaluates again.
 
 import { copyBytes } from '../../base/bytes.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.js';
 import { IndexSet } from '../commands/index-set.js';
@@ -82,16 +81,14 @@ export class IndexChanges implements IndexUpkeep {
     if (indexes.length === 0 || this.rowCount > MAX_INDEX_ROWS) return;
     const json = hasExpired(expiresAt, revision) ? null : jsonOf(value);
     const after = this.#newRows(indexes, key, json);
-    if (value !== null && bugPlanted('index-put-stays-blind')) this.#before.clear();
-    else if (!this.#readStored(indexes, key, revision, json)) return;
+    if (!this.#readStored(indexes, key, revision, json)) return;
     const before = this.#before.rows;
-    const isExpirySame = this.#before.expiresAt === expiresAt || bugPlanted('index-rows-keep-old-expiry');
-    const rowRevision = bugPlanted('index-rows-at-resolve') ? 0 : own;
+    const isExpirySame = this.#before.expiresAt === expiresAt;
     // Both lists are sorted, so one merge finds what differs.
     for (let b = 0, a = 0; b < before.count || a < after.count;) {
       const order = b === before.count ? 1 : a === after.count ? -1 : before.compare(b, after, a);
-      if (order < 0) this.#delete(rows, before.bytes, before.start(b), before.end(b), rowRevision);
-      else if (order > 0 || !isExpirySame) this.#put(rows, after, a, key, expiresAt, rowRevision);
+      if (order < 0) this.#delete(rows, before.bytes, before.start(b), before.end(b), own);
+      else if (order > 0 || !isExpirySame) this.#put(rows, after, a, key, expiresAt, own);
       if (order <= 0) b++;
       if (order >= 0) a++;
     }
@@ -173,7 +170,7 @@ export class IndexChanges implements IndexUpkeep {
   /** Returns false if the value is on disk. */
   #readFromMemory(indexes: readonly Index[], key: Key, revision: Revision): boolean {
     const group = this.#group!;
-    if (!bugPlanted('index-unapplied-ignored') && group.findUnapplied(USER_DATA, key)) {
+    if (group.findUnapplied(USER_DATA, key)) {
       this.#before.read(indexes, key, group.foundBytes, group.foundStart, group.foundLength, revision);
       return true;
     }

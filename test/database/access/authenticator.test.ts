@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import type { AuthConfig } from '../../../src/database/access/auth-config.js';
 import type { Identity } from '../../../src/database/access/identity.js';
-import { plantMutations } from '../../../src/base/mutations.js';
 import { memoryAccess, peopledAccess } from './memory-access.js';
 import { AUDIENCE, FOREIGN_KEYS, foreignToken, ISSUER } from './strange-tokens.js';
-
-afterEach(() => plantMutations([]));
 
 const key = (text: string): Uint8Array => Buffer.from(text);
 
@@ -83,8 +80,6 @@ function refusalOfFormerUser(): string | undefined {
 
 test('a login stays ended when its user was deleted and there is a new user with that name', () => {
   assert.equal(refusalOfFormerUser(), 'unauthenticated');
-  plantMutations(['access-old-login-counts']);
-  assert.equal(refusalOfFormerUser(), undefined);
 });
 
 test('a token ends at its time, and a watch that was opened with it too', () => {

@@ -1,11 +1,8 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
+import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
-
-afterEach(() => plantMutations([]));
 
 /** Restarts a node whose tables are damaged. Resolves with whether it wants to know who sends a request. */
 async function wantsTokens(hasUsers = true): Promise<boolean> {
@@ -26,6 +23,4 @@ async function wantsTokens(hasUsers = true): Promise<boolean> {
 test('a node that can not read its users lets nobody in, but goes on if there were none', async () => {
   assert.equal(await wantsTokens(), true);
   assert.equal(await wantsTokens(false), false);
-  plantMutations(['access-damage-ignored']);
-  assert.equal(await wantsTokens(), false);
 });

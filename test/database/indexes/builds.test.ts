@@ -3,7 +3,7 @@ import { afterEach, mock, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { BuildStep, RemovalStep } from '../../../src/database/indexes/index-steps.js';
 import { deletionOf } from '../../../sim/writing.js';
-import { hold, IndexWorld, PARTITIONS, proves, reset } from './index-world.js';
+import { hold, IndexWorld, PARTITIONS, reset } from './index-world.js';
 import { progressRowCount } from './stored-rows.js';
 
 afterEach(reset);
@@ -89,19 +89,18 @@ test('a build goes on after a restart, over large values on disk and through a t
   world.cluster.stopAll();
 });
 
-test('Rule rows-with-their-value: a removal leaves no row, also during the build', () =>
-  proves(async () => {
-    const world = await IndexWorld.started(4);
-    const keys = await world.fill(KEYS);
-    const release = await halfBuilt(world, 'n');
-    for (const key of keys.sort().slice(-20)) await world.store(key, { n: 'ahead of the build' });
-    await world.run(world.node.indexes.remove('n'));
-    release();
-    await world.settle();
-    assert.deepEqual(await world.rows(), []);
-    assert.deepEqual(await progressRows(world), [0, 0]);
-    world.cluster.stopAll();
-  }, 'index-removal-ends-early'));
+test('Rule rows-with-their-value: a removal leaves no row, also during the build', async () => {
+  const world = await IndexWorld.started(4);
+  const keys = await world.fill(KEYS);
+  const release = await halfBuilt(world, 'n');
+  for (const key of keys.sort().slice(-20)) await world.store(key, { n: 'ahead of the build' });
+  await world.run(world.node.indexes.remove('n'));
+  release();
+  await world.settle();
+  assert.deepEqual(await world.rows(), []);
+  assert.deepEqual(await progressRows(world), [0, 0]);
+  world.cluster.stopAll();
+});
 
 test('ready indexes are removed although their first steps have to wait for other work', async () => {
   const world = await IndexWorld.started(10);
@@ -169,44 +168,38 @@ test('a node that gets its replicas by snapshots has their rows, and has the ind
   world.cluster.stopAll();
 });
 
-test('Rule only-whole-indexes: an index is whole from the revision of its last step on', () =>
-  proves(
-    async () => {
-      const world = await IndexWorld.started(8);
-      await world.fill(KEYS);
-      const release = await halfBuilt(world, 'n');
-      const { id } = world.node.indexes.known[0]!;
-      const isWhole = (at: number): Promise<boolean> =>
-        world.run(Promise.resolve(world.node.indexes.isWhole(world.node.host.groups[0]!, id, at)));
-      assert.equal(await isWhole(world.node.host.now()), false);
-      release();
-      await world.ready('n');
-      const readyAt = world.node.host.groups[0]!.appliedRevision;
-      assert.deepEqual([await isWhole(readyAt - 1), await isWhole(readyAt)], [false, true]);
-      await world.check(readyAt);
-      await world.moveToDisk();
-      assert.deepEqual([await isWhole(readyAt - 1), await isWhole(readyAt)], [false, true]);
-      world.cluster.stopAll();
-    },
-    'index-read-while-building',
-    'index-read-before-ready',
-  ));
+test('Rule only-whole-indexes: an index is whole from the revision of its last step on', async () => {
+  const world = await IndexWorld.started(8);
+  await world.fill(KEYS);
+  const release = await halfBuilt(world, 'n');
+  const { id } = world.node.indexes.known[0]!;
+  const isWhole = (at: number): Promise<boolean> =>
+    world.run(Promise.resolve(world.node.indexes.isWhole(world.node.host.groups[0]!, id, at)));
+  assert.equal(await isWhole(world.node.host.now()), false);
+  release();
+  await world.ready('n');
+  const readyAt = world.node.host.groups[0]!.appliedRevision;
+  assert.deepEqual([await isWhole(readyAt - 1), await isWhole(readyAt)], [false, true]);
+  await world.check(readyAt);
+  await world.moveToDisk();
+  assert.deepEqual([await isWhole(readyAt - 1), await isWhole(readyAt)], [false, true]);
+  world.cluster.stopAll();
+});
 
-test('Rule only-whole-indexes: a node that has not heard of a removal sees that its replica has', () =>
-  proves(async () => {
-    const world = await IndexWorld.started(9, 3);
-    const id = await world.build('n', 'n');
-    await world.settle();
-    const behind = world.cluster.hosts.find(
-      (host) => host !== world.cluster.leaderOf(0) && host !== world.cluster.hosts[0],
-    )!;
-    const { indexes, host, schemas } = behind.running!.node;
-    assert.equal(indexes.isWhole(host.groups[0]!, id, host.now()), true);
-    mock.method(schemas.known, 'changed', () => undefined);
-    hold(RemovalStep);
-    await world.run(world.node.indexes.remove('n'));
-    await world.scheduler.runFor(300);
-    assert.equal(indexes.known.length, 1);
-    assert.equal(indexes.isWhole(host.groups[0]!, id, host.now()), false);
-    world.cluster.stopAll();
-  }, 'index-read-after-removal'));
+test('Rule only-whole-indexes: a node that has not heard of a removal sees that its replica has', async () => {
+  const world = await IndexWorld.started(9, 3);
+  const id = await world.build('n', 'n');
+  await world.settle();
+  const behind = world.cluster.hosts.find(
+    (host) => host !== world.cluster.leaderOf(0) && host !== world.cluster.hosts[0],
+  )!;
+  const { indexes, host, schemas } = behind.running!.node;
+  assert.equal(indexes.isWhole(host.groups[0]!, id, host.now()), true);
+  mock.method(schemas.known, 'changed', () => undefined);
+  hold(RemovalStep);
+  await world.run(world.node.indexes.remove('n'));
+  await world.scheduler.runFor(300);
+  assert.equal(indexes.known.length, 1);
+  assert.equal(indexes.isWhole(host.groups[0]!, id, host.now()), false);
+  world.cluster.stopAll();
+});

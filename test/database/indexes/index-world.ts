@@ -3,7 +3,6 @@ import { mock } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { watchFailpoints } from '../../../src/base/failpoints.js';
-import { plantMutations, type MUTATIONS } from '../../../src/base/mutations.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { Answer, Command, Outcome } from '../../../src/database/commands/command.js';
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
@@ -136,18 +135,7 @@ export function hold(kind: { readonly prototype: Step }, isHeld: () => boolean =
   return () => held.mock.restore();
 }
 
-/** Runs a scenario, which must pass, and then with each bug, with which it must fail. */
-export async function proves(scenario: () => Promise<void>, ...bugs: (keyof typeof MUTATIONS)[]): Promise<void> {
-  await scenario();
-  for (const bug of bugs) {
-    reset();
-    plantMutations([bug]);
-    await assert.rejects(scenario(), `expected that ${bug} is found`);
-  }
-}
-
 export function reset(): void {
-  plantMutations([]);
   watchFailpoints(null);
   mock.restoreAll();
 }

@@ -5,7 +5,7 @@ import type { Txn } from '../../../src/database/commands/txn.js';
 import { BuildStep } from '../../../src/database/indexes/index-steps.js';
 import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';
-import { hold, IndexWorld, PARTITIONS, proves, reset } from './index-world.js';
+import { hold, IndexWorld, PARTITIONS, reset } from './index-world.js';
 
 afterEach(reset);
 
@@ -23,22 +23,17 @@ async function committed(world: IndexWorld, txn: Txn): Promise<{ revision: numbe
   return { revision, resolve };
 }
 
-test('Rule rows-with-their-value: a resolve writes index rows at the revision of the commit', () =>
-  proves(
-    async () => {
-      const world = await IndexWorld.started(1);
-      const keys = await world.fill(2);
-      await world.build('n', 'n');
-      const revision = await world.written(locking(world, world.keysOf(0, 3), { n: 7 }));
-      await world.store(world.keysOf(0, 4)[3]!, { n: 8 });
-      await world.settle();
-      assert.equal((await world.rows(revision - 1)).length, keys.length);
-      for (const at of [revision - 1, revision, undefined]) await world.check(at);
-      world.cluster.stopAll();
-    },
-    'index-rows-at-resolve',
-    'index-resolve-without-rows',
-  ));
+test('Rule rows-with-their-value: a resolve writes index rows at the revision of the commit', async () => {
+  const world = await IndexWorld.started(1);
+  const keys = await world.fill(2);
+  await world.build('n', 'n');
+  const revision = await world.written(locking(world, world.keysOf(0, 3), { n: 7 }));
+  await world.store(world.keysOf(0, 4)[3]!, { n: 8 });
+  await world.settle();
+  assert.equal((await world.rows(revision - 1)).length, keys.length);
+  for (const at of [revision - 1, revision, undefined]) await world.check(at);
+  world.cluster.stopAll();
+});
 
 test('a value that expires between the commit and the resolve loses its rows at the commit', async () => {
   const world = await IndexWorld.started(2);
@@ -65,20 +60,19 @@ test('an intent is resolved after a restart, with its old values on disk', async
   world.cluster.stopAll();
 });
 
-test('a build waits for an intent from before its index, also in a partition without keys', () =>
-  proves(async () => {
-    const world = await IndexWorld.started(4);
-    const { resolve } = await committed(world, locking(world, world.keysOf(0, 1), { n: 1 }));
-    await world.create('n', 'n');
-    await world.scheduler.runFor(500);
-    const readyBefore = await world.readyCount('n');
-    resolve();
-    await world.settle();
-    await world.check();
-    assert.deepEqual([readyBefore, await world.readyCount('n')], [1, 2]);
-    assert.equal(world.node.indexes.stats.waitsForOlderLocks, 1);
-    world.cluster.stopAll();
-  }, 'index-build-before-older-locks'));
+test('a build waits for an intent from before its index, also in a partition without keys', async () => {
+  const world = await IndexWorld.started(4);
+  const { resolve } = await committed(world, locking(world, world.keysOf(0, 1), { n: 1 }));
+  await world.create('n', 'n');
+  await world.scheduler.runFor(500);
+  const readyBefore = await world.readyCount('n');
+  resolve();
+  await world.settle();
+  await world.check();
+  assert.deepEqual([readyBefore, await world.readyCount('n')], [1, 2]);
+  assert.equal(world.node.indexes.stats.waitsForOlderLocks, 1);
+  world.cluster.stopAll();
+});
 
 test('a later leader waits for such an intent too', async () => {
   const world = await IndexWorld.started(5, 3);
@@ -109,39 +103,37 @@ test('an older intent is resolved although its rows in a later index would not f
   world.cluster.stopAll();
 });
 
-test('a transaction is refused if the index rows of its resolve would not fit the entry', () =>
-  proves(async () => {
-    const world = await IndexWorld.started(7);
-    const keys = await world.fill(10, () => ({ tags: Array.from({ length: 100 }, (_, i) => i) }));
-    await world.build('tags', 'tags[]');
-    const outcome = await world.write(locking(world, keys, 'only the deletions are many'));
-    assert.equal(outcome instanceof CairnError && outcome.code, 'too_large');
-    await world.settle();
-    await world.check();
-    world.cluster.stopAll();
-  }, 'index-rows-not-in-lock-size'));
+test('a transaction is refused if the index rows of its resolve would not fit the entry', async () => {
+  const world = await IndexWorld.started(7);
+  const keys = await world.fill(10, () => ({ tags: Array.from({ length: 100 }, (_, i) => i) }));
+  await world.build('tags', 'tags[]');
+  const outcome = await world.write(locking(world, keys, 'only the deletions are many'));
+  assert.equal(outcome instanceof CairnError && outcome.code, 'too_large');
+  await world.settle();
+  await world.check();
+  world.cluster.stopAll();
+});
 
-test('a build stops before a locked key, whose commit lies below the next step', () =>
-  proves(async () => {
-    const world = await IndexWorld.started(8);
-    const keys = (await world.fill(5)).sort();
-    const build = hold(BuildStep);
-    await world.create('n', 'n');
-    const { resolve } = await committed(world, locking(world, [keys[2]!], { n: 9 }));
-    build();
-    await world.scheduler.runFor(3000);
-    const readyBefore = await world.readyCount('n');
-    const rowsBefore = (await world.rows()).map((line) => line.split(' ')[0]);
-    resolve();
-    await world.settle();
-    await world.check();
-    assert.equal(readyBefore, 1);
-    assert.deepEqual(
-      keys.filter((key) => rowsBefore.includes(key)),
-      keys.slice(0, 2),
-    );
-    world.cluster.stopAll();
-  }, 'index-build-ignores-locks'));
+test('a build stops before a locked key, whose commit lies below the next step', async () => {
+  const world = await IndexWorld.started(8);
+  const keys = (await world.fill(5)).sort();
+  const build = hold(BuildStep);
+  await world.create('n', 'n');
+  const { resolve } = await committed(world, locking(world, [keys[2]!], { n: 9 }));
+  build();
+  await world.scheduler.runFor(3000);
+  const readyBefore = await world.readyCount('n');
+  const rowsBefore = (await world.rows()).map((line) => line.split(' ')[0]);
+  resolve();
+  await world.settle();
+  await world.check();
+  assert.equal(readyBefore, 1);
+  assert.deepEqual(
+    keys.filter((key) => rowsBefore.includes(key)),
+    keys.slice(0, 2),
+  );
+  world.cluster.stopAll();
+});
 
 test('a build ends while transactions keep some of its keys locked all the time', async () => {
   const world = await IndexWorld.started(9);

@@ -8,7 +8,7 @@ import type { TxnOperation } from '../../../src/database/commands/txn-operation.
 import { BLOCKED } from '../../../src/storage/engine/engine.js';
 import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { batch, deletionOf, keyed, named, put, putOf, putOperation, write } from '../../../sim/writing.js';
-import { IndexWorld, keyOf, PARTITIONS, proves, reset } from './index-world.js';
+import { IndexWorld, keyOf, PARTITIONS, reset } from './index-world.js';
 
 afterEach(reset);
 
@@ -62,7 +62,7 @@ async function writeEveryKind(isOnDisk: boolean): Promise<void> {
 }
 
 test('Rule rows-with-their-value: every kind of write changes the index rows at its own revision', () =>
-  proves(() => writeEveryKind(false), 'index-put-stays-blind', 'index-rows-keep-old-expiry'));
+  writeEveryKind(false));
 
 test('every kind of write finds the old rows of a value that is on disk', () => writeEveryKind(true));
 
@@ -104,25 +104,24 @@ test('a write adds only the rows that differ, and one outside of all indexes rea
   world.cluster.stopAll();
 });
 
-test('writes of one turn see each other, also in batches that would share an entry', () =>
-  proves(async () => {
-    const world = await IndexWorld.started(3);
-    await world.build('n', 'n');
-    const { service } = world.node;
-    const keys = world.keysOf(0, 20);
-    const puts = [1, 2, 3].map((n) => put(service, keys[0]!, `{"n":${n}}`));
-    const batches = [4, 5].map((n) =>
-      batch(
-        service,
-        keys.map((key) => putting(key, { n })),
-        true,
-      ),
-    );
-    await world.run(Promise.all([...puts, ...batches]));
-    assert.equal((await world.rows()).length, keys.length);
-    await world.check();
-    world.cluster.stopAll();
-  }, 'index-unapplied-ignored'));
+test('writes of one turn see each other, also in batches that would share an entry', async () => {
+  const world = await IndexWorld.started(3);
+  await world.build('n', 'n');
+  const { service } = world.node;
+  const keys = world.keysOf(0, 20);
+  const puts = [1, 2, 3].map((n) => put(service, keys[0]!, `{"n":${n}}`));
+  const batches = [4, 5].map((n) =>
+    batch(
+      service,
+      keys.map((key) => putting(key, { n })),
+      true,
+    ),
+  );
+  await world.run(Promise.all([...puts, ...batches]));
+  assert.equal((await world.rows()).length, keys.length);
+  await world.check();
+  world.cluster.stopAll();
+});
 
 test('rows expire with their value, and a put over an expired value writes them again', async () => {
   const world = await IndexWorld.started(4);
@@ -149,42 +148,41 @@ test('keys that differ only behind their first 1,024 bytes have rows of their ow
   world.cluster.stopAll();
 });
 
-test('a put whose old value is on disk reads it again only if a newer one was written and flushed', () =>
-  proves(async () => {
-    const world = await IndexWorld.started(6);
-    await world.build('n', 'n');
-    const [key, other] = world.keysOf(0, 2) as [string, string];
-    await world.store(key, { n: 1 });
-    await world.moveToDisk();
-    const { engine, service, host } = world.node;
-    // As with a value that the cache does not keep: only what is in memtables is found at once.
-    const space = spaceOf(host.groups[0]!.replicaId, USER_DATA);
-    const [lookup, read] = [engine.lookup.bind(engine), engine.read.bind(engine)];
-    mock.method(engine, 'lookupRecent', () => false);
-    let isReading = false;
-    let meanwhile = (): Promise<unknown> => put(service, other, '1', { contentType: 'text/plain' });
-    mock.method(engine, 'lookup', (...given: Parameters<typeof lookup>) => {
-      const code = lookup(...given);
-      const isFlushed = engine.hit.revision < (engine.unflushedRevisions?.oldest ?? Infinity);
-      return !isReading && given[0] === space && Buffer.from(key).equals(given[1]) && isFlushed ? BLOCKED : code;
-    });
-    const reads = mock.method(engine, 'read', async (...given: Parameters<typeof read>) => {
-      isReading = true;
-      const reading = read(...given);
-      isReading = false;
-      const [found, act] = [await reading, meanwhile];
-      meanwhile = () => Promise.resolve();
-      await act();
-      return found;
-    });
-    await world.store(key, { n: 2 });
-    assert.equal(reads.mock.callCount(), 1);
-    await world.run(engine.flush());
-    meanwhile = () => put(service, key, '{"n":3}').then(() => engine.flush());
-    await world.store(key, { n: 4 });
-    await world.check();
-    world.cluster.stopAll();
-  }, 'index-fetched-outlives-flush'));
+test('a put whose old value is on disk reads it again only if a newer one was written and flushed', async () => {
+  const world = await IndexWorld.started(6);
+  await world.build('n', 'n');
+  const [key, other] = world.keysOf(0, 2) as [string, string];
+  await world.store(key, { n: 1 });
+  await world.moveToDisk();
+  const { engine, service, host } = world.node;
+  // As with a value that the cache does not keep: only what is in memtables is found at once.
+  const space = spaceOf(host.groups[0]!.replicaId, USER_DATA);
+  const [lookup, read] = [engine.lookup.bind(engine), engine.read.bind(engine)];
+  mock.method(engine, 'lookupRecent', () => false);
+  let isReading = false;
+  let meanwhile = (): Promise<unknown> => put(service, other, '1', { contentType: 'text/plain' });
+  mock.method(engine, 'lookup', (...given: Parameters<typeof lookup>) => {
+    const code = lookup(...given);
+    const isFlushed = engine.hit.revision < (engine.unflushedRevisions?.oldest ?? Infinity);
+    return !isReading && given[0] === space && Buffer.from(key).equals(given[1]) && isFlushed ? BLOCKED : code;
+  });
+  const reads = mock.method(engine, 'read', async (...given: Parameters<typeof read>) => {
+    isReading = true;
+    const reading = read(...given);
+    isReading = false;
+    const [found, act] = [await reading, meanwhile];
+    meanwhile = () => Promise.resolve();
+    await act();
+    return found;
+  });
+  await world.store(key, { n: 2 });
+  assert.equal(reads.mock.callCount(), 1);
+  await world.run(engine.flush());
+  meanwhile = () => put(service, key, '{"n":3}').then(() => engine.flush());
+  await world.store(key, { n: 4 });
+  await world.check();
+  world.cluster.stopAll();
+});
 
 test('a put finds its old value in the memtable that was flushed last, and never in an earlier one', async () => {
   const world = await IndexWorld.started(11);

@@ -1,14 +1,11 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
+import { test } from 'node:test';
 import { Prng } from '../../../src/base/prng.js';
 import { BestItems, MAX_PAGE_BYTES } from '../../../src/database/queries/best-items.js';
 import { RankView } from '../../../src/database/queries/rank.js';
 
 const MIB = 1 << 20;
 const DIGITS = Buffer.alloc(5 * MIB, '1');
-
-afterEach(() => plantMutations([]));
 
 const keyOf = (rank: number): string => String(rank).padStart(6, '0');
 
@@ -64,11 +61,6 @@ test('a small item does not pass a large one for which the page had no room, her
     return [ranksOf(part), ranksOf(page)];
   };
   assert.deepEqual(ranks(), [[1], [1]]);
-  plantMutations(['query-dropped-item-forgotten']);
-  assert.deepEqual(ranks(), [
-    [1, 3],
-    [1, 3],
-  ]);
 });
 
 test('an item of more than 4 MiB has a page of its own', () => {

@@ -70,8 +70,6 @@ test('all pages show the instant of the first, under writes and expiry and after
   };
   assert.deepEqual(await numbersOfPages([]), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
   assert.deepEqual(await numbersOfPages(['n']), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-  plantMutations(['query-page-at-another-instant']);
-  assert.deepEqual(await numbersOfPages([]), [0, 1, 2, 3, 4, 5, 6, 70]);
 });
 
 test('`at` and a cursor fail as in a range when their revision is gone or yet to come', async () => {

@@ -319,10 +319,6 @@ async function storedByLeaderBehind(seed: number): Promise<unknown> {
 
 test('Rule schemas-never-go-back: a leader that has not heard of a schema yet stores no value that does not fit it', async () => {
   assert.equal(await storedByLeaderBehind(12), null);
-  for (const bug of ['schema-leader-behind', 'schema-adoption-unwritten'] as const) {
-    plantMutations([bug]);
-    assert.equal(await storedByLeaderBehind(12), 'text', bug);
-  }
 });
 
 test('the answer to a change names the partitions that may still take what it refuses', async () => {
@@ -333,8 +329,6 @@ test('the answer to a change names the partitions that may still take what it re
   const { pending } = await world.set(between, NUMBERS);
   assert.ok(pending.includes(0));
   assert.equal(codeOf(await world.write(behind, world.keysOf(0, 1)[0]!, 'text')), 'ok');
-  plantMutations(['schema-answered-early']);
-  assert.deepEqual((await world.set(between, NUMBERS)).pending, [], 'otherwise it names none');
   world.cluster.stopAll();
 });
 

@@ -82,6 +82,14 @@ test('watches with the same filter get the same array of events for a list', asy
   assert.deepEqual(await filters.join('{"":2}', false).events(changes), []);
 });
 
+test('a put that ends the match of a value is a leave event', async () => {
+  const record = { bytes: Buffer.from('k\u00001'), keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
+  const previous = { value: Buffer.from('2'), contentType: '', revision: 4, expiresAtMs: 0 };
+  const change: Change = { kind: 'put', revision: 5, partition: 0, place: null, ...record, previous };
+  const [event] = await new WatchFilters(new TurnClock()).join('{"":2}', false).events([change]);
+  assert.equal(event?.kind, 'leave');
+});
+
 test('the distinct filters of a node have a limit, and the last watch of one frees its share', () => {
   const filters = new WatchFilters(new TurnClock());
   const textOf = (i: number): string => `{"a":${i}}`.padEnd(1 << 16);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
+import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
 import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
 import type { Command } from '../../../src/database/commands/command.js';
 import { IndexSet } from '../../../src/database/commands/index-set.js';
@@ -10,11 +11,22 @@ import { RowWriter } from '../../../src/replication/groups/rows.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { ApplyStep } from '../../../src/streams/mirror/apply-step.js';
 import { leadingGroup } from '../../replication/groups/leading-group.js';
-import { IndexWorld, keyOf, PARTITIONS, proves, reset } from '../indexes/index-world.js';
+import { IndexWorld, keyOf, PARTITIONS, reset } from '../indexes/index-world.js';
 import { deletionOf, put, putOperation } from '../../../sim/writing.js';
 import { answered } from '../transactions/txn-world.js';
 
-afterEach(reset);
+afterEach(() => {
+  reset();
+  plantMutations([]);
+});
+
+/** The scenario must pass, and must fail with the bug. */
+async function proves(scenario: () => Promise<void>, bug: Mutation): Promise<void> {
+  await scenario();
+  reset();
+  plantMutations([bug]);
+  await assert.rejects(scenario(), `expected that ${bug} is found`);
+}
 
 const txnOf = (...success: TxnOperation[]): Command => ({ kind: 'txn', compares: [], success, failure: [] });
 const increment = (key: string): TxnOperation => ({ kind: 'increment', key: keyOf(key), path: '/n', by: 1 });

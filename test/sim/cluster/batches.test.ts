@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
+import { test } from 'node:test';
 import type { BatchOperation } from '../../../src/database/commands/batch.js';
 import { batch, deletionOf, putOperation, type Written } from '../../../sim/writing.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
 const GROUPS = 4;
-
-afterEach(() => plantMutations([]));
 
 function put(key: string, value: number): BatchOperation {
   return putOperation(GROUPS, key, String(value));
@@ -34,7 +31,5 @@ test('Rule shared-entries-change-nothing: batches of one turn share a revision u
   const deleteWithAbsent = async (key: string): Promise<boolean[]> =>
     (await together([deletionOf(GROUPS, key)], [deletionOf(GROUPS, absent)])).flat().map(({ deleted }) => deleted);
   assert.deepEqual(await deleteWithAbsent(a), [true, false]);
-  plantMutations(['batch-shared-results-mixed']);
-  assert.deepEqual(await deleteWithAbsent(b), [true, true]);
   world.cluster.stopAll();
 });

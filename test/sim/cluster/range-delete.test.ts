@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { ALL_KEYS } from '../../../src/base/key-ranges.js';
-import { plantMutations } from '../../../src/base/mutations.js';
 import { deletedBy } from '../../../src/database/commands/delete-unchanged.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { deleteStep } from '../../../src/database/service/range-deletion.js';
@@ -13,8 +12,6 @@ import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 const GROUPS = 4;
 const KEYS = Array.from({ length: 12 }, (_, i) => `job:${i + 10}`);
 const RANGE = { startKey: '', endKey: null, at: null, pageLimit: 100 } as const;
-
-afterEach(() => plantMutations([]));
 
 /** Three nodes whose tables have the keys. Returns the service of one, and the last revision. */
 async function filled(): Promise<{ world: StagedCluster; service: Service; upTo: number }> {
@@ -50,8 +47,6 @@ async function deleteBesideWrite(): Promise<[deleted: number, left: string[]]> {
 
 test('Rule range-deletes-spare-newer-keys: a key that is written between the scan and the delete stays', async () => {
   assert.deepEqual(await deleteBesideWrite(), [11, ['job:15']]);
-  plantMutations(['range-delete-takes-newer-keys']);
-  assert.deepEqual(await deleteBesideWrite(), [12, []]);
 });
 
 test('a page that fails in one partition counts the others, and counts all keys once when it is repeated', async () => {

@@ -9,7 +9,6 @@ import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { keyBehind } from '../../../base/key-ranges.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { partitionOf } from '../../../base/placement.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { IndexRows, keyOfIndexRow, type Index } from '../../commands/index-rows.js';
@@ -154,7 +153,7 @@ export class IndexCandidates implements Candidates {
     const { indexes } = this.#options;
     const { groups, revision } = this.#read;
     const { id } = this.#plan;
-    for (const group of bugPlanted('query-index-unchecked') ? [] : groups) {
+    for (const group of groups) {
       const answer = indexes.isWhole(group, id, revision);
       if (answer !== true && !(await answer)) return null;
     }
@@ -233,7 +232,7 @@ export class IndexCandidates implements Candidates {
       if (!path.meetsOtherKeys) sink.examined++;
       return false;
     }
-    if (path.meetsOtherKeys && !bugPlanted('query-foreign-keys-shown')) {
+    if (path.meetsOtherKeys) {
       const prefix = this.#read.range.startKey;
       if (key.length < prefix.length || !equalRanges(key, 0, prefix, 0, prefix.length)) return false;
     }
@@ -289,7 +288,6 @@ export class IndexCandidates implements Candidates {
 
   /** Whether this is the first of the value's own rows that the access path admits. */
   #countsAt({ key, keyStart, keyLength, revision }: RowPlace, item: Item): boolean {
-    if (bugPlanted('query-stale-row-counts')) return true;
     const path = this.#path!;
     // A row that is not older than the value was written for it (rule rows-with-their-value).
     if (path.index.arrayField < 0 && revision >= item.revision) return true;
@@ -303,7 +301,7 @@ export class IndexCandidates implements Candidates {
     for (let i = 0; i < count; i++) {
       const start = ownRows.start(i);
       if (compareRanges(bytes, start, ownRows.end(i) - start, key, keyStart, keyLength) === 0) return true;
-      if (!isIrregular && path.admits(bytes, start) && !bugPlanted('query-key-at-each-row')) return false;
+      if (!isIrregular && path.admits(bytes, start)) return false;
     }
     return false;
   }

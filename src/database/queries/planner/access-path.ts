@@ -3,7 +3,6 @@
 // the request and the order alone, so each node that reads a part derives the same one.
 
 import { copyBytes } from '../../../base/bytes.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
 import { conjuncts, type FilterNode } from '../../../encoding/json/filter/filter.js';
 import { orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
@@ -97,7 +96,7 @@ export class AccessPath {
     const ofSubranges = orderingOf(this, constantsOf(equalFields));
     this.ordering = ofSubranges === 'none' ? orderingOf(this, isConstant) : ofSubranges;
     if (this.isBackward) ranges.reverse();
-    this.ranges = bugPlanted('query-irregular-rows-skipped') ? ranges : [irregularRange(index, prefix), ...ranges];
+    this.ranges = [irregularRange(index, prefix), ...ranges];
     this.skipsRows = allowed.some((keys, field) => keys !== null && field >= fixed + (keys.points === null ? 1 : 0));
     const isNarrowed = fixed === allowed.length && prefix.length <= MAX_INDEXED_KEY_BYTES;
     this.meetsOtherKeys = prefix.length > index.prefix.length && !isNarrowed;

@@ -3,7 +3,6 @@
 
 import { compareBytes, compareRanges } from '../../../base/bytes.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { conjuncts, type Comparison, type FilterNode, type Operand } from '../../../encoding/json/filter/filter.js';
 import { isCut, NULL_KEY, NUMBER_KEYS, operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.js';
 import type { Path } from '../../../encoding/json/filter/path.js';
@@ -67,7 +66,7 @@ function comparedKeys(op: Exclude<Comparison, '$eq'>, operand: Operand): Allowed
   const key = operandKey(operand);
   const { start, end } = typeof operand === 'string' ? STRING_KEYS : NUMBER_KEYS;
   // Values on both sides of a long operand share its key.
-  const isIncluded = op === '$gte' || op === '$lte' || (isCut(key) && !bugPlanted('query-cut-bound-exclusive'));
+  const isIncluded = op === '$gte' || op === '$lte' || isCut(key);
   if (op === '$gt' || op === '$gte') return { start: isIncluded ? key : behind(key), end, points: null };
   return { start, end: isIncluded ? behind(key) : key, points: null };
 }

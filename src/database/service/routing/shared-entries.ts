@@ -8,7 +8,6 @@
 // limit or another leader is written as if it had come alone.
 
 import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
 import { batchAnswer, roomForResults, type Batch, type BatchOperation } from '../../commands/batch.js';
 import type { Done, Outcome } from '../../commands/command.js';
 import { partsOf } from '../../commands/parts.js';
@@ -120,7 +119,7 @@ export class SharedEntries {
     return this.#options.append(partition, { kind: 'batch', operations }, (outcome) => {
       for (let i = 0; i < positions.length; i++) {
         const owner = owners[positions[i]!]!;
-        owner.settle(positions[i]! - owner.first, outcome, bugPlanted('batch-shared-results-mixed') ? 0 : i);
+        owner.settle(positions[i]! - owner.first, outcome, i);
       }
     });
   }

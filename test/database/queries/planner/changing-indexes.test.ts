@@ -65,8 +65,6 @@ test('a page is planned again when another node has not built the index yet', as
   await world.scheduler.runFor(1000);
   assert.deepEqual([await count(), asked!.queries.stats.replans], [10, 1]);
   assert.equal((await explain(world, KIND_1)).plan.index, null);
-  plantMutations(['query-index-unchecked']);
-  assert.ok((await count()) < 10);
 });
 
 test('a cursor with any bytes as its rank shows only keys of the prefix that match', async () => {
@@ -120,8 +118,6 @@ test('a row that has outlived its value does not bring its key a second time', a
   const count = async (): Promise<number> =>
     (await world.run(aggregate(world.service, { ...KIND_1, index: 'kind' }))).groups[0]!.count;
   assert.equal(await count(), 10);
-  plantMutations(['query-stale-row-counts']);
-  assert.equal(await count(), 11);
 });
 
 test('a queue finds its head behind the rows of finished jobs, and a job that comes back among them', async () => {

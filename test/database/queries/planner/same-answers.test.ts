@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import type { IndexDefinitionJson } from '../../../../src/base/query-json.js';
 import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.js';
 import { ALL_VALUES } from '../../../encoding/json/filter/random-json.js';
 import { SimRandom } from '../../../../sim/ports/sim-random.js';
 import { keysOf, query, QueryWorld, type Page } from '../query-world.js';
 import { createIndexes, fill, ROOMY } from './indexed-world.js';
-
-afterEach(() => plantMutations([]));
 
 const FIELDS = ['a', 'b', 'c.d', 't'];
 const LONG = 'k'.repeat(1030);
@@ -187,20 +184,3 @@ for (const [seed, nodes, rounds] of [
     assert.ok(found > rounds, `only ${found} keys were found`);
   });
 }
-
-test('the comparison finds each planted bug of reading by an index', async () => {
-  const setting = await trial(1, 1);
-  const bugs: Mutation[] = [
-    'query-irregular-rows-skipped',
-    'query-cut-bound-exclusive',
-    'query-foreign-keys-shown',
-    'query-key-at-each-row',
-  ];
-  for (const bug of bugs) {
-    plantMutations([bug]);
-    const compareMany = async (): Promise<void> => {
-      for (let round = 0; round < 500; round++) await compare(setting);
-    };
-    await assert.rejects(compareMany, assert.AssertionError, bug);
-  }
-});

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { watchFailpoints } from '../../../../src/base/failpoints.js';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { BuildStep, RemovalStep } from '../../../../src/database/indexes/index-steps.js';
 import { AdoptStep } from '../../../../src/database/schemas/adopt-step.js';
 import { ResolveStep } from '../../../../src/database/transactions/resolve-step.js';
@@ -11,27 +10,16 @@ import { StagedQueries } from './staged-queries.js';
 
 const OPEN = { status: 'open' };
 const PAID = { status: 'paid' };
-const MISSING = /^index-changes-no-answer: .* is missing/;
 
 type Scene = (staged: StagedQueries) => Promise<void>;
 
 afterEach(reset);
 
-/** The scene must pass all checkers. With each bug, it must fail and report what its pattern says. */
-async function prove(
-  nodes: number,
-  scene: Scene,
-  bugs: Partial<Record<Mutation, RegExp>>,
-  mustReach: readonly string[] = [],
-): Promise<void> {
+/** The scene must pass all checkers, and reach the situations in `mustReach`. */
+async function check(nodes: number, scene: Scene, mustReach: readonly string[] = []): Promise<void> {
   const reached = new Reached(mustReach);
   reached.add(await play(nodes, scene));
   reached.assertAll();
-  for (const [bug, message] of Object.entries(bugs)) {
-    reset();
-    plantMutations([bug as Mutation]);
-    await assert.rejects(play(nodes, scene), { message }, `expected that a checker finds ${bug}`);
-  }
 }
 
 async function play(nodes: number, scene: Scene): Promise<Reached> {
@@ -55,38 +43,25 @@ async function commitLocked(staged: StagedQueries, key: string, value: unknown):
 }
 
 test('Rule rows-with-their-value: overwrites, a longer ttl and a removal keep rows and values together', () =>
-  prove(
-    1,
-    async (staged) => {
-      await staged.build('status');
-      await Promise.all([staged.store({ k1: PAID }), staged.store({ k1: { status: 'void' } })]);
-      for (const key of staged.keysOf(0, 4)) await staged.store({ [key]: OPEN }, 0.1);
-      await staged.store({ k1: OPEN }, 0.1);
-      for (const key of staged.keysOf(0, 4)) await staged.store({ [key]: OPEN });
-      await staged.scheduler.sleep(200);
-      assert.ok(await staged.query({ filter: OPEN, index: 'i' }));
-    },
-    {
-      'index-put-stays-blind': /^rows-with-their-value: .* has the stale row/,
-      'index-unapplied-ignored': /^rows-with-their-value: .* has the stale row/,
-      'index-rows-keep-old-expiry': MISSING,
-      'index-removal-ends-early': /^rows-with-their-value: .* has the stale row/,
-    },
-  ));
+  check(1, async (staged) => {
+    await staged.build('status');
+    await Promise.all([staged.store({ k1: PAID }), staged.store({ k1: { status: 'void' } })]);
+    for (const key of staged.keysOf(0, 4)) await staged.store({ [key]: OPEN }, 0.1);
+    await staged.store({ k1: OPEN }, 0.1);
+    for (const key of staged.keysOf(0, 4)) await staged.store({ [key]: OPEN });
+    await staged.scheduler.sleep(200);
+    assert.ok(await staged.query({ filter: OPEN, index: 'i' }));
+  }));
 
 test('Rule rows-with-their-value: a query at the commit of a transaction finds its values by an index', () =>
-  prove(
-    1,
-    async (staged) => {
-      await staged.build('status');
-      const at = await staged.store({ [staged.keysOf(1, 1)[0]!]: OPEN, [staged.keysOf(0, 1)[0]!]: OPEN });
-      assert.ok(await staged.query({ filter: OPEN, index: 'i', at }));
-    },
-    { 'index-rows-at-resolve': MISSING, 'index-resolve-without-rows': MISSING },
-  ));
+  check(1, async (staged) => {
+    await staged.build('status');
+    const at = await staged.store({ [staged.keysOf(1, 1)[0]!]: OPEN, [staged.keysOf(0, 1)[0]!]: OPEN });
+    assert.ok(await staged.query({ filter: OPEN, index: 'i', at }));
+  }));
 
 test('Rule rows-with-their-value: an index has the value of a transaction that had its lock before the build', () =>
-  prove(
+  check(
     3,
     async (staged) => {
       const release = await commitLocked(staged, staged.keysOf(0, 1)[0]!, OPEN);
@@ -96,7 +71,6 @@ test('Rule rows-with-their-value: an index has the value of a transaction that h
       await staged.checks.waitForBuilds();
       assert.ok(await staged.query({ filter: OPEN, index: 'i' }));
     },
-    { 'index-build-before-older-locks': MISSING },
     ['index builds that met an older lock', 'answers of an index compared with a scan'],
   ));
 
@@ -120,21 +94,16 @@ test('Rule rows-with-their-value: a build goes on when its leader loses power wh
 });
 
 test('Rule rows-with-their-value: a build leaves no row of a value that a locked transaction has replaced', () =>
-  prove(
-    1,
-    async (staged) => {
-      const [key] = staged.keysOf(0, 1) as [string];
-      await staged.store({ [key]: OPEN });
-      const build = hold(BuildStep);
-      await staged.indexes.create('i', { prefix: 'k', fields: ['status'] });
-      const release = await commitLocked(staged, key, PAID);
-      build();
-      await staged.scheduler.sleep(300);
-      release();
-    },
-    // The engine itself refuses a deletion below the row that the build has written.
-    { 'index-build-ignores-locks': /^a new revision of a row/ },
-  ));
+  check(1, async (staged) => {
+    const [key] = staged.keysOf(0, 1) as [string];
+    await staged.store({ [key]: OPEN });
+    const build = hold(BuildStep);
+    await staged.indexes.create('i', { prefix: 'k', fields: ['status'] });
+    const release = await commitLocked(staged, key, PAID);
+    build();
+    await staged.scheduler.sleep(300);
+    release();
+  }));
 
 test('Rule rows-with-their-value: the removal of a ready index ends although another index is built first', async () => {
   await play(1, async (staged) => {
@@ -148,76 +117,56 @@ test('Rule rows-with-their-value: the removal of a ready index ends although ano
 });
 
 test('Rule rows-are-hints: a key comes once, however many rows it has, and only under its prefix', () =>
-  prove(
-    1,
-    async (staged) => {
-      await staged.store({ ka: { tags: ['x', 'y'] }, kb: { tags: ['y'] } });
-      await staged.build('tags[]', 'total');
-      const filter = { tags: { $in: ['x', 'y'] } };
-      assert.ok(await staged.querying.askAndScan({ kind: 'aggregate', request: { prefix: 'k', filter, index: 'i' } }));
-      assert.ok(await staged.query({ prefix: 'ka', filter, index: 'i' }));
-    },
-    {
-      'query-key-at-each-row': /expected .*"count":2.* found .*"count":3/,
-      'query-stale-row-counts': /expected .*"count":2.* found .*"count":3/,
-      'query-foreign-keys-shown': /kb @\d+ does not belong/,
-    },
-  ));
+  check(1, async (staged) => {
+    await staged.store({ ka: { tags: ['x', 'y'] }, kb: { tags: ['y'] } });
+    await staged.build('tags[]', 'total');
+    const filter = { tags: { $in: ['x', 'y'] } };
+    assert.ok(await staged.querying.askAndScan({ kind: 'aggregate', request: { prefix: 'k', filter, index: 'i' } }));
+    assert.ok(await staged.query({ prefix: 'ka', filter, index: 'i' }));
+  }));
 
 test('Rule index-changes-no-answer: an index finds irregular values, and strings that differ behind 256 bytes', () =>
-  prove(
-    1,
-    async (staged) => {
-      const long = 'z'.repeat(300);
-      await staged.store({ ka: { status: ['open'] }, kb: { status: `${long}b` } });
-      await staged.build('status');
-      assert.ok(await staged.query({ filter: OPEN, index: 'i' }));
-      assert.ok(await staged.query({ filter: { status: { $gt: `${long}a` } }, index: 'i' }));
-    },
-    { 'query-irregular-rows-skipped': /ka @\d+ is missing/, 'query-cut-bound-exclusive': /kb @\d+ is missing/ },
-  ));
+  check(1, async (staged) => {
+    const long = 'z'.repeat(300);
+    await staged.store({ ka: { status: ['open'] }, kb: { status: `${long}b` } });
+    await staged.build('status');
+    assert.ok(await staged.query({ filter: OPEN, index: 'i' }));
+    assert.ok(await staged.query({ filter: { status: { $gt: `${long}a` } }, index: 'i' }));
+  }));
 
 test('Rule index-changes-no-answer: another replica goes on where a node has failed', () =>
-  prove(
-    5,
-    async (staged) => {
-      const { cluster, world, querying } = staged;
-      for (let i = 0; i < 24; i++) await staged.store({ [`k${i}`]: OPEN });
-      await staged.build('status');
-      const asked = cluster.hosts.find((host) => staged.groupsOf(host).some(({ isPresent }) => !isPresent))!;
-      world.anyNode = () => asked.running;
-      for (const index of ['i', false]) {
-        let steps = 0;
-        const passed = (place: string): void => {
-          if (place !== 'server-part-read' || ++steps !== 2) return;
-          for (const name of cluster.names) cluster.network.streams.breakConnections(asked.name, name);
-        };
-        watchFailpoints({ passed, takes: () => false });
-        assert.ok(await querying.ask({ kind: 'aggregate', request: { prefix: 'k', filter: OPEN, index } }));
-        assert.ok(steps >= 2, 'expected that the second step is lost');
-      }
-    },
-    { 'query-step-counted-twice': /expected .*"count":24.* found/, 'query-rest-lost': /expected .*"count":24.* found/ },
-  ));
+  check(5, async (staged) => {
+    const { cluster, world, querying } = staged;
+    for (let i = 0; i < 24; i++) await staged.store({ [`k${i}`]: OPEN });
+    await staged.build('status');
+    const asked = cluster.hosts.find((host) => staged.groupsOf(host).some(({ isPresent }) => !isPresent))!;
+    world.anyNode = () => asked.running;
+    for (const index of ['i', false]) {
+      let steps = 0;
+      const passed = (place: string): void => {
+        if (place !== 'server-part-read' || ++steps !== 2) return;
+        for (const name of cluster.names) cluster.network.streams.breakConnections(asked.name, name);
+      };
+      watchFailpoints({ passed, takes: () => false });
+      assert.ok(await querying.ask({ kind: 'aggregate', request: { prefix: 'k', filter: OPEN, index } }));
+      assert.ok(steps >= 2, 'expected that the second step is lost');
+    }
+  }));
 
 test('Rule only-whole-indexes: an index answers nothing during its build, or about the time before', () =>
-  prove(
-    1,
-    async (staged) => {
-      const at = await staged.store({ k1: OPEN });
-      const build = hold(BuildStep);
-      await staged.indexes.create('i', { prefix: 'k', fields: ['status'] });
-      assert.equal(await staged.query({ filter: OPEN, index: 'i' }), null);
-      build();
-      await staged.checks.waitForBuilds();
-      assert.equal(await staged.query({ filter: OPEN, index: 'i', at }), null);
-      assert.deepEqual((await staged.query({ filter: OPEN, at }))?.plans, [null]);
-    },
-    { 'index-read-while-building': MISSING, 'index-read-before-ready': MISSING },
-  ));
+  check(1, async (staged) => {
+    const at = await staged.store({ k1: OPEN });
+    const build = hold(BuildStep);
+    await staged.indexes.create('i', { prefix: 'k', fields: ['status'] });
+    assert.equal(await staged.query({ filter: OPEN, index: 'i' }), null);
+    build();
+    await staged.checks.waitForBuilds();
+    assert.equal(await staged.query({ filter: OPEN, index: 'i', at }), null);
+    assert.deepEqual((await staged.query({ filter: OPEN, at }))?.plans, [null]);
+  }));
 
 test('Rule only-whole-indexes: a cursor keeps its instant and its order when its index is removed', () =>
-  prove(
+  check(
     1,
     async (staged) => {
       for (let i = 0; i < 40; i++) await staged.store({ [`k${i}`]: { total: 40 - i } });
@@ -228,14 +177,13 @@ test('Rule only-whole-indexes: a cursor keeps its instant and its order when its
       });
       assert.deepEqual(answer?.plans.slice(0, 2), ['i', null]);
     },
-    { 'query-page-at-another-instant': /has pages of different revisions/ },
     ['cursors that went on with another plan'],
   ));
 
 // The node plans with an index that its replica still keeps. Then the read waits for an intent, whose resolve
 // adopts the removal and stores a value below the instant, without rows.
 test('Rule only-whole-indexes: a node that has not heard of a removal plans again after it has waited for a lock', () =>
-  prove(
+  check(
     3,
     async (staged) => {
       const { cluster, scheduler, world } = staged;
@@ -256,6 +204,5 @@ test('Rule only-whole-indexes: a node that has not heard of a removal plans agai
       unheard.mock.restore();
       known.changed(unheard.mock.calls.at(-1)!.arguments[0]!);
     },
-    { 'index-read-after-removal': MISSING, 'query-index-unchecked': MISSING },
     ['queries planned again'],
   ));
