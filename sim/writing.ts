@@ -1,10 +1,9 @@
 import { CairnError } from '../src/base/errors.js';
 import type { WriteName } from '../src/encoding/codec/client-hot-codec.js';
 import type { Service } from '../src/database/service/service.js';
-import type { Command, Outcome, Retry } from '../src/database/commands/command.js';
+import type { BatchOperation, Command, Outcome, Put, Retry } from '../src/database/commands/command.js';
 import type { Condition } from '../src/database/commands/condition.js';
-import type { BatchOperation } from '../src/database/commands/batch.js';
-import { plainPut, type Put } from '../src/database/commands/put.js';
+import { plainPut } from '../src/database/commands/put.js';
 import { hashKey } from '../src/database/commands/key.js';
 import { withRetry } from '../src/database/writes/idempotency/idempotency-keys.js';
 

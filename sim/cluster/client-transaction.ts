@@ -1,7 +1,5 @@
 import { CairnError } from '../../src/base/errors.js';
-import type { Answer } from '../../src/database/commands/command.js';
-import type { TxnOperation } from '../../src/database/commands/txn-operation.js';
-import type { Txn } from '../../src/database/commands/txn.js';
+import type { Answer, Txn, TxnOperation } from '../../src/database/commands/command.js';
 import { hashKey, type Key } from '../../src/database/commands/key.js';
 import { putOf, write, type WriteTarget } from '../writing.js';
 import { keysOf, type TransactionCall, type TransactionOutcome } from '../checkers/transaction.js';

@@ -1,7 +1,6 @@
 import { CairnError } from '../../src/base/errors.js';
 import type { StoredVersion } from '../../src/encoding/codec/versions.js';
-import type { Command, Done } from '../../src/database/commands/command.js';
-import type { TxnOperation } from '../../src/database/commands/txn-operation.js';
+import type { Command, Done, TxnOperation } from '../../src/database/commands/command.js';
 import type { Key } from '../../src/database/commands/key.js';
 import type { Service } from '../../src/database/service/service.js';
 import type { ReadOptions, Scan, ScanOptions } from '../../src/database/reads/scan.js';

@@ -1,6 +1,6 @@
 import { CairnError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { Txn } from '../../src/database/commands/txn.js';
+import type { Txn } from '../../src/database/commands/command.js';
 import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import type { Scheduler } from '../ports/scheduler.js';

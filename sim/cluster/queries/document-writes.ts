@@ -1,10 +1,14 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { BatchOperation } from '../../../src/database/commands/batch.js';
-import type { Answer, Command, Expiry } from '../../../src/database/commands/command.js';
+import type {
+  Answer,
+  BatchOperation,
+  Command,
+  Expiry,
+  Patch,
+  TxnOperation,
+} from '../../../src/database/commands/command.js';
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import type { Patch } from '../../../src/database/commands/patch.js';
-import type { TxnOperation } from '../../../src/database/commands/txn-operation.js';
 import type { AnsweredWrite } from '../../checkers/queries/real-time.js';
 import { deletionOf, putOf, write } from '../../writing.js';
 import { anyDocument, anyMergePatch } from './documents.js';

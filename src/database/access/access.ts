@@ -7,11 +7,12 @@ import { CairnError } from '../../base/errors.js';
 import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
 import { revisionToMs } from '../../base/times.js';
 import { requireFeature, type Feature } from '../../base/versions.js';
+import type { Timer } from '../../ports/clock.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
+import { everyOnMetaLeader } from '../../replication/cluster/jobs.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.js';
-import type { Timer } from '../../ports/clock.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import {
   AUTH_CONFIG,
@@ -24,7 +25,6 @@ import {
 } from './auth-config.js';
 import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
 import { Freshness } from './freshness.js';
-import { rotateKeys } from './key-rotation.js';
 import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
 import type { ClusterRight } from '../../base/roles.js';
 import { UsersMark } from './users-mark.js';
@@ -204,4 +204,26 @@ export class Access {
     this.#options.random.fill(bytes);
     return Buffer.from(bytes).toString('base64url');
   }
+}
+
+const CHECK_INTERVAL_MS = 1000;
+const MAX_KEY_AGE_MS = 90 * 24 * 3_600_000;
+
+/**
+ * The leader of the meta group replaces the key that signs tokens when it is 90 days old. A standby
+ * does that only after its promotion.
+ */
+function rotateKeys(
+  context: ClusterContext & { readonly settings: Pick<Settings, 'role'> },
+  access: Pick<Access, 'known' | 'handle' | 'newKey'>,
+): Timer {
+  const { known } = access;
+  return everyOnMetaLeader(context, CHECK_INTERVAL_MS, async () => {
+    if (context.settings.role.isMirror) return;
+    const key = known.set?.keys.at(-1);
+    if (!known.isRequired || key === undefined || context.clock.wallMs() - key.createdAtMs < MAX_KEY_AGE_MS) return;
+    const change = { what: 'key', key: access.newKey(), isOnly: false } as const;
+    await access.handle({ kind: 'change', by: '', epoch: known.epoch, change });
+    context.logger.info({}, 'the cluster signs tokens with a new key');
+  });
 }

@@ -8,7 +8,8 @@ import type { Clock } from '../../ports/clock.js';
 import { LISTED, type AuthConfig, type User } from './auth-config.js';
 import { externalUser, type ExternalIssuer } from './external-issuer.js';
 import { Grants } from './grants.js';
-import { Identity, type FollowedWatch, type IdentitySource, type Proof } from './identity.js';
+import { Identity, type IdentitySource, type Proof } from './identity.js';
+import type { FollowedWatch } from './guarded-service.js';
 import {
   ed25519Keys,
   ed25519PublicKey,

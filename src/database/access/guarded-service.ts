@@ -1,4 +1,5 @@
-import type { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
+import type { Principal } from '../../base/principal.js';
 import type { VersionView, StoredVersion } from '../../encoding/codec/versions.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done } from '../commands/command.js';
@@ -18,7 +19,22 @@ import type {
 } from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
-import type { Identity } from './identity.js';
+import type { KeyRange } from './grants.js';
+
+export interface FollowedWatch {
+  readonly watch: Pick<Watch, 'isClosed' | 'end'>;
+  /** Why it is not allowed, or null. */
+  readonly refusal: () => CairnError | null;
+}
+
+/** The rights of one user, as `Identity` provides them. */
+export interface UserRights {
+  readonly principal: Principal;
+  keyRefusal(right: 'read' | 'write', bytes: Uint8Array, start?: number, length?: number): CairnError | null;
+  rangeRefusal(right: 'read', range: KeyRange): CairnError | null;
+  maySeeIndex(prefix: Uint8Array): boolean;
+  follow(watch: FollowedWatch): void;
+}
 
 /** Calls about single keys, which nodes also forward to each other. */
 export type KeyCalls = Pick<Service, 'partitionCount' | 'write' | 'get' | 'versions' | 'multiGet'>;
@@ -26,9 +42,9 @@ export type KeyCalls = Pick<Service, 'partitionCount' | 'write' | 'get' | 'versi
 /** These calls as one user may make them. */
 export class GuardedCalls<S extends KeyCalls> implements KeyCalls {
   readonly service: S;
-  protected readonly identity: Identity;
+  protected readonly identity: UserRights;
 
-  constructor(service: S, identity: Identity) {
+  constructor(service: S, identity: UserRights) {
     this.service = service;
     this.identity = identity;
   }

@@ -3,9 +3,8 @@ import { compareBytes } from '../../base/bytes.js';
 import { successorOfPrefix, type KeyRange as KeyBounds } from '../../base/key-ranges.js';
 import { principalOf, type Principal } from '../../base/principal.js';
 import type { Service } from '../service/service.js';
-import type { Watch } from '../watch/watch.js';
 import type { Grants, KeyRange } from './grants.js';
-import { GuardedService } from './guarded-service.js';
+import { GuardedService, type FollowedWatch } from './guarded-service.js';
 import type { RateLimit } from './rate-limits.js';
 import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
 
@@ -41,12 +40,6 @@ export interface IdentitySource {
   grantsOf(user: string, proof: Proof): Grants;
   /** Ends a watch when it is not allowed any more. */
   follow(watch: FollowedWatch): void;
-}
-
-export interface FollowedWatch {
-  readonly watch: Pick<Watch, 'isClosed' | 'end'>;
-  /** Why it is not allowed, or null. */
-  readonly refusal: () => CairnError | null;
 }
 
 /**

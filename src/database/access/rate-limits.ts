@@ -1,5 +1,4 @@
 import { CairnError } from '../../base/errors.js';
-import type { Identity } from './identity.js';
 
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60 };
 /** Clients send several requests at a time, also where the limit is low. */
@@ -131,7 +130,7 @@ export class RateLimits {
   }
 
   /** Null: no limit. */
-  ofUser({ user, rateLimit }: Pick<Identity, 'user' | 'rateLimit'>): Allowance | null {
+  ofUser({ user, rateLimit }: { readonly user: string; readonly rateLimit: RateLimit | null }): Allowance | null {
     const limit = rateLimit ?? this.#ofNode;
     return limit === null ? null : this.#users.of(user, limit);
   }

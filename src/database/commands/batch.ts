@@ -9,31 +9,14 @@ import {
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf, type StaleRows } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
-import { isNever, type Answer, type Done, type Idempotent, type Outcome } from './command.js';
+import { isNever, type Answer, type Batch, type BatchOperation, type Done, type Outcome, type Put } from './command.js';
 import { endOf } from './content.js';
-import { DELETE, type Delete } from './delete.js';
+import { DELETE } from './delete.js';
 import { partsOf, withSender } from './parts.js';
-import { PUT, type Put } from './put.js';
+import { PUT } from './put.js';
 import { repeatedKeys } from './repeated-keys.js';
 import { NOT_HERE, type State } from './state.js';
 import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge, type WriteLimits } from './write-limits.js';
-
-/**
- * The operations on one partition become one entry, so readers see all of them or none (rule
- * batches-are-atomic). Each partition succeeds or fails on its own.
- */
-export interface Batch extends Idempotent {
-  readonly kind: 'batch';
-  /** No two operations have the same key. */
-  readonly operations: readonly BatchOperation[];
-  /**
-   * Its bytes stay valid, and its order among other writes does not matter. So it may wait for the
-   * end of the loop turn, and share entries with other batches.
-   */
-  readonly mayShare?: boolean;
-}
-
-export type BatchOperation = (Put | Delete) & { readonly condition: null };
 
 type OperationFields = Pick<RequestFields, BatchOperation['kind']>;
 type ResultFields = NonNullable<NonNullable<ResponseFields['batch']>['results']>[number];

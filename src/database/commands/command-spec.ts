@@ -3,10 +3,9 @@ import type { Revision } from '../../base/times.js';
 import type { Feature } from '../../base/versions.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
-import type { Answer, Command, Done, Outcome } from './command.js';
+import type { Answer, Command, Done, Outcome, Txn } from './command.js';
 import type { Key } from './key.js';
 import type { NeedsFetch, State } from './state.js';
-import type { Txn } from './txn.js';
 import type { WriteLimits } from './write-limits.js';
 
 /** What each kind of operation defines, whether it is a command or a part of one. */
@@ -24,6 +23,9 @@ export interface OperationSpec<T, Fields> {
   /** Returns its fields in a message of proto/client.proto. */
   encode(operation: T): Fields;
 }
+
+/** The fields of one operation of a transaction in proto/client.proto. */
+export type OperationFields = NonNullable<NonNullable<RequestFields['txn']>['success']>[number];
 
 /** What each kind of command defines. `Fields` are those of a Request. */
 export interface CommandSpec<C extends Command, Fields = RequestFields> extends OperationSpec<C, Fields> {

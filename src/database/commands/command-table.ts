@@ -2,7 +2,7 @@
 // command. If each had a switch of its own, a new command would compile with some of them wrong: it
 // might return the old value and be checked for the write right alone.
 //
-// So each kind has one file that defines its type and its `CommandSpec`, and this table collects
+// So each kind has one file that defines its `CommandSpec`, and this table collects
 // them. A missing kind or member does not compile. The central member is `evaluate`: the leader
 // runs it against its latest state and replicates the resulting rows, not the command. So
 // compare-and-swap, patches and schema checks run once, and followers only store rows.

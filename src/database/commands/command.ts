@@ -1,13 +1,8 @@
-import type { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
-import type { Batch } from './batch.js';
-import type { Delete } from './delete.js';
-import type { DeleteUnchanged } from './delete-unchanged.js';
+import type { Condition } from './condition.js';
 import type { Key } from './key.js';
-import type { Patch } from './patch.js';
-import type { Put } from './put.js';
-import type { Txn } from './txn.js';
 
 /**
  * A change that a client asks for. HTTP, the binary protocol and requests between nodes all carry
@@ -17,6 +12,119 @@ import type { Txn } from './txn.js';
  * copies them.
  */
 export type Command = Put | Delete | Patch | Batch | Txn | DeleteUnchanged;
+
+export interface Put extends Idempotent {
+  readonly kind: 'put';
+  readonly key: Key;
+  /** Valid JSON text, or raw bytes. */
+  readonly value: Uint8Array;
+  /** The media type of raw bytes, or '' for JSON. */
+  readonly contentType: string;
+  readonly expiry: Expiry;
+  readonly condition: Condition | null;
+}
+
+export interface Delete extends Idempotent {
+  readonly kind: 'delete';
+  readonly key: Key;
+  readonly condition: Condition | null;
+}
+
+/** Changes a JSON value where it is stored. What the patch does not touch keeps its text. */
+export interface Patch extends Idempotent {
+  readonly kind: 'patch';
+  readonly key: Key;
+  /** RFC 7396, which creates an absent key, or RFC 6902. */
+  readonly format: 'merge' | 'json';
+  readonly patch: Uint8Array;
+  /** Null leaves the expiry of the key as it is. */
+  readonly expiry: Expiry | null;
+  readonly condition: Condition | null;
+}
+
+/**
+ * The operations on one partition become one entry, so readers see all of them or none (rule
+ * batches-are-atomic). Each partition succeeds or fails on its own.
+ */
+export interface Batch extends Idempotent {
+  readonly kind: 'batch';
+  /** No two operations have the same key. */
+  readonly operations: readonly BatchOperation[];
+  /**
+   * Its bytes stay valid, and its order among other writes does not matter. So it may wait for the
+   * end of the loop turn, and share entries with other batches.
+   */
+  readonly mayShare?: boolean;
+}
+
+export type BatchOperation = (Put | Delete) & { readonly condition: null };
+
+/**
+ * Deletes those of its keys whose value is not newer than `upTo` (rule
+ * range-deletes-spare-newer-keys). It is one page of the deletion of a range. The keys of one
+ * partition become one entry, and each partition succeeds or fails on its own.
+ */
+export interface DeleteUnchanged extends Idempotent {
+  readonly kind: 'deleteUnchanged';
+  /** In ascending order, as a scan finds them. So none is there twice. */
+  readonly keys: readonly Key[];
+  readonly upTo: Revision;
+}
+
+/**
+ * Compares keys, then carries out one of two lists of operations. All its changes have one revision
+ * and take effect together, or none does. Operations run in order, and each sees those before it.
+ */
+export interface Txn extends Idempotent {
+  readonly kind: 'txn';
+  readonly compares: readonly Compare[];
+  /** These run if all comparisons hold. */
+  readonly success: readonly TxnOperation[];
+  /** These run if one does not. */
+  readonly failure: readonly TxnOperation[];
+  /** Its bytes are copies already. */
+  readonly isOwn?: true;
+}
+
+export type TxnOperation = ((Put | Delete | Patch) & { readonly condition: null }) | Get | Increment;
+
+/** Reads a key within a transaction. */
+export interface Get {
+  readonly kind: 'get';
+  readonly key: Key;
+}
+
+/** Adds to a whole number. An absent one counts as 0. */
+export interface Increment {
+  readonly kind: 'increment';
+  readonly key: Key;
+  /** A JSON pointer into the value; '' when the value is the number. */
+  readonly path: string;
+  /** A whole number, exact as a double. */
+  readonly by: number;
+}
+
+/** The operators, in the order of their numbers in proto/client.proto. */
+export const OPERATORS = ['=', '!=', '<', '<=', '>', '>='] as const;
+
+export type CompareOperator = (typeof OPERATORS)[number];
+
+export type Compare =
+  /** The revision of an absent key is 0. */
+  | { readonly target: 'revision'; readonly key: Key; readonly operator: CompareOperator; readonly revision: Revision }
+  | { readonly target: 'exists'; readonly key: Key; readonly exists: boolean }
+  /**
+   * Compares the JSON value at `path` (a JSON pointer, '' for all of it) with `value`, JSON text.
+   * Numbers and strings have an order; other values can only be equal or not. What is absent, or
+   * no JSON, equals nothing.
+   */
+  | {
+      readonly target: 'value';
+      readonly key: Key;
+      readonly path: string;
+      readonly operator: CompareOperator;
+      readonly value: Uint8Array;
+    };
 
 export function hasOneKey(command: Command): command is Extract<Command, { key: Key }> {
   return 'key' in command;

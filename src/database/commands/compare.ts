@@ -1,5 +1,4 @@
 import { compareBytes } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
 import { compareNumbers } from '../../encoding/json/decimal.js';
 import { TextValue } from '../../encoding/json/draft.js';
 import { equalValues } from '../../encoding/json/equal.js';
@@ -8,31 +7,10 @@ import { JsonText } from '../../encoding/json/json-text.js';
 import { parsePointer } from '../../encoding/json/pointer.js';
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
 import { needsRead, type OperationSpec } from './command-spec.js';
-import { copyValue } from './content.js';
-import { copyKey, type Key } from './key.js';
-import type { FoundContent } from './txn-view.js';
+import { OPERATORS, type CompareOperator, type Compare } from './command.js';
+import { copyValue, type FoundContent } from './content.js';
+import { copyKey } from './key.js';
 import { keyProblem, pathProblem } from './write-limits.js';
-
-/** The operators, in the order of their numbers in proto/client.proto. */
-export const OPERATORS = ['=', '!=', '<', '<=', '>', '>='] as const;
-export type CompareOperator = (typeof OPERATORS)[number];
-
-export type Compare =
-  /** The revision of an absent key is 0. */
-  | { readonly target: 'revision'; readonly key: Key; readonly operator: CompareOperator; readonly revision: Revision }
-  | { readonly target: 'exists'; readonly key: Key; readonly exists: boolean }
-  /**
-   * Compares the JSON value at `path` (a JSON pointer, '' for all of it) with `value`, JSON text.
-   * Numbers and strings have an order; other values can only be equal or not. What is absent, or
-   * no JSON, equals nothing.
-   */
-  | {
-      readonly target: 'value';
-      readonly key: Key;
-      readonly path: string;
-      readonly operator: CompareOperator;
-      readonly value: Uint8Array;
-    };
 
 export type CompareFields = NonNullable<NonNullable<RequestFields['txn']>['compare']>[number];
 

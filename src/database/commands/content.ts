@@ -4,8 +4,7 @@ import { MAX_REVISION, REVISIONS_PER_MS, revisionAtMs } from '../../replication/
 import { JsonPatch } from '../../encoding/json/json-patch.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.js';
-import type { Expiry } from './command.js';
-import type { Patch } from './patch.js';
+import type { Expiry, Patch } from './command.js';
 import { payloadOf, type Version } from './state.js';
 
 /** What a key holds, or what a write puts there. */
@@ -18,6 +17,17 @@ export interface Content {
   /** When the value expires, or 0 for never. */
   readonly expiresAt: Revision;
 }
+
+export interface FoundContent extends Content {
+  /** The revision of the value, or 0 if the transaction itself has written it. */
+  readonly revision: Revision;
+}
+
+/** The result of an operation. The transaction's own revision may not be known yet. */
+export type OperationResult =
+  | { readonly kind: 'written' }
+  | { readonly kind: 'deleted'; readonly deleted: boolean }
+  | { readonly kind: 'found'; readonly found: FoundContent | null };
 
 /**
  * Copies into Node's buffer pool: an array of its own costs 0.8 us, and commands are short-lived.

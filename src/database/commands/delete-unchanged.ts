@@ -1,25 +1,12 @@
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
-import type { Done, Idempotent, Outcome } from './command.js';
+import type { DeleteUnchanged, Done, Outcome } from './command.js';
 import { copyKey, type Key } from './key.js';
 import { partsOf, withSender } from './parts.js';
 import { NOT_HERE } from './state.js';
 import { firstProblem, keyProblem, MAX_BATCH_KEYS, tooManyKeys } from './write-limits.js';
-
-/**
- * Deletes those of its keys whose value is not newer than `upTo` (rule
- * range-deletes-spare-newer-keys). It is one page of the deletion of a range. The keys of one
- * partition become one entry, and each partition succeeds or fails on its own.
- */
-export interface DeleteUnchanged extends Idempotent {
-  readonly kind: 'deleteUnchanged';
-  /** In ascending order, as a scan finds them. So none is there twice. */
-  readonly keys: readonly Key[];
-  readonly upTo: Revision;
-}
 
 export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
   feature: 'delete-unchanged',

@@ -1,17 +1,11 @@
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsWrite, ONE_KEY, type CommandSpec } from './command-spec.js';
-import type { Idempotent } from './command.js';
-import { conditionFields, failureOf, type Condition } from './condition.js';
-import { copyKey, type Key } from './key.js';
+import type { Delete } from './command.js';
+import { conditionFields, failureOf } from './condition.js';
+import { copyKey } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem } from './write-limits.js';
-
-export interface Delete extends Idempotent {
-  readonly kind: 'delete';
-  readonly key: Key;
-  readonly condition: Condition | null;
-}
 
 export const DELETE: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
   ...ONE_KEY,

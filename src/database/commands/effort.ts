@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import type { OperationResult } from './txn-view.js';
+import type { OperationResult } from './content.js';
 
 /** The limit of the values that a transaction reads, compares and patches. It bounds the answer. */
 export const MAX_READ_BYTES = 16 << 20;

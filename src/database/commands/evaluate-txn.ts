@@ -2,11 +2,11 @@ import { compareBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
-import type { Outcome } from './command.js';
-import type { Txn } from './txn.js';
+import type { Outcome, Txn } from './command.js';
 import type { WriteLimits } from './write-limits.js';
 import { NOT_HERE, type NeedsFetch, type State } from './state.js';
-import { answerOf, TxnView, writeChanges, type OperationResult } from './txn-view.js';
+import { answerOf, TxnView, writeChanges } from './txn-view.js';
+import type { OperationResult } from './content.js';
 
 /** Evaluates a transaction whose keys are all in this partition. */
 export function evaluateTxn(

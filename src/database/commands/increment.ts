@@ -4,21 +4,11 @@ import { JsonPatch } from '../../encoding/json/json-patch.js';
 import { findValue } from '../../encoding/json/find.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { parsePointer } from '../../encoding/json/pointer.js';
-import { needsReadAndWrite, type OperationSpec } from './command-spec.js';
+import { needsReadAndWrite, type OperationFields, type OperationSpec } from './command-spec.js';
+import type { Increment } from './command.js';
 import type { Content } from './content.js';
-import { copyKey, type Key } from './key.js';
-import type { OperationFields } from './txn-operation.js';
+import { copyKey } from './key.js';
 import { keyProblem, pathProblem } from './write-limits.js';
-
-/** Adds to a whole number. An absent one counts as 0. */
-export interface Increment {
-  readonly kind: 'increment';
-  readonly key: Key;
-  /** A JSON pointer into the value; '' when the value is the number. */
-  readonly path: string;
-  /** A whole number, exact as a double. */
-  readonly by: number;
-}
 
 export const INCREMENT: OperationSpec<Increment, OperationFields> = {
   rights: needsReadAndWrite,

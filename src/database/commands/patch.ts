@@ -2,24 +2,12 @@ import { errorOrThrow } from '../../base/errors.js';
 import { wire, type RequestFields } from '../../encoding/codec/client-protocol.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
-import type { Expiry, Idempotent } from './command.js';
-import { conditionFields, conditionOf, failureOf, type Condition } from './condition.js';
+import type { Patch } from './command.js';
+import { conditionFields, conditionOf, failureOf } from './condition.js';
 import { contentOf, copyValue, expiryOf, patchedContent } from './content.js';
 import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem, sizeProblem } from './write-limits.js';
-
-/** Changes a JSON value where it is stored. What the patch does not touch keeps its text. */
-export interface Patch extends Idempotent {
-  readonly kind: 'patch';
-  readonly key: Key;
-  /** RFC 7396, which creates an absent key, or RFC 6902. */
-  readonly format: 'merge' | 'json';
-  readonly patch: Uint8Array;
-  /** Null leaves the expiry of the key as it is. */
-  readonly expiry: Expiry | null;
-  readonly condition: Condition | null;
-}
 
 export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   ...ONE_KEY,

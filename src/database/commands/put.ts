@@ -1,23 +1,12 @@
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
-import { isNever, MAX_TTL_SECONDS, NEVER, type Expiry, type Idempotent, type Retry } from './command.js';
-import { conditionFields, conditionOf, failureOf, type Condition } from './condition.js';
+import { isNever, MAX_TTL_SECONDS, NEVER, type Put, type Retry } from './command.js';
+import { conditionFields, conditionOf, failureOf } from './condition.js';
 import { copyValue, endOf } from './content.js';
 import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem, sizeProblem } from './write-limits.js';
-
-export interface Put extends Idempotent {
-  readonly kind: 'put';
-  readonly key: Key;
-  /** Valid JSON text, or raw bytes. */
-  readonly value: Uint8Array;
-  /** The media type of raw bytes, or '' for JSON. */
-  readonly contentType: string;
-  readonly expiry: Expiry;
-  readonly condition: Condition | null;
-}
 
 export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
   ...ONE_KEY,

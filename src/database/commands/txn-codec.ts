@@ -1,11 +1,11 @@
 import { CairnError } from '../../base/errors.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
-import type { Answer } from './command.js';
-import { COMPARE, OPERATORS, type Compare, type CompareFields } from './compare.js';
+import { OPERATORS, type Answer, type Compare, type Txn, type TxnOperation } from './command.js';
+import { COMPARE, type CompareFields } from './compare.js';
 import { patchOf } from './patch.js';
 import { putOf } from './put.js';
-import { operationSpecOf, type OperationFields, type TxnOperation } from './txn-operation.js';
-import type { Txn } from './txn.js';
+import { operationSpecOf } from './txn-operation.js';
+import type { OperationFields } from './command-spec.js';
 import { hashKey, type Key } from './key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 

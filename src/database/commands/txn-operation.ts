@@ -1,21 +1,11 @@
-import type { RequestFields } from '../../encoding/codec/client-protocol.js';
-import { needsRead, type OperationSpec } from './command-spec.js';
-import { DELETE, type Delete } from './delete.js';
-import { INCREMENT, type Increment } from './increment.js';
-import { copyKey, type Key } from './key.js';
-import { PATCH, type Patch } from './patch.js';
-import { PUT, type Put } from './put.js';
+import { needsRead, type OperationFields, type OperationSpec } from './command-spec.js';
+import type { TxnOperation, Get } from './command.js';
+import { DELETE } from './delete.js';
+import { INCREMENT } from './increment.js';
+import { copyKey } from './key.js';
+import { PATCH } from './patch.js';
+import { PUT } from './put.js';
 import { keyProblem } from './write-limits.js';
-
-export type TxnOperation = ((Put | Delete | Patch) & { readonly condition: null }) | Get | Increment;
-
-/** Reads a key within a transaction. */
-export interface Get {
-  readonly kind: 'get';
-  readonly key: Key;
-}
-
-export type OperationFields = NonNullable<NonNullable<RequestFields['txn']>['success']>[number];
 
 const GET: OperationSpec<Get, OperationFields> = {
   rights: needsRead,

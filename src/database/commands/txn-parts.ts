@@ -1,7 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import type { Compare } from './compare.js';
-import type { TxnOperation } from './txn-operation.js';
-import type { Txn } from './txn.js';
+import type { Compare, Txn, TxnOperation } from './command.js';
 
 /** What a transaction does in one partition. */
 export interface TxnPart {

@@ -5,22 +5,22 @@ import type { Revision } from '../../base/times.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import { revisionToMs } from '../../replication/groups/revision-clock.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
-import { isNever, type Answer } from './command.js';
-import type { Compare } from './compare.js';
-import type { TxnOperation } from './txn-operation.js';
-import { contentOf, expiryOf, patchedContent, type Content } from './content.js';
+import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
+import { holds } from './compare.js';
+import {
+  contentOf,
+  expiryOf,
+  patchedContent,
+  type Content,
+  type FoundContent,
+  type OperationResult,
+} from './content.js';
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import { tooLarge, type WriteLimits } from './write-limits.js';
 import type { State } from './state.js';
 import { KEY_BYTES, type Key } from './key.js';
-import { holds } from './compare.js';
 import { Effort } from './effort.js';
 import { incremented } from './increment.js';
-
-export interface FoundContent extends Content {
-  /** The revision of the value, or 0 if the transaction itself has written it. */
-  readonly revision: Revision;
-}
 
 /** What a transaction leaves under a key. */
 export interface Change {
@@ -28,12 +28,6 @@ export interface Change {
   /** Null deletes the key. */
   readonly content: Content | null;
 }
-
-/** The result of an operation. The transaction's own revision may not be known yet. */
-export type OperationResult =
-  | { readonly kind: 'written' }
-  | { readonly kind: 'deleted'; readonly deleted: boolean }
-  | { readonly kind: 'found'; readonly found: FoundContent | null };
 
 /** A change, and whether it brings a new value, which has to fit its schema. */
 interface ViewChange extends Change {

@@ -1,27 +1,12 @@
 import { CairnError } from '../../base/errors.js';
 import type { CommandSpec } from './command-spec.js';
-import type { Idempotent } from './command.js';
-import { COMPARE, type Compare } from './compare.js';
+import type { Compare, Txn, TxnOperation } from './command.js';
+import { COMPARE } from './compare.js';
 import { evaluateTxn, inList } from './evaluate-txn.js';
 import { KEY_BYTES, type Key } from './key.js';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
-import { operationSpecOf, type TxnOperation } from './txn-operation.js';
+import { operationSpecOf } from './txn-operation.js';
 import { firstProblem } from './write-limits.js';
-
-/**
- * Compares keys, then carries out one of two lists of operations. All its changes have one revision
- * and take effect together, or none does. Operations run in order, and each sees those before it.
- */
-export interface Txn extends Idempotent {
-  readonly kind: 'txn';
-  readonly compares: readonly Compare[];
-  /** These run if all comparisons hold. */
-  readonly success: readonly TxnOperation[];
-  /** These run if one does not. */
-  readonly failure: readonly TxnOperation[];
-  /** Its bytes are copies already. */
-  readonly isOwn?: true;
-}
 
 /** The limit of each list. It bounds how long a transaction blocks the event loop. */
 const MAX_TXN_OPERATIONS = 1_000;

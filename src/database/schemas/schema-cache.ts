@@ -9,7 +9,6 @@ import { systemKey, type Key } from '../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
 import { NOT_BEGUN, writeProgress } from './index-progress.js';
 import type { LongChecks } from './long-checks.js';
-import { loggedViolation } from './logged-violation.js';
 import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
 import type { SchemaSet } from './schema-set.js';
 
@@ -117,4 +116,16 @@ export function epochOf(version: Version): number {
   const text = Buffer.from(payloadOf(version)).toString();
   if (/^\d{1,15}$/.test(text)) return Number(text);
   throw new CorruptionError('schemas', 'an epoch', text.slice(0, 40));
+}
+
+/**
+ * A violation without anything of the value, which may be personal data. Names of members are data
+ * too where an object is a map, so the path keeps only names that stand in the schema, and has `*`
+ * for the others.
+ */
+function loggedViolation({ path, message }: Violation, schema: string): Violation {
+  return {
+    path: path.replace(/[^/]+/g, (step) => (schema.includes(JSON.stringify(step)) ? step : '*')),
+    message: message.split(', found ')[0]!,
+  };
 }

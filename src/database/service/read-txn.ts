@@ -1,12 +1,13 @@
 import { revisionAtMs } from '../../replication/groups/revision-clock.js';
-import type { Answer } from '../commands/command.js';
-import { TXN, type Txn } from '../commands/txn.js';
+import type { Answer, Txn } from '../commands/command.js';
+import { TXN } from '../commands/txn.js';
 import { keyName } from '../commands/key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { MultiGetResult, ReadOptions } from '../reads/scan.js';
 import { runAll } from '../commands/evaluate-txn.js';
 import { Effort } from '../commands/effort.js';
-import { answerOf, TxnView, type FoundContent } from '../commands/txn-view.js';
+import { answerOf, TxnView } from '../commands/txn-view.js';
+import type { FoundContent } from '../commands/content.js';
 
 /** Keys that are read at a time, so that too many bytes are noticed early. */
 const KEYS_AT_ONCE = 64;

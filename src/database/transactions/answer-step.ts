@@ -1,6 +1,5 @@
 import type { CairnError } from '../../base/errors.js';
-import type { Outcome, Retry } from '../commands/command.js';
-import type { Txn } from '../commands/txn.js';
+import type { Outcome, Retry, Txn } from '../commands/command.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { NeedsFetch } from '../commands/state.js';
 import { Step, type Evaluation } from '../writes/step.js';

@@ -5,8 +5,8 @@ import type { Revision } from '../../base/times.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Group } from '../../replication/groups/group.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import type { Answer, Outcome } from '../commands/command.js';
-import { keysOf, type Txn } from '../commands/txn.js';
+import type { Answer, Outcome, Txn } from '../commands/command.js';
+import { keysOf } from '../commands/txn.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { NeedsFetch } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
@@ -22,7 +22,8 @@ import type { PreparedPart } from './prepare-step.js';
 import { encodeCommitRecord, recordKey } from './records.js';
 import { typed } from './rpcs.js';
 import { inWhole, type TxnPart } from '../commands/txn-parts.js';
-import { answerOf, TxnView, writeChanges, type OperationResult } from '../commands/txn-view.js';
+import { answerOf, TxnView, writeChanges } from '../commands/txn-view.js';
+import type { OperationResult } from '../commands/content.js';
 
 /** The deletion of a commit record takes no more than this. */
 const DELETION_BYTES = 100;

@@ -6,9 +6,9 @@ import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import type { Outcome, Retry } from '../commands/command.js';
-import { keysOf, type Txn } from '../commands/txn.js';
-import { expiryOf } from '../commands/content.js';
+import type { Outcome, Retry, Txn } from '../commands/command.js';
+import { keysOf } from '../commands/txn.js';
+import { expiryOf, type OperationResult } from '../commands/content.js';
 import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
 import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
@@ -21,7 +21,7 @@ import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import type { LeaderLocks } from './leader-locks.js';
 import type { OpenRecords } from './open-records.js';
 import { decodeIntent, encodeIntent, recordKey } from './records.js';
-import { changesBytes, TxnView, type Change, type OperationResult } from '../commands/txn-view.js';
+import { changesBytes, TxnView, type Change } from '../commands/txn-view.js';
 
 /** The limit for one partition, over all transactions. */
 const MAX_LOCKED_KEYS = 10_000;

@@ -7,11 +7,11 @@ import {
   type LockedChangeFields,
 } from '../../encoding/codec/peer-protocol.js';
 import { MAX_REVISION, revisionAtMs } from '../../replication/groups/revision-clock.js';
-import type { Content } from '../commands/content.js';
+import type { Content, FoundContent } from '../commands/content.js';
 import { hashKey, systemKey, type Key } from '../commands/key.js';
 import type { Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
-import type { Change, FoundContent } from '../commands/txn-view.js';
+import type { Change } from '../commands/txn-view.js';
 
 /**
  * The rows of the namespace TRANSACTIONS. Their keys are text:

@@ -12,7 +12,6 @@ import type { WriteLimits } from '../commands/write-limits.js';
 import type { Key } from '../commands/key.js';
 import { Step, type Evaluation } from '../writes/step.js';
 import type { Attempt } from './attempt.js';
-import type { LeaderLocks } from './leader-locks.js';
 import { decodeIntent, recordKey, type Intent } from './records.js';
 import { writeChanges } from '../commands/txn-view.js';
 
@@ -33,7 +32,7 @@ export interface ResolveStepOptions {
   /** Null means that the attempt is aborted. */
   readonly committed: Committed | null;
   readonly host: Pick<GroupHost, 'latestTrusted' | 'groups'>;
-  readonly locks: LeaderLocks;
+  readonly locks: { resolving(group: Group, attempt: Attempt): void };
 }
 
 /**

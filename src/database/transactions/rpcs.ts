@@ -15,8 +15,7 @@ import {
 } from '../../encoding/codec/peer-protocol.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import { NOTHING, type Rpc } from '../../replication/peers/rpc.js';
-import type { Retry } from '../commands/command.js';
-import type { TxnOperation } from '../commands/txn-operation.js';
+import type { Retry, TxnOperation } from '../commands/command.js';
 import type { Attempt } from './attempt.js';
 import { recordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { retryFields, retryOf } from '../writes/idempotency/retry-codec.js';
@@ -25,7 +24,8 @@ import type { Committed } from './resolve-step.js';
 import { isPrepared, type FoundBranch, type Vote } from './prepare-step.js';
 import { ageFields, ageOf, contentFields, contentOf } from './records.js';
 import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
-import { WRITTEN, type OperationResult } from '../commands/txn-view.js';
+import { WRITTEN } from '../commands/txn-view.js';
+import type { OperationResult } from '../commands/content.js';
 
 // The RPCs of two-phase commit. They have the names of proto/peer.proto: LOCK prepares, END_LOCK
 // resolves.

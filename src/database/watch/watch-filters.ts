@@ -1,10 +1,10 @@
 import { CairnError } from '../../base/errors.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
+import type { ItemView, VersionView } from '../../encoding/codec/versions.js';
 import { Matcher, withKey } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import type { SchedulerClock } from '../../ports/slice-scheduler.js';
-import { keyOf, type Change } from './change.js';
-import { filteredKind, isMatch } from './change-filter.js';
+import { RecordView } from '../reads/record-view.js';
+import { keyOf, type Change, type ChangeKind } from './change.js';
 import { FilterJobs } from './filter-jobs.js';
 
 /**
@@ -123,4 +123,27 @@ export class WatchFilter {
       this.#filterJobs.add({ filter: this, step });
     });
   }
+}
+
+const written = new RecordView();
+
+/** Raw values never match, also if their bytes are JSON. Throws `query_too_slow`. */
+function isMatch(matcher: Matcher, { bytes, start, length, contentType }: VersionView): boolean {
+  return contentType === '' && matcher.matches(bytes, start, start + length);
+}
+
+/**
+ * The event that a change is for somebody who follows the values that match; null for none. The
+ * change must have its `previous`. So the answer depends on nothing that was delivered before, and
+ * any node can go on from any revision (rule filtered-watches-match). Throws `query_too_slow`.
+ */
+function filteredKind(matcher: Matcher, change: Change): ChangeKind | null {
+  const { kind, bytes, recordStart, recordLength, revision, previous } = change;
+  if (kind === 'put') {
+    written.set(bytes, recordStart, recordLength, revision);
+    if (isMatch(matcher, written)) return 'put';
+  }
+  const hasMatched = previous?.contentType === '' && matcher.matches(previous.value, 0, previous.value.length);
+  if (!hasMatched) return null;
+  return kind === 'put' ? 'leave' : kind;
 }

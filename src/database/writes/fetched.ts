@@ -1,8 +1,12 @@
+import { copyBytes } from '../../base/bytes.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { keyName, type Key } from '../commands/key.js';
 import type { FoundRecord } from '../../storage/engine/point-read.js';
+import { recordPayloadStart } from '../../storage/lsm/record.js';
+import { USER_DATA } from '../../storage/lsm/row-key.js';
+import { keyName, type Key } from '../commands/key.js';
 import type { TrackedRead, TrackedReads } from '../../replication/groups/tracked-reads.js';
 import type { FetchedRows } from './fetched-rows.js';
+import { workSpecOf, type Work } from './step.js';
 
 /** What a write has waited for between its evaluations. Must be closed. */
 export class Fetched {
@@ -47,4 +51,19 @@ export class Fetched {
 
 function nameOf(namespace: number, { bytes }: Key): string {
   return `${namespace} ${keyName(bytes)}`;
+}
+
+/** A record up to this size is kept whole, which saves the search through a transaction. */
+const SMALL_RECORD_BYTES = 1024;
+
+/**
+ * Returns what the evaluation of `work` needs of a record that was read from disk. A delete or a
+ * condition needs only the revision and the header. Without this, a batch that deletes 10,000
+ * values of 1 MiB would hold all of them in memory at once.
+ */
+export function neededRecord(work: Work, key: Key, namespace: number, found: FoundRecord | null): FoundRecord | null {
+  if (found === null || namespace !== USER_DATA) return found;
+  const { record, revision } = found;
+  if (record.length <= SMALL_RECORD_BYTES || workSpecOf(work).readsValue(work, key)) return found;
+  return { record: copyBytes(record, 0, recordPayloadStart(record, 0, record.length)), revision };
 }

@@ -5,16 +5,21 @@ import { EXPIRIES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { REVISIONS_PER_MS, revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
 import { storedVersion } from '../../../src/database/reads/record-view.js';
-import type { Command, Outcome } from '../../../src/database/commands/command.js';
+import type {
+  BatchOperation,
+  Command,
+  Compare,
+  CompareOperator,
+  Delete,
+  Get,
+  Increment,
+  Outcome,
+  Patch,
+  Put,
+  Txn,
+  TxnOperation,
+} from '../../../src/database/commands/command.js';
 import type { Condition } from '../../../src/database/commands/condition.js';
-import type { Compare, CompareOperator } from '../../../src/database/commands/compare.js';
-import type { Increment } from '../../../src/database/commands/increment.js';
-import type { Get, TxnOperation } from '../../../src/database/commands/txn-operation.js';
-import type { Txn } from '../../../src/database/commands/txn.js';
-import type { BatchOperation } from '../../../src/database/commands/batch.js';
-import type { Patch } from '../../../src/database/commands/patch.js';
-import type { Delete } from '../../../src/database/commands/delete.js';
-import type { Put } from '../../../src/database/commands/put.js';
 import { problemOf, specOf } from '../../../src/database/commands/command-table.js';
 import { NOT_HERE, type State, type Version } from '../../../src/database/commands/state.js';
 import { hashKey } from '../../../src/database/commands/key.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import type { Txn } from '../../../src/database/commands/txn.js';
+import type { Txn } from '../../../src/database/commands/command.js';
 import { BuildStep } from '../../../src/database/indexes/index-steps.js';
 import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';

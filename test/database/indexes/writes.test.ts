@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import type { Command } from '../../../src/database/commands/command.js';
+import type { Command, Patch, TxnOperation } from '../../../src/database/commands/command.js';
 import { IndexRows } from '../../../src/database/commands/index-rows.js';
-import type { Patch } from '../../../src/database/commands/patch.js';
-import type { TxnOperation } from '../../../src/database/commands/txn-operation.js';
 import { BLOCKED } from '../../../src/storage/engine/engine.js';
 import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { batch, deletionOf, keyed, named, put, putOf, putOperation, write } from '../../../sim/writing.js';

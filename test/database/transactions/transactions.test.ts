@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import type { Outcome } from '../../../src/database/commands/command.js';
-import type { Txn } from '../../../src/database/commands/txn.js';
+import type { Outcome, Txn } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { put, remove, write } from '../../../sim/writing.js';
 import { answered, PARTITIONS, TxnWorld } from './txn-world.js';

@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
-import type { Outcome } from '../../../src/database/commands/command.js';
-import type { Compare } from '../../../src/database/commands/compare.js';
-import type { TxnOperation } from '../../../src/database/commands/txn-operation.js';
-import type { Txn } from '../../../src/database/commands/txn.js';
+import type { Compare, Outcome, Txn, TxnOperation } from '../../../src/database/commands/command.js';
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
 import type { Service } from '../../../src/database/service/service.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';

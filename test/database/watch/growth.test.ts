@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import type { KeyRange } from '../../../src/base/key-ranges.js';
-import type { BatchOperation } from '../../../src/database/commands/batch.js';
+import type { BatchOperation } from '../../../src/database/commands/command.js';
 import { peerWire } from '../../../src/encoding/codec/peer-protocol.js';
 import { CHANGES } from '../../../src/database/watch/changes-rpc.js';
 import type { WatchOptions } from '../../../src/database/watch/watches.js';

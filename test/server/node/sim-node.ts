@@ -2,7 +2,7 @@ import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { openNode, type Node } from '../../../src/server/node/node.js';
 import type { NodeService } from '../../../src/database/service/node-service.js';
 import type { Condition } from '../../../src/database/commands/condition.js';
-import type { BatchOperation } from '../../../src/database/commands/batch.js';
+import type { BatchOperation } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import type { SimMachine } from '../../../sim/sim-machine.js';
 import { aloneOn } from './alone.js';

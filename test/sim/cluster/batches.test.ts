@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BatchOperation } from '../../../src/database/commands/batch.js';
+import type { BatchOperation } from '../../../src/database/commands/command.js';
 import { batch, deletionOf, putOperation, type Written } from '../../../sim/writing.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 

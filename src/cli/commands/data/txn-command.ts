@@ -3,9 +3,7 @@ import { CairnError } from '../../../base/errors.js';
 import type { RawEntry, RawTxnResult, TxnAnswer, TxnCompare, TxnOperation, TxnRequest } from '../../../client/index.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { parseTxn } from '../../../server/api/http/request/txn-json.js';
-import type { Compare } from '../../../database/commands/compare.js';
-import type { TxnOperation as Operation } from '../../../database/commands/txn-operation.js';
-import type { Txn } from '../../../database/commands/txn.js';
+import type { Compare, Txn, TxnOperation as Operation } from '../../../database/commands/command.js';
 import { withClient } from '../../connect/connection.js';
 import {
   addConnectionOptions,

@@ -1,13 +1,12 @@
 import { indexesOf, type PartTimestamp, type PartReads } from '../parts/part-reads.js';
 import type { RunRequest, SortedRun } from './run-rpc.js';
-import type { RunServer } from './run-server.js';
 
 export interface RunReadsOptions {
   readonly nodeId: string;
   /** Chooses the nodes. */
   readonly parts: PartReads;
   /** Reads the replicas here. */
-  readonly server: Pick<RunServer, 'handle'>;
+  readonly server: { handle(request: RunRequest): Promise<SortedRun> };
   /** Rejects with a CairnError. */
   readonly ask: (nodeId: string, request: RunRequest, timeoutMs: number) => Promise<SortedRun>;
 }

@@ -1,14 +1,18 @@
+import { copyBytes } from '../../../base/bytes.js';
 import type { CairnError } from '../../../base/errors.js';
 import { rolesField, userField } from '../../../base/principal.js';
 import {
   encodeRequestFrame,
+  wire,
   type RequestFields,
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
+import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { Key } from '../../commands/key.js';
+import { versionOf } from '../../commands/txn-codec.js';
+import type { ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.js';
 import type { LocalService } from '../service.js';
-import type { ReadOptions } from '../../reads/scan.js';
 import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refused } from './routed-call.js';
 
 /** Describes one kind of read of a single key: how to run it here, and how to ask another node. */
@@ -101,3 +105,31 @@ export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
     if (this.ended()) this.#settling.resolve(result);
   }
 }
+
+/** A point read. */
+export const GET: KeyRead<ReadOptions, StoredVersion | null> = {
+  run: (local, key, options) => local.get(key, options),
+  encode: (key, { at, consistency }) => ({
+    get: { key, at, consistency: consistency === 'stale' ? wire.Consistency.STALE : wire.Consistency.LINEARIZABLE },
+  }),
+  decode({ get: found }, options, underWayMs) {
+    if (!found) return undefined;
+    options.onStaleness?.((found.stalenessMs ?? 0) + Math.ceil(underWayMs));
+    return found.revision ? versionOf(found, copyBytes) : null;
+  },
+};
+
+/** A page of the versions of a key. */
+export const VERSIONS: KeyRead<VersionsOptions, VersionsPage> = {
+  run: (local, key, options) => local.versions(key, options),
+  encode: (key, { before, limit }) => ({ versions: { key, before, limit } }),
+  decode({ versions: page }) {
+    if (!page) return undefined;
+    const versions = (page.versions ?? []).map((version) => ({
+      ...versionOf(version, copyBytes),
+      deleted: version.deleted ?? false,
+      expired: version.expired ?? false,
+    }));
+    return { versions, done: page.done ?? false, minRevision: page.minRevision ?? 0 };
+  },
+};

@@ -8,8 +8,8 @@
 // limit or another leader is written as if it had come alone.
 
 import { CairnError } from '../../../base/errors.js';
-import { batchAnswer, roomForResults, type Batch, type BatchOperation } from '../../commands/batch.js';
-import type { Done, Outcome } from '../../commands/command.js';
+import { batchAnswer, roomForResults } from '../../commands/batch.js';
+import type { Batch, BatchOperation, Done, Outcome } from '../../commands/command.js';
 import { partsOf } from '../../commands/parts.js';
 import { repeatedKeys } from '../../commands/repeated-keys.js';
 import type { Clock } from '../../../ports/clock.js';

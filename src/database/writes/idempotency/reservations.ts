@@ -5,17 +5,23 @@ import type { Features } from '../../../base/versions.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
 import { Backoff } from '../../../ports/backoff.js';
 import type { Clock } from '../../../ports/clock.js';
-import { hasOneKey, type Command, type KeyedCall } from '../../commands/command.js';
-import type { Batch } from '../../commands/batch.js';
+import { RETRIES } from '../../../storage/lsm/row-key.js';
+import { hasOneKey, type Batch, type Command, type KeyedCall, type Outcome } from '../../commands/command.js';
 import { problemOf } from '../../commands/command-table.js';
-import { systemKey } from '../../commands/key.js';
-import type { Work } from '../step.js';
+import { systemKey, type Key } from '../../commands/key.js';
+import { NOT_HERE, type NeedsFetch } from '../../commands/state.js';
+import { Step, type Evaluation, type Work } from '../step.js';
 import type { LeaderCalls, LocalAnswer } from '../../../replication/cluster/leader-rpc.js';
 import type { WriteLimits } from '../../commands/write-limits.js';
 import type { Writer } from '../writer.js';
+import {
+  bringsOwnReservation,
+  hasFingerprint,
+  keyReused,
+  reservationKeyOf,
+  reservationPartitionOf,
+} from './idempotency-keys.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM, type Reservation } from './reservation-rpcs.js';
-import { bringsOwnReservation, reservationKeyOf, reservationPartitionOf } from './idempotency-keys.js';
-import { RecordStep } from './record-step.js';
 
 /** A leader that is silent for so long may be gone. Then the next one is asked. */
 const ATTEMPT_MS = 1000;
@@ -146,4 +152,25 @@ function reservationBatch(recordKey: Uint8Array, fingerprint: Uint8Array): Batch
     isReservation: true,
   };
   return { kind: 'batch', operations: [], retry };
+}
+
+/**
+ * Looks for the record of a request, and writes nothing. Fails with `idempotency_key_reused`
+ * without one.
+ */
+class RecordStep extends Step {
+  readonly #rowKey: Key;
+  readonly #fingerprint: Uint8Array;
+
+  constructor(rowKey: Key, fingerprint: Uint8Array) {
+    super();
+    this.#rowKey = rowKey;
+    this.#fingerprint = fingerprint;
+  }
+
+  evaluate({ state }: Evaluation): Outcome | NeedsFetch {
+    const version = state.read(this.#rowKey, RETRIES);
+    if (version === NOT_HERE) return 'needs-fetch';
+    return version !== null && hasFingerprint(version, this.#fingerprint) ? { revision: state.revision } : keyReused();
+  }
 }

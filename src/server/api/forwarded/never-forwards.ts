@@ -1,8 +1,8 @@
 import { CairnError } from '../../../base/errors.js';
 import type { Clock } from '../../../ports/clock.js';
-import { writeParts, type Batch } from '../../../database/commands/batch.js';
+import { writeParts } from '../../../database/commands/batch.js';
+import type { Batch, Command, Done, Outcome } from '../../../database/commands/command.js';
 import { unknownOutcome } from '../../../database/service/routing/routed-call.js';
-import type { Command, Done, Outcome } from '../../../database/commands/command.js';
 import { primaryPartitionOf } from '../../../database/commands/command-table.js';
 import type { Key } from '../../../database/commands/key.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';

@@ -1,6 +1,5 @@
 import { CairnError } from '../../../base/errors.js';
-import type { BatchOperation } from '../../../database/commands/batch.js';
-import type { Command } from '../../../database/commands/command.js';
+import type { BatchOperation, Command } from '../../../database/commands/command.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { putOf } from '../../../database/commands/put.js';
 import { repeatedKeys } from '../../../database/commands/repeated-keys.js';

@@ -1,9 +1,9 @@
 import { CairnError } from '../../../base/errors.js';
 import { parseDuration } from '../../../base/times.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry } from '../../../database/commands/command.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../../database/commands/command.js';
 import { hashKey } from '../../../database/commands/key.js';
-import { patchOf, type Patch } from '../../../database/commands/patch.js';
+import { patchOf } from '../../../database/commands/patch.js';
 import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { conditionProblem, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.js';

@@ -1,9 +1,9 @@
 import { errorOrThrow, type CairnError } from '../../../base/errors.js';
 import type { JsonScanner } from '../../../encoding/codec/json-scan.js';
-import { NEVER } from '../../../database/commands/command.js';
+import { NEVER, type Put } from '../../../database/commands/command.js';
 import type { Condition } from '../../../database/commands/condition.js';
 import { hashKey } from '../../../database/commands/key.js';
-import { putOf, storedType, type Put } from '../../../database/commands/put.js';
+import { putOf, storedType } from '../../../database/commands/put.js';
 import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import { MAX_CONTENT_TYPE_BYTES } from '../../../storage/lsm/record.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';

@@ -1,6 +1,7 @@
 import { compareBytes } from '../../../base/bytes.js';
 import { ALL_KEYS, keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
-import { pageProblem, type DeleteUnchanged } from '../../../database/commands/delete-unchanged.js';
+import { pageProblem } from '../../../database/commands/delete-unchanged.js';
+import type { DeleteUnchanged } from '../../../database/commands/command.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { keyAfter } from '../../../database/reads/user-keys.js';
 import { deleteStep, type RangeDeletion } from '../../../database/service/range-deletion.js';

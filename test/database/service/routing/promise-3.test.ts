@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../../src/base/prng.js';
-import type { BatchOperation } from '../../../../src/database/commands/batch.js';
+import type { BatchOperation } from '../../../../src/database/commands/command.js';
 import { PARTITIONS, TIMEOUT_MS, RoutingWorld, putOperation, type Fate, type Outcome } from './routing-world.js';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);

@@ -4,9 +4,8 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { encodeResponseFrame } from '../../../../src/encoding/codec/client-protocol.js';
 import type { StoredVersion } from '../../../../src/encoding/codec/versions.js';
 import type { Caller, ReadOptions } from '../../../../src/database/reads/scan.js';
-import { NEVER } from '../../../../src/database/commands/command.js';
+import { NEVER, type BatchOperation } from '../../../../src/database/commands/command.js';
 import { featuresOf } from '../../../../src/base/versions.js';
-import type { BatchOperation } from '../../../../src/database/commands/batch.js';
 import { deletionOf, write, written } from '../../../../sim/writing.js';
 import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.js';
 

@@ -11,10 +11,15 @@ import { RoutedService, type RoutedServiceOptions } from '../../../../src/databa
 import type { StoredVersion } from '../../../../src/encoding/codec/versions.js';
 import type { LocalService } from '../../../../src/database/service/service.js';
 import type { ReadOptions } from '../../../../src/database/reads/scan.js';
-import type { Command, Done, Outcome as StoreOutcome } from '../../../../src/database/commands/command.js';
+import type {
+  BatchOperation,
+  Command,
+  Done,
+  Outcome as StoreOutcome,
+  Put,
+} from '../../../../src/database/commands/command.js';
 import type { Condition } from '../../../../src/database/commands/condition.js';
-import { batchAnswer, type BatchOperation } from '../../../../src/database/commands/batch.js';
-import type { Put } from '../../../../src/database/commands/put.js';
+import { batchAnswer } from '../../../../src/database/commands/batch.js';
 import { hashKey, type Key } from '../../../../src/database/commands/key.js';
 import { Scheduler } from '../../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../../sim/ports/sim-clock.js';

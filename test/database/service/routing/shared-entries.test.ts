@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BatchOperation } from '../../../../src/database/commands/batch.js';
+import type { BatchOperation } from '../../../../src/database/commands/command.js';
 import { plainPut } from '../../../../src/database/commands/put.js';
 import { SharedEntries } from '../../../../src/database/service/routing/shared-entries.js';
 

@@ -4,7 +4,7 @@
 import { copyBytes } from '../../../../base/bytes.js';
 import { nameKey } from '../../../../base/chosen-names.js';
 import type { CairnError } from '../../../../base/errors.js';
-import type { BatchOperation } from '../../../../database/commands/batch.js';
+import type { BatchOperation } from '../../../../database/commands/command.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
 import { plainPut } from '../../../../database/commands/put.js';
 import { repeatedKeys } from '../../../../database/commands/repeated-keys.js';

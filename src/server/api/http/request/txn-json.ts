@@ -1,11 +1,16 @@
 import { CairnError, errorOrThrow } from '../../../../base/errors.js';
 import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
-import { NEVER, type Expiry } from '../../../../database/commands/command.js';
-import type { Compare, CompareOperator } from '../../../../database/commands/compare.js';
+import {
+  NEVER,
+  type Compare,
+  type CompareOperator,
+  type Expiry,
+  type Txn,
+  type TxnOperation,
+} from '../../../../database/commands/command.js';
 import { inList } from '../../../../database/commands/evaluate-txn.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
-import type { TxnOperation } from '../../../../database/commands/txn-operation.js';
-import { lengthProblem, type Txn } from '../../../../database/commands/txn.js';
+import { lengthProblem } from '../../../../database/commands/txn.js';
 import { invalidRequest, prefixed } from '../../problem.js';
 import { JsonMembers, quoted } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
