@@ -31,7 +31,7 @@ interface Search {
   readonly signal: AbortSignal;
 }
 
-/** A node of release 21ecdda does not tell its cluster, and its ports are assumed. */
+/** A node of release 0.1.1 does not tell its cluster, and its ports are assumed. */
 type Told = Omit<PortsAnswer, 'clusterId'> & { readonly clusterId: string | null };
 type Found = FoundNode & Pick<Told, 'clusterId' | 'ready'>;
 
@@ -110,7 +110,7 @@ async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<Told> 
 }
 
 /**
- * Release 21ecdda does not tell its ports, so they are assumed to be as far apart as the default
+ * Release 0.1.1 does not tell its ports, so they are assumed to be as far apart as the default
  * ones. A 404 of its management port lists /readyz.
  */
 function assumed(url: URL, headers: Headers, detail: string): Told {

@@ -134,7 +134,7 @@ function nodeOf(
 }
 
 /**
- * A node of release 21ecdda reports no version. What others remember of a silent node does not
+ * A node of release 0.1.1 reports no version. What others remember of a silent node does not
  * count: it may come back with another release.
  */
 function withHighestVersion({ highestVersion = LOWEST_VERSION, ...node }: NodeView): NodeView {
