@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { settingsOf } from '../../src/streams/backup/format/settings.js';
+import { settingsOf } from '../../src/streams/backup/backups.js';
 import { defineSetting } from '../../src/replication/cluster/settings.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { WatchedNode } from '../server/node/watched-node.js';

@@ -27,7 +27,7 @@ import { MAX_PLUGIN_CALL_BYTES, MAX_PLUGIN_CALLS } from '../../src/plugins/host/
 import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugins/plugin-output.js';
 import { MAX_LINES_PER_SECOND } from '../../src/plugins/runtime/plugin-log.js';
 import { MAX_SETUP_MS } from '../../src/plugins/runtime/plugin-runtime.js';
-import { TIMINGS } from '../../src/plugins/runtime/triggers/timings.js';
+import { TIMINGS } from '../../src/plugins/runtime/triggers/context.js';
 import { MAX_LOADED_MODELS } from '../../src/plugins/models/runtime/lane.js';
 import { MAX_MODEL_BYTES } from '../../src/plugins/models/store/keys.js';
 import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';

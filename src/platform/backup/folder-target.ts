@@ -10,8 +10,7 @@ import { CairnError } from '../../base/errors.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import { checkFileName, checkPrefix, isFileName } from './file-name.js';
-import { FolderCalls } from './folder-calls.js';
-import { folderError } from './folder-error.js';
+import { FolderCalls, folderError } from './folder-calls.js';
 
 /** The prefix of files that are being written. They lie in the top folder. */
 const TEMPORARY = '.cairn-part-';

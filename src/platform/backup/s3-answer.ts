@@ -1,3 +1,6 @@
+import { CairnError } from '../../base/errors.js';
+import { sseText, type SseSettings } from '../../base/s3-encryption.js';
+
 /** The HTTP response of a store. */
 export interface S3Answer {
   readonly status: number;
@@ -40,4 +43,101 @@ export function parseListing(xml: string): Listing | null {
   // A store that knows only ListObjects V1 would give its first page again and again.
   if (hasMore && continuationToken === null) return null;
   return { objects, continuationToken: hasMore ? continuationToken : null };
+}
+
+/** What the error of a store is about. */
+export interface S3ErrorContext {
+  /** Names the target in messages, such as `s3://bucket/prefix`. */
+  readonly address: string;
+  readonly bucket: string;
+  /** The region for which the requests are signed. */
+  region: string;
+  /** These must not appear in any message. */
+  readonly secrets: string[];
+  /** A message may repeat text from the body of an answer. */
+  readonly quotesAnswers: boolean;
+}
+
+const TRANSIENT_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
+/** `ConditionalRequestConflict`: somebody else writes the same name now. */
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
+  'RequestTimeout',
+  'ConditionalRequestConflict',
+  'OperationAborted',
+]);
+
+export function errorCode({ body }: S3Answer): string {
+  return elementText(Buffer.from(body).toString(), 'Code') ?? '';
+}
+
+/** Whether the same request may succeed soon. */
+export function isTransient(answer: S3Answer): boolean {
+  return TRANSIENT_STATUS.has(answer.status) || (answer.status >= 400 && TRANSIENT_CODES.has(errorCode(answer)));
+}
+
+/**
+ * `disk_full` or `unavailable`, with what the operator can do about it. `nowMs` is by the clock of
+ * this node. The extra `mayPass` says whether it is worth trying again.
+ */
+export function s3Error(target: S3ErrorContext, answer: S3Answer, nowMs: number): CairnError {
+  const { status, body } = answer;
+  const code = errorCode(answer);
+  const quoted = target.quotesAnswers ? [code, elementText(Buffer.from(body).toString(), 'Message') ?? ''] : [];
+  const said = [`status ${status}`, ...quoted];
+  const found = hideSecrets(said.filter((text) => text !== '').join(', '), target.secrets);
+  const isFull = status === 507 || /Full|Quota/.test(code);
+  const text = `${target.address}: expected ${isFull ? 'free space' : expectation(target, answer, code, nowMs)}, found ${found}`;
+  return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isTransient(answer) } });
+}
+
+/**
+ * The text to append to the error of a write, or ''. A policy that demands server-side encryption
+ * answers only `AccessDenied`, just as for a missing right.
+ */
+export function encryptionAdvice(answer: S3Answer, settings: SseSettings): string {
+  if (!/^(?:AccessDenied|InvalidArgument|InvalidRequest|NotImplemented)$|kms/i.test(errorCode(answer))) return '';
+  const options = '--s3-sse AES256, or --s3-sse aws:kms with --s3-sse-kms-key-id ("sse" and "sseKmsKeyId" in the API)';
+  if (settings.sse === undefined) return `; if the bucket demands server-side encryption, give ${options}`;
+  return `; check that the store offers and allows server-side encryption by ${sseText(settings)}. The choices are ${options}`;
+}
+
+function expectation(target: S3ErrorContext, answer: S3Answer, code: string, nowMs: number): string {
+  const { bucket, region, quotesAnswers } = target;
+  const rightRegion =
+    answer.headers.get('x-amz-bucket-region') ?? elementText(Buffer.from(answer.body).toString(), 'Region');
+  if (rightRegion !== null && rightRegion !== region) {
+    const isShown = quotesAnswers || /^[a-z]{2,4}(?:-[a-z]{1,12}){1,2}-\d$/.test(rightRegion);
+    return `${isShown ? `region ${rightRegion}` : "the bucket's region"} to be given, not ${region}`;
+  }
+  switch (code) {
+    case 'InvalidAccessKeyId':
+      return 'an access key id that this store knows';
+    case 'SignatureDoesNotMatch':
+      return 'the secret access key that belongs to the access key id';
+    case 'ExpiredToken':
+    case 'InvalidToken':
+    case 'TokenRefreshRequired':
+      return 'a session token that is still valid';
+    case 'AccessDenied':
+      return 'the right to list the bucket and to get, put and delete its objects';
+    case 'NoSuchBucket':
+      return `the bucket ${bucket} to exist; create it, or correct its name or the endpoint`;
+    case 'RequestTimeTooSkewed':
+      return `the clock of this node to be right; ${clockDifference(answer, nowMs)}`;
+    case 'PermanentRedirect':
+    case 'TemporaryRedirect':
+      return `the endpoint and the region (${region}) of the bucket ${bucket}`;
+    default:
+      return 'success';
+  }
+}
+
+function clockDifference({ headers }: S3Answer, nowMs: number): string {
+  const minutes = Math.round((nowMs - Date.parse(headers.get('date') ?? '')) / 60_000);
+  if (Number.isNaN(minutes)) return 'it differs from that of the store';
+  return `it is ${Math.abs(minutes)} minutes ${minutes < 0 ? 'behind' : 'ahead of'} that of the store`;
+}
+
+function hideSecrets(text: string, secrets: readonly string[]): string {
+  return secrets.reduce((shown, secret) => shown.replaceAll(secret, '(hidden)'), text);
 }

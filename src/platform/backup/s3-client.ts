@@ -5,9 +5,8 @@ import { backOffMs, sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
-import type { S3Answer } from './s3-answer.js';
+import { type S3Answer, isTransient, s3Error, type S3ErrorContext } from './s3-answer.js';
 import type { CredentialSource, S3Credentials } from './s3-credentials.js';
-import { isTransient, s3Error, type S3ErrorContext } from './s3-error.js';
 
 /** Without a region, the one that the endpoint names counts, or `us-east-1`. */
 export interface S3ClientOptions extends S3Location {

@@ -4,9 +4,8 @@ import type { SseSettings } from '../../base/s3-encryption.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import { checkFileName, checkPrefix, isFileName } from './file-name.js';
 import { endpointOf } from './s3-address.js';
-import { parseListing, type S3Answer } from './s3-answer.js';
+import { parseListing, type S3Answer, encryptionAdvice, errorCode } from './s3-answer.js';
 import { S3Client, type S3ClientOptions } from './s3-client.js';
-import { encryptionAdvice, errorCode } from './s3-error.js';
 
 /** Tells a writer whether an object is its own. */
 const WRITER = 'x-amz-meta-cairn-writer';

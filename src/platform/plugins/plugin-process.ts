@@ -16,8 +16,8 @@ import type { Certificates } from '../network/certificates.js';
 import { CHANNEL_FD, PluginChannel } from './plugin-channel.js';
 import { findPluginModule } from './plugin-module.js';
 import { PluginOutput } from './plugin-output.js';
-import { pluginTrust } from './plugin-trust.js';
 import { killGroup } from '../child-processes/process-group.js';
+import { X509Certificate } from 'node:crypto';
 
 /** It is not bundled, so that it shares the classes of the client with the plugins that import them. */
 const WORKER = fileURLToPath(new URL('../../../workers/plugin-process.js', import.meta.url));
@@ -134,4 +134,36 @@ function withoutOptions(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 function localAddress(host: string): string {
   if (['0.0.0.0', '[::]'].includes(hostName(host))) return '127.0.0.1';
   return isIPv6(host) ? `[${host}]` : host;
+}
+
+const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+
+/**
+ * How a plugin verifies the client port of its node. It connects to a local address, which the
+ * certificate need not name, so it expects a name that the certificate has. And `--tls-ca` need not
+ * have signed the certificate for clients.
+ */
+function pluginTrust({ credentials, files }: Pick<Certificates, 'credentials' | 'files'>): StartMessage['tls'] {
+  const chain = certificatesIn(credentials.cert);
+  const isSignedBy = (issuers: readonly X509Certificate[]): boolean =>
+    chain.some((own) => issuers.some((issuer) => own.verify(issuer.publicKey)));
+  const roots = chain.filter((own) => own.verify(own.publicKey));
+  const caFile = isSignedBy(certificatesIn(credentials.ca ?? ''))
+    ? files.caFile
+    : isSignedBy(roots)
+      ? files.certFile
+      : '';
+  return { caFile: caFile === '' ? '' : path.resolve(caFile), serverName: nameIn(chain[0]!) };
+}
+
+function certificatesIn(pem: string): X509Certificate[] {
+  return Array.from(pem.matchAll(CERTIFICATE), ([text]) => new X509Certificate(text));
+}
+
+function nameIn({ subjectAltName = '', subject }: X509Certificate): string {
+  const found =
+    /(?:^|, )DNS:([\w*.-]+)(?=,|$)/.exec(subjectAltName) ??
+    /(?:^|, )IP Address:([\dA-Fa-f.:]+)(?=,|$)/.exec(subjectAltName) ??
+    /^CN=([\w*.-]+)$/m.exec(subject);
+  return found?.[1]!.replace('*', 'node') ?? '';
 }

@@ -13,7 +13,7 @@ import { OptionsError } from './options-error.js';
 import { RouteCalls } from './route-calls.js';
 import { checkedRouteError } from './route-error.js';
 import { Router } from './router.js';
-import { TriggerHold } from './triggers/hold.js';
+import { TriggerHold } from './triggers/handler-calls.js';
 import { Trigger, type TriggerLocks } from './triggers/trigger.js';
 import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.js';
 

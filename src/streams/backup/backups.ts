@@ -17,7 +17,6 @@ import { randomHex } from '../../ports/random.js';
 import type { Consumer, Consumers } from '../../database/watch/consumer.js';
 import { BackupKeys, type BackupKeysOptions } from './backup-keys.js';
 import { EncryptedTarget } from './encrypted-target.js';
-import { settingsOf } from './format/settings.js';
 import { claim, refuseOtherFiles, refuseOtherRun } from './ownership.js';
 import { BACKUP_PLAN, keyIdOf, planAt, type BackupOptions, type BackupPlan } from './plan.js';
 import { BACKUP, type BackupRequest, type BackupResponse } from './requests.js';
@@ -293,4 +292,18 @@ export class Backups {
     const last = this.#writers.current?.leases.at(-1)?.writer ?? this.#writer;
     if (this.#wanted !== null && last !== this.#writer && last !== this.#heardWriter) await this.#fetchCheckpoint();
   }
+}
+
+/**
+ * The text of a backup's settings file (FORMAT.md). It has every setting that does not opt out:
+ * in members of its own, or else as a whole under `others`.
+ */
+export function settingsOf({ all }: Pick<Settings, 'all'>): string {
+  const file: { others?: Record<string, object> } = {};
+  for (const { definition, current } of all) {
+    const { name, backup } = definition;
+    if (backup === undefined && current !== null) (file.others ??= {})[name] = { ...current, epoch: undefined };
+    else if (backup) Object.assign(file, backup.members(current));
+  }
+  return JSON.stringify(file);
 }

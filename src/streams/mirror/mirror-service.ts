@@ -38,9 +38,9 @@ import { isInRanges } from '../../database/watch/range-index.js';
 import type { Watch } from '../../database/watch/watch.js';
 import type { WatchOptions } from '../../database/watch/watches.js';
 import type { Forwarding } from './forwarding.js';
-import { servedPrefixes } from './prefix-change.js';
 import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
+import { servedPrefixes } from './state.js';
 
 export interface MirrorServiceOptions extends Pick<ClusterContext, 'host' | 'engine'> {
   readonly routed: RoutedService;

@@ -2,7 +2,7 @@
 // source that nobody follows runs none of them.
 
 import type { Access } from '../../database/access/access.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { MirrorStateName, MirrorStatusJson } from '../../base/mirror-json.js';
 import type { PromotionJson } from '../../base/promotion-json.js';
 import { every, everyWhenIdle } from '../../replication/cluster/jobs.js';
@@ -20,20 +20,18 @@ import { Follower } from './follower.js';
 import { Forwarding, noSource } from './forwarding.js';
 import { SourceLink, type MirrorFrom } from './link.js';
 import { MirrorService } from './mirror-service.js';
-import { searchForOwnSource } from './own-source.js';
 import { Partitions, type PartitionsOptions } from './partitions.js';
-import { servedPrefixes } from './prefix-change.js';
 import { PrefixChanger } from './prefix-changer.js';
 import type { Role } from './role.js';
-import { SourceTime } from './source-time.js';
+import { SourceTime, Staleness } from './staleness.js';
 import { Source } from './source.js';
-import { Staleness } from './staleness.js';
 import { SourceCheck } from './standby/source-check.js';
 import { isSealing } from './standby/stages.js';
 import type { StandbyList } from './standby/standby-list.js';
 import { Switchover } from './standby/switchover.js';
-import { TaskRunner } from './standby/task-runner.js';
-import type { MirrorState } from './state.js';
+import { TaskRunner, type Task } from './standby/task-runner.js';
+import { type MirrorState, servedPrefixes } from './state.js';
+import { UNRELATED } from './succession.js';
 
 export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions {
   readonly role: Role;
@@ -255,4 +253,29 @@ function mustFit({ standby }: MirrorFrom, state: MirrorState, dataDir: string): 
   }
   if (standby === '' && state.isStandby) throw wrong('belongs to a standby: start it with --standby');
   if (standby !== '' && !state.isStandby) throw wrong("belongs to an edge, which can't become a standby");
+}
+
+const SOURCE_SEARCH_MS = 5000;
+
+/**
+ * A mirror diverges if `--mirror-from` leads to an unrelated cluster, but its data is still a copy of its own
+ * source. So it keeps looking for that source, and a corrected address costs no new data directory.
+ *
+ * Null unless the mirror has met an unrelated cluster. The follower then checks the source as after any absence.
+ */
+function searchForOwnSource(role: Role, link: SourceLink | null): Task | null {
+  const { divergence, history } = role.state;
+  if (link === null || divergence?.startsWith(UNRELATED) !== true) return null;
+  const run = async (): Promise<void> => {
+    // Without a name, no cluster lists this mirror as its standby.
+    const calls = link.callEach({ standby: '', beat: {} }, SOURCE_SEARCH_MS);
+    const answers = await Promise.all(calls.map(({ answer }) => answer.catch(errorOrThrow)));
+    const pulses = answers.flatMap((answer) => (answer instanceof CairnError ? [] : (answer.pulse ?? [])));
+    const areRelated = pulses.every(
+      ({ historyId, ancestors }) => historyId === history!.id || ancestors?.some(({ id }) => id === history!.id),
+    );
+    if (pulses.length === 0 || !areRelated) return;
+    await role.setting.change((state) => (state?.divergence === divergence ? { ...state, divergence: null } : null));
+  };
+  return { name: 'search', intervalMs: SOURCE_SEARCH_MS, run };
 }

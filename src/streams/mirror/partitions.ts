@@ -1,7 +1,7 @@
 // The follower runs on one node, and the leaders of the partitions may be on any. This file has both
 // ends of the request that carries rows to them. It is idempotent, so it is sent until it succeeds.
 
-import { readUint32, writeUint32 } from '../../base/bytes.js';
+import { readUint32, writeUint32, copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
@@ -17,8 +17,11 @@ import type { MirrorView } from '../../database/reads/mirror-view.js';
 import type { OpenRecords } from '../../database/transactions/open-records.js';
 import type { Writer } from '../../database/writes/writer.js';
 import { ApplyStep, checkRows, type Application } from './apply-step.js';
-import { missingKeys } from './missing-keys.js';
-import { byPartition, NO_ROWS } from './row-list.js';
+import { byPartition, NO_ROWS, readRows, RowList } from './row-list.js';
+import { keyName } from '../../database/commands/key.js';
+import { TOMBSTONE_RECORD } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import { Slice } from '../../ports/slice.js';
 
 export interface PartitionsOptions extends ClusterContext {
   readonly calls: LeaderCalls;
@@ -186,4 +189,47 @@ function mustSucceed(outcome: Outcome | null): Revision {
 
 function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('base64');
+}
+
+const MAX_DELETION_BYTES = 256 << 10;
+
+/**
+ * After a long absence, the source no longer knows which keys it has deleted. So a copy names all keys
+ * that a range has, and each partition of the mirror finds those that it has beside them.
+ *
+ * Yields deletions at `revision` for the keys of the range that `rows` do not name. It looks at the
+ * newest versions, as those above the mark will be visible after the copy. This node leads the group.
+ */
+async function* missingKeys(
+  { engine, clock }: Pick<ClusterContext, 'engine' | 'clock'>,
+  group: Group,
+  range: KeyRange,
+  revision: Revision,
+  rows: Uint8Array,
+): AsyncGenerator<Uint8Array> {
+  const named = new Set<string>();
+  for (const row = readRows(rows); row.next();) named.add(keyName(rows.subarray(row.keyStart, row.recordStart)));
+  const spaces = [spaceOf(group.replicaId, USER_DATA)];
+  const cursor = engine.scan({ spaces, ...range, at: LATEST, expiryAt: revision });
+  const slice = new Slice(clock);
+  let deletions = new RowList();
+  try {
+    while (!cursor.seekToFirst()) await cursor.load();
+    while (cursor.valid) {
+      const key = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
+      if (!named.has(keyName(key))) deletions.add(key, revision, TOMBSTONE_RECORD);
+      if (deletions.length >= MAX_DELETION_BYTES) {
+        yield deletions.bytes;
+        deletions = new RowList();
+      }
+      while (!cursor.next()) {
+        await cursor.load();
+        if (slice.isOver) await slice.turn();
+      }
+      if (slice.step()) await slice.turn();
+    }
+  } finally {
+    cursor.close();
+  }
+  if (deletions.length > 0) yield deletions.bytes;
 }

@@ -12,11 +12,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Partitions } from './partitions.js';
 import type { Role } from './role.js';
-import type { MirrorState, PrefixChange } from './state.js';
-
-export function servedPrefixes({ prefixes, prefixChange }: MirrorState): readonly string[] {
-  return prefixChange?.served ?? prefixes;
-}
+import { type MirrorState, type PrefixChange, servedPrefixes } from './state.js';
 
 /** True for an edge to which no source has sent a page. A first copy that begins again looks the same. */
 export function isBlankEdge({ isStandby, mark, copy }: MirrorState): boolean {

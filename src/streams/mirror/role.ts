@@ -6,14 +6,15 @@ import type { KeyRange } from '../../base/key-ranges.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
+import { NO_JOB_HOLD, type JobHold, type MirrorRole } from '../../replication/cluster/mirror-role.js';
 import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.js';
 import { sleep } from '../../ports/backoff.js';
 import type { MirrorView } from '../../database/reads/mirror-view.js';
 import type { Writer } from '../../database/writes/writer.js';
 import type { MirrorFrom } from './link.js';
-import { servedPrefixes } from './prefix-change.js';
-import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState } from './state.js';
+import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState, servedPrefixes } from './state.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import { highestRevisionIn } from './apply-step.js';
 
 export interface RoleOptions extends ClusterContext {
   readonly settings: Settings;
@@ -139,4 +140,32 @@ export class Role {
     mirrorView.move({ isOn, mark: isOn ? mark : null, isCopying: isOn && copy !== null, historyFrom, beganAt });
     this.onChanged();
   }
+}
+
+/** The role as the layers below see it: settings, logins, index builds, backups and feeds. */
+export function shownRole(role: Role, engine: Pick<Engine, 'read'>): MirrorRole {
+  return {
+    get isMirror() {
+      return role.isMirror;
+    },
+    get isEdge() {
+      return role.isMirror && !role.state.isStandby;
+    },
+    get isSettled() {
+      return role.setting.isSettled;
+    },
+    get jobHold() {
+      return role.jobHold;
+    },
+    confirm: () => (role.isKnown && role.state.epoch === 0 && !role.isMirror ? null : role.latest()),
+    changeRefusal: (what) =>
+      role.isMirror ? new CairnError('read_only', `this cluster is a mirror, so ${what} must go to its source`) : null,
+    async highestRevision(group) {
+      // A former source has rows that no step has counted. Its mark is stored after all partitions have learnt of them.
+      const { mark, copy } = role.state;
+      if (mark === null && copy === null) return null;
+      // A compaction here may have dropped values that expired before the mark, which other replicas still have.
+      return Math.max(await highestRevisionIn(engine, group), role.state.mark?.revision ?? 0);
+    },
+  };
 }

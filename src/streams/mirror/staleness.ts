@@ -2,9 +2,9 @@
 // that it has taken after the mirror's request was sent, or a known time before. Once the mark has
 // reached that instant, the mirror has everything that the source had then.
 
-import type { Revision } from '../../base/times.js';
+import { type Revision, revisionToMs } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
-import type { StoredMark } from './state.js';
+import type { StoredMark, MirrorState } from './state.js';
 
 /** The source had nothing above the revision at this time of the monotonic clock. */
 export interface Instant {
@@ -78,5 +78,44 @@ export class Staleness {
   #advance(): void {
     const count = this.#pending.findLastIndex(({ revision }) => revision <= this.#markRevision) + 1;
     if (count > 0) this.#reached = this.#pending.splice(0, count).at(-1)!;
+  }
+}
+
+/** A younger instant is about to be replaced, so a step of the wall clock need not end any token. */
+const OFFLINE_MS = 5000;
+
+/**
+ * A token expires at a time of the source's clock, and the mirror's clock may be a day off. Revisions
+ * are times of the source, so the newest instant and its age tell what that clock shows now. The time
+ * must go on while the mirror is offline, or no token would ever end there. Where the age is in doubt,
+ * the longer one counts.
+ */
+export class SourceTime {
+  readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
+  readonly #staleness: Pick<Staleness, 'newest' | 'ms'>;
+  /** The newest instant, with its time by the wall clock when it was first seen here. */
+  #seen: { readonly revision: Revision; readonly wallMs: number } | null = null;
+
+  constructor(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>, staleness: Pick<Staleness, 'newest' | 'ms'>) {
+    this.#clock = clock;
+    this.#staleness = staleness;
+  }
+
+  /**
+   * The wall clock of the source. Null on a source, and on a mirror that has never heard of its source.
+   * That includes a fenced source: its mark is a revision of its own, which may be far from any clock.
+   */
+  nowMs({ role, mark, fence, revisionsAheadMs = 0 }: MirrorState): number | null {
+    if (role !== 'mirror' || fence !== undefined) return null;
+    const { newest } = this.#staleness;
+    // After a restart only the wall clock knows how long the node was down.
+    if (newest === null) return mark && revisionToMs(mark.revision) - revisionsAheadMs + this.#staleness.ms;
+    const { revision, asOfMs } = newest;
+    const wallMs = this.#clock.wallMs();
+    const ageMs = this.#clock.monotonicMs() - asOfMs;
+    if (this.#seen?.revision !== revision) this.#seen = { revision, wallMs: wallMs - ageMs };
+    // The monotonic clock stands still while a machine is suspended.
+    const longestAgeMs = ageMs < OFFLINE_MS ? ageMs : Math.max(ageMs, wallMs - this.#seen.wallMs);
+    return revisionToMs(revision) - revisionsAheadMs + Math.ceil(longestAgeMs);
   }
 }

@@ -111,3 +111,7 @@ export function rangesOf(prefixes: readonly string[]): readonly KeyRange[] {
   const starts = prefixes.map((prefix) => Buffer.from(prefix));
   return disjoint(starts.map((startKey) => ({ startKey, endKey: successorOfPrefix(startKey) })));
 }
+
+export function servedPrefixes({ prefixes, prefixChange }: MirrorState): readonly string[] {
+  return prefixChange?.served ?? prefixes;
+}

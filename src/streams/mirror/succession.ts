@@ -6,8 +6,7 @@ import { REWOUND } from '../../base/mirror-json.js';
 import { shellWord } from '../../base/shell-word.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import { isBeyond, type Position } from '../../replication/cluster/timelines.js';
-import { servedPrefixes } from './prefix-change.js';
-import type { History, MirrorState, StoredMark } from './state.js';
+import { type History, type MirrorState, type StoredMark, servedPrefixes } from './state.js';
 
 /** How the divergence from an unrelated cluster begins. Only its text is stored, so this must not change. */
 export const UNRELATED = 'expected a source with history';

@@ -5,7 +5,7 @@ import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import { folderError } from '../../../src/platform/backup/folder-error.js';
+import { folderError } from '../../../src/platform/backup/folder-calls.js';
 import { FolderTarget } from '../../../src/platform/backup/folder-target.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { untilReal } from '../../ports/port-world.js';

@@ -7,7 +7,7 @@ import net from 'node:net';
 import { test } from 'node:test';
 import { Webhook } from 'standardwebhooks';
 import { localPort } from '../../../bench/runner/loopback.js';
-import { MAX_RETRY_AFTER_MS, retryAfterMs } from '../../../src/platform/sinks/retry-after.js';
+import { MAX_RETRY_AFTER_MS, retryAfterMs } from '../../../src/platform/sinks/webhook-sink.js';
 import { SINK_TIMEOUT_MS, type WebhookSpec } from '../../../src/ports/sink.js';
 import { read } from '../../docs/pages.js';
 import { afterwards, until } from '../../integration/data-directory.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { settingsOf } from '../../../src/streams/backup/format/settings.js';
+import { settingsOf } from '../../../src/streams/backup/backups.js';
 import type { FeedRequest } from '../../../src/streams/feeds/definition.js';
 import type { WebhookSpec } from '../../../src/ports/sink.js';
 import { FeedWorld, sinkOf } from './feed-world.js';

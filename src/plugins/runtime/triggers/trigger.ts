@@ -14,12 +14,10 @@ import type { Clock } from '../../../ports/clock.js';
 import type { Random } from '../../../ports/random.js';
 import type { TriggerHandler, TriggerOptions } from '../types.js';
 import { checkpointOf, type Position } from './checkpoint.js';
-import { pause, pauseAfter, type TriggerContext } from './context.js';
+import { pause, pauseAfter, type TriggerContext, TIMINGS, type TriggerTimings } from './context.js';
 import { Definition } from './definition.js';
-import { HandlerCalls, messageOf } from './handler-calls.js';
-import type { TriggerHold } from './hold.js';
+import { HandlerCalls, messageOf, type TriggerHold } from './handler-calls.js';
 import { Tenure } from './tenure.js';
-import { TIMINGS, type TriggerTimings } from './timings.js';
 
 /** The part of a client that a trigger needs for its lock. */
 export interface TriggerLocks {

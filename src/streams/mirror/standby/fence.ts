@@ -15,7 +15,6 @@ import type { ReadTimestamps } from '../../../database/reads/timestamps/read-tim
 import type { MirrorAnswer, MirrorFields, MirrorFrom } from '../link.js';
 import type { Partitions } from '../partitions.js';
 import type { Role } from '../role.js';
-import type { MirrorCaller } from '../source.js';
 import type { MirrorState } from '../state.js';
 import { FENCE_OUTCOMES, type FenceOutcome } from './fence-calls.js';
 import type { RollCall } from './roll-call.js';
@@ -41,7 +40,10 @@ export class Fences {
   }
 
   /** Answers a standby, on any node. A fence that is confirmed is stored, and is completed by `seal`. */
-  async answer(caller: MirrorCaller, request: NonNullable<MirrorFields['fence']>): Promise<MirrorAnswer> {
+  async answer(
+    caller: { readonly standby: string; readonly historyId: string },
+    request: NonNullable<MirrorFields['fence']>,
+  ): Promise<MirrorAnswer> {
     const { role, clock, logger } = this.#options;
     const { standby: successor, historyId } = caller;
     const successorId = request.successorId ?? '';

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NO_JOB_HOLD } from '../../../../src/replication/cluster/mirror-role.js';
-import type { TriggerContext } from '../../../../src/plugins/runtime/triggers/context.js';
-import { HandlerCalls } from '../../../../src/plugins/runtime/triggers/handler-calls.js';
-import { TriggerHold } from '../../../../src/plugins/runtime/triggers/hold.js';
-import { TIMINGS } from '../../../../src/plugins/runtime/triggers/timings.js';
+import { type TriggerContext, TIMINGS } from '../../../../src/plugins/runtime/triggers/context.js';
+import { HandlerCalls, TriggerHold } from '../../../../src/plugins/runtime/triggers/handler-calls.js';
 import { pluginWorld } from '../../host/scripted-processes.js';
 import { SimClock } from '../../../../sim/ports/sim-clock.js';
 

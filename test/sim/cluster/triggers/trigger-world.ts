@@ -10,7 +10,7 @@ import { Prng } from '../../../../src/base/prng.js';
 import { BinaryClient } from '../../../../src/client/client.js';
 import { jsonProblem } from '../../../../src/encoding/codec/json-scan.js';
 import { Metrics } from '../../../../src/server/observability/metrics.js';
-import type { TriggerTimings } from '../../../../src/plugins/runtime/triggers/timings.js';
+import type { TriggerTimings } from '../../../../src/plugins/runtime/triggers/context.js';
 import { Trigger } from '../../../../src/plugins/runtime/triggers/trigger.js';
 import type { Change, TriggerOptions } from '../../../../src/plugins/runtime/types.js';
 import { sleep } from '../../../../src/ports/backoff.js';
