@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import type { NodeStatuses } from '../../src/base/cluster-json.js';
 import { keyName } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
-import type { NodeViews } from '../../src/console/api/cluster-answers.js';
 import { testKey } from '../encoding/codec/test-keys.js';
 import { NO_BROWSER, openConsole } from './console-page.js';
 
@@ -16,7 +16,7 @@ test("the cluster page shows each node's key, and the bytes left of a rotation",
   assert.deepEqual(await accessibilityFindings(), []);
 
   // A real rotation of so little data would end before the page has seen it.
-  const views = (await (await fetch(new URL('/api/v1/cluster/nodes', page.url()))).json()) as NodeViews;
+  const views = (await (await fetch(new URL('/api/v1/cluster/nodes', page.url()))).json()) as NodeStatuses;
   const encryption = { key: '3fa94c21', neededKeys: ['3fa94c21', id], bytesLeft: 3 << 20 };
   const items = views.items.map((item) => ({ ...item, nodes: [{ ...item.nodes[0]!, encryption }] }));
   await page.route('**/cluster/nodes', (route) => route.fulfill({ json: { ...views, items } }));

@@ -1,16 +1,20 @@
 import type { Violation } from '../../base/errors.js';
 import { hostName, isLoopback } from '../../base/host-name.js';
 import { AuthError, ConflictError, MirrorError } from '../../client/errors.js';
+import type { Call } from '../../client/management/calls.js';
 import { fetchNode, tlsOptionsOf } from './fetch-node.js';
 import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
 import type { AccessOptions } from './token-option.js';
 
-export interface HttpCall extends AccessOptions {
+/** A port of a node, and how to call it. */
+export interface NodePort extends AccessOptions {
   /** host:port. */
   readonly address: string;
   /** What `address` is for people: a management port, or an HTTP port. */
   readonly port: string;
   readonly timeoutMs: number;
+  /** Is appended to the error if the port does not respond. */
+  readonly hint?: string;
   /** The body has a password. */
   readonly hasPassword?: true;
   /**
@@ -20,7 +24,7 @@ export interface HttpCall extends AccessOptions {
 }
 
 /** The URL of a path on a port of a node. Throws a UsageError. */
-export function nodeUrl({ address, port, tlsCa }: Omit<HttpCall, 'timeoutMs'>, path: string): URL {
+export function nodeUrl({ address, port, tlsCa }: Omit<NodePort, 'timeoutMs'>, path: string): URL {
   const text = /^https?:\/\//.test(address) ? address : `${tlsCa === undefined ? 'http' : 'https'}://${address}`;
   if (!URL.canParse(text)) throw new UsageError(`expected host:port of ${port}, found "${address}"`);
   return new URL(path, text);
@@ -32,18 +36,19 @@ interface Problem {
   readonly violations?: readonly Violation[];
 }
 
-/** Sends a request. Rejects with the error text of the node. `hint`: what to do if none answers. */
-export async function callHttp(call: HttpCall, path: string, init: RequestInit, hint = ''): Promise<Response> {
-  const { address, port, timeoutMs, token, hasPassword = false, mayOmitToken = false } = call;
-  const url = nodeUrl(call, path);
+/** Sends a call. `init` replaces parts of the request. Rejects with the error text of the node. */
+export async function callHttp(node: NodePort, { path, ...call }: Call, init: RequestInit = {}): Promise<Response> {
+  const { address, port, timeoutMs, token, hint = '', hasPassword = false, mayOmitToken = false } = node;
+  const url = nodeUrl(node, path);
   const isOpen = isReadable(address, url);
   if (isOpen && (hasPassword || (token !== undefined && !mayOmitToken))) throw needsTls(address);
   const headers = new Headers(init.headers);
+  if (call.body !== undefined) headers.set('Content-Type', 'application/json');
   if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${token}`);
   const response = await fetchNode(
     url,
-    { ...init, headers, signal: AbortSignal.timeout(timeoutMs) },
-    tlsOptionsOf(call),
+    { ...call, ...init, headers, signal: AbortSignal.timeout(timeoutMs) },
+    tlsOptionsOf(node),
   ).catch((error: unknown) => {
     if (error instanceof UsageError) throw error;
     const noPort = /:\d+(?:\/|$)/.test(address) ? '' : `; the address has no port: expected host:port of ${port}`;
@@ -52,16 +57,6 @@ export async function callHttp(call: HttpCall, path: string, init: RequestInit, 
   if (response.ok) return response;
   if (response.status === 401 && token !== undefined && isOpen) throw needsTls(address);
   throw await errorOf(response);
-}
-
-/** Sends a request to the port that `--http` names. */
-export function callHttpPort(
-  { http, ...call }: Omit<HttpCall, 'address' | 'port'> & { readonly http: string },
-  path: string,
-  init: RequestInit = {},
-): Promise<Response> {
-  const hint = '; name the HTTP port of a node with --http or CAIRN_HTTP';
-  return callHttp({ ...call, address: http, port: 'an HTTP port' }, path, init, hint);
 }
 
 /** Who forgets --tls-ca must not send a secret that the whole network can read. */

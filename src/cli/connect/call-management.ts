@@ -1,20 +1,28 @@
 import type { Command } from 'commander';
-import { callHttp, nodeUrl, type HttpCall } from './call-http.js';
-import { addOutputOption, managementOption, timeoutOption, type OutputOptions } from './connection-options.js';
-import type { TlsOptions } from './fetch-node.js';
+import type { FeedListJson } from '../../base/feed-json.js';
+import { listFeeds, type Call } from '../../client/management/calls.js';
+import { NotFoundError, UsageError } from '../exit-code.js';
+import { callHttp, type NodePort } from './call-http.js';
+import {
+  addOutputOption,
+  httpOption,
+  managementOption,
+  timeoutOption,
+  type OutputOptions,
+} from './connection-options.js';
 import type { OutputFormat } from '../terminal/output.js';
-import { addAccessOptions, type AccessOptions } from './token-option.js';
+import { addAccessOptions } from './token-option.js';
 
-export interface ManagementCall extends AccessOptions, Pick<HttpCall, 'mayOmitToken'> {
-  /** host:port. */
-  readonly management: string;
-  readonly timeoutMs: number;
-}
+type PortOptions = Omit<NodePort, 'address' | 'port'>;
+/** `management` and `http` are the values of the flags with these names: host:port. */
+export type ManagementPort = PortOptions & { readonly management: string };
+export type HttpPort = PortOptions & { readonly http: string };
 
 /** The options of a command that calls the management API and prints the answer. */
-export type ManagementOptions = OutputOptions & ManagementCall;
+export type ManagementOptions = OutputOptions & ManagementPort;
 
 export const MANAGEMENT_PORT = 'a management port';
+export const UPGRADE_REMEDY = 'start every node with this release, then run `cairn cluster upgrade`';
 
 interface ManagementDefaults {
   readonly output?: OutputFormat;
@@ -32,22 +40,68 @@ export function addManagementOptions(
   return addOutputOption(addAccessOptions(command), output);
 }
 
-/** The URL of a path on a node's management port. Throws a UsageError. */
-export function managementUrl(address: string, path: string, tls: TlsOptions): URL {
-  return nodeUrl({ address, port: MANAGEMENT_PORT, ...tls }, path);
+/** Adds the options of a command that calls the HTTP port and prints the response. */
+export function addHttpOptions(command: Command, output: OutputFormat = 'table'): Command {
+  command.addOption(httpOption()).addOption(timeoutOption());
+  return addOutputOption(addAccessOptions(command), output);
 }
 
-/** Calls the management API. Rejects with the error text of the node. */
-export async function callManagement<T>(
-  { management, ...options }: ManagementCall,
-  method: string,
-  path: string,
-  body?: unknown,
-): Promise<T> {
-  const call = { ...options, address: management, port: MANAGEMENT_PORT };
-  const response = await callHttp(call, path, {
-    method,
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+export function managementPort(options: ManagementPort): NodePort {
+  return { ...options, address: options.management, port: MANAGEMENT_PORT };
+}
+
+export function httpPort(options: HttpPort): NodePort {
+  const hint = '; name the HTTP port of a node with --http or CAIRN_HTTP';
+  return { hint, ...options, address: options.http, port: 'an HTTP port' };
+}
+
+/** The body of a response. `text` keeps every digit of the numbers, which `json` may have rounded. */
+export interface Answer<Json> {
+  readonly json: Json;
+  readonly text: string;
+}
+
+export async function fetchAnswer<Json>(node: NodePort, call: Call<Json>, init?: RequestInit): Promise<Answer<Json>> {
+  const text = await (await callHttp(node, call, init)).text();
+  return { json: JSON.parse(text) as Json, text };
+}
+
+export async function callManagement<Json>(options: ManagementPort, call: Call<Json>): Promise<Json> {
+  return (await fetchAnswer(managementPort(options), call)).json;
+}
+
+export async function callHttpPort<Json>(options: HttpPort, call: Call<Json>, init?: RequestInit): Promise<Json> {
+  return (await fetchAnswer(httpPort(options), call, init)).json;
+}
+
+/** The node or its cluster lacks a feature, usually because it runs an earlier release. */
+export class UnsupportedError extends Error {
+  override readonly name = 'UnsupportedError';
+}
+
+/** Turns a 404 into an UnsupportedError, for a call that gets no 404 from a node that has its route. */
+export function requireRoute<T>(response: Promise<T>, message: string): Promise<T> {
+  return response.catch((error: unknown) => {
+    throw error instanceof NotFoundError ? new UnsupportedError(message, { cause: error }) : error;
   });
-  return (await response.json()) as T;
+}
+
+/** Lists, creates or deletes indexes. */
+export function callIndexes<Json>(port: HttpPort, call: Call<Json>): Promise<Json> {
+  const problem = 'expected a node that has indexes, found an earlier release';
+  return requireRoute(callHttpPort(port, call), `${port.http}: ${problem}; ${UPGRADE_REMEDY}`);
+}
+
+export function fetchFeeds(port: ManagementPort): Promise<Answer<FeedListJson>> {
+  const problem = 'expected a node that has feeds, found an earlier release';
+  return requireRoute(
+    fetchAnswer(managementPort(port), listFeeds),
+    `${port.management}: ${problem}; ${UPGRADE_REMEDY}`,
+  );
+}
+
+/** Rejects the names '', '.' and '..'. A URL loses such a segment, so the call would reach another route. */
+export function checkedName(name: string, what: string): string {
+  if (/^\.{0,2}$/.test(name)) throw new UsageError(`expected the name of ${what}, found "${name}"`);
+  return name;
 }

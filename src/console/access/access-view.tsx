@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { setAuthentication } from '../api/access.js';
-import { isLoginNeeded } from '../api/request.js';
+import * as calls from '../../client/management/calls.js';
+import { isLoginNeeded, send } from '../api/request.js';
 import { authenticationSnippets, initCommand } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { Button } from '../parts/button.js';
@@ -12,9 +12,9 @@ import { Pending } from '../parts/states.js';
 import { go, route } from '../state/address.js';
 import { usePolled } from '../state/poll.js';
 import { loadSession, session, useAccessBlocked } from '../state/session.js';
+import { sayChanged } from './changes.js';
 import { PasswordDialog } from './password-dialog.js';
 import { Roles } from './roles.js';
-import { sayChanged } from './say-changed.js';
 import { Tokens } from './tokens.js';
 import { Users } from './users.js';
 
@@ -137,7 +137,7 @@ function SwitchDialog({ isOn, blocked, onClose }: SwitchDialogProps): JSX.Elemen
       snippets={authenticationSnippets(isOn)}
       onClose={onClose}
       onConfirm={async () => {
-        sayChanged(`Authentication is ${state}`, await setAuthentication(isOn));
+        sayChanged(`Authentication is ${state}`, await send(calls.setAuthentication(isOn)));
         await loadSession();
       }}
     >

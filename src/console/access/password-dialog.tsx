@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { setUser } from '../api/access.js';
-import { ApiError, isLoginNeeded } from '../api/request.js';
+import * as calls from '../../client/management/calls.js';
+import { ApiError, isLoginNeeded, send } from '../api/request.js';
 import { passwordSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field } from '../parts/fields.js';
 import { logIn } from '../state/session.js';
-import { sayChanged } from './say-changed.js';
+import { sayChanged } from './changes.js';
 
 interface PasswordDialogProps {
   readonly name: string;
@@ -21,10 +21,12 @@ export function PasswordDialog({ name, isOwn, onSaved, onClose }: PasswordDialog
   const [password, setPassword] = useState('');
   const [repeated, setRepeated] = useState('');
   const save = async (): Promise<void> => {
-    const done = await setUser(name, { password, ...(isOwn && { currentPassword }) }).catch((error: unknown) => {
-      if (!(error instanceof ApiError) || !error.message.startsWith('currentPassword')) throw error;
-      throw new ApiError(error.status, 'wrong_password', 'the current password is another one');
-    });
+    const done = await send(calls.setUser(name, { password, ...(isOwn && { currentPassword }) })).catch(
+      (error: unknown) => {
+        if (!(error instanceof ApiError) || !error.message.startsWith('currentPassword')) throw error;
+        throw new ApiError(error.status, 'wrong_password', 'the current password is another one');
+      },
+    );
     sayChanged(`${name} has a new password`, done);
     // The change has ended this login too.
     if (isOwn) await logIn(name, password).catch(() => (isLoginNeeded.value = true));

@@ -1,11 +1,13 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { remove, type Kind } from '../api/access.js';
+import type { AccessKind } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { removeSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
-import { sayChanged } from './say-changed.js';
+import { sayChanged } from './changes.js';
 
 interface RemoveDialogProps {
-  readonly kind: Kind;
+  readonly kind: AccessKind;
   /** The name of a user or role, or the id of a token. */
   readonly name: string;
   readonly blocked: string | null;
@@ -27,7 +29,7 @@ export function RemoveDialog({ kind, name, blocked, children, onRemoved, onClose
       snippets={removeSnippets(kind, name)}
       onClose={onClose}
       onConfirm={async () => {
-        sayChanged(`${done} ${what}`, await remove(kind, name));
+        sayChanged(`${done} ${what}`, await send(calls.deleteAccess(kind, name)));
         onRemoved();
       }}
     >

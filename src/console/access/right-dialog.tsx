@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { askRight, type RightQuestion } from '../api/access.js';
+import type { RightQuestion } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { questionSnippets } from '../code/admin-snippets.js';
 import { SameAsCode } from '../code/code-block.js';
 import { Dialog } from '../parts/dialog.js';
@@ -33,7 +35,7 @@ export function RightDialog({ user, onClose }: { readonly user: string; readonly
     if (question.key === '') return;
     let isCurrent = true;
     const timer = setTimeout(() => {
-      void askRight(question)
+      void send(calls.checkRight(question))
         .then(
           ({ allowed, reason }) => (allowed ? `Yes, ${user} may do this.` : `No: ${reason}.`),
           (error: unknown) => describedError(error).text,

@@ -1,12 +1,13 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterRight, KeyRight, Role, Rule } from '../../base/roles.js';
-import { mustBeUnchanged, setRole } from '../api/access.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { roleSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
 import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
-import { sayChanged } from './say-changed.js';
+import { mustBeUnchanged, sayChanged } from './changes.js';
 
 interface RoleDialogProps {
   /** Null: a new one. */
@@ -58,7 +59,8 @@ export function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps)
       onClose={onClose}
       onConfirm={async () => {
         await mustBeUnchanged('roles', name, base);
-        sayChanged(`${base === null ? 'Created' : 'Saved'} the role ${name}`, await setRole(wanted));
+        const { name: _, ...role } = wanted;
+        sayChanged(`${base === null ? 'Created' : 'Saved'} the role ${name}`, await send(calls.setRole(name, role)));
         onSaved();
       }}
     >

@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { readRoles, readUsers } from '../api/access.js';
+import * as calls from '../../client/management/calls.js';
 import { listSnippets, roleSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
 import { Empty } from '../parts/states.js';
 import { count } from '../parts/text.js';
 import { addressOf, change, route } from '../state/address.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledList } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
 import { RemoveDialog } from './remove-dialog.js';
 import { RoleDialog } from './role-dialog.js';
@@ -16,8 +16,8 @@ import { roleText } from './rules.js';
 const EVERY_MS = 10_000;
 
 export function Roles(): JSX.Element {
-  const roles = usePolled(readRoles, EVERY_MS);
-  const users = usePolled(readUsers, EVERY_MS).value;
+  const roles = usePolledList(calls.listAccess('roles'), EVERY_MS);
+  const users = usePolledList(calls.listAccess('users'), EVERY_MS).value;
   const blocked = useAccessBlocked('admin');
   const [isNew, setNew] = useState(false);
   const [removed, setRemoved] = useState<string | null>(null);

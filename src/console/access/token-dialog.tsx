@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { createToken, readUsers, type NewToken } from '../api/access.js';
+import type { NewToken } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { tokenSnippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { Button } from '../parts/button.js';
@@ -31,7 +33,8 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
   const [note, setNote] = useState('');
   const [days, setDays] = useState(String(DEFAULT_TTL_SECONDS / DAY_SECONDS));
   // If this fails, a name can be typed without suggestions.
-  const users = useLoaded(isAdmin ? readUsers : null, [isAdmin]).value ?? [];
+  const users =
+    useLoaded(isAdmin ? (signal) => send(calls.listAccess('users'), { signal }) : null, [isAdmin]).value?.items ?? [];
   const [created, setCreated] = useState<NewToken | null>(null);
   const isSent = useRef(false);
 
@@ -56,7 +59,7 @@ export function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogPr
       onConfirm={async () => {
         isSent.current = true;
         try {
-          setCreated(await createToken(wanted));
+          setCreated(await send(calls.createToken(wanted)));
         } catch (error) {
           isSent.current = false;
           throw error;

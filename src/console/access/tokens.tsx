@@ -1,8 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { readTokens, replaceSigningKeys, type Token } from '../api/access.js';
+import type { Token } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
 import { clusterNow } from '../api/instants.js';
-import { isLoginNeeded } from '../api/request.js';
+import { isLoginNeeded, send } from '../api/request.js';
 import { listSnippets, replaceKeysSnippets, tokenSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
@@ -12,8 +13,8 @@ import { Empty } from '../parts/states.js';
 import { ago, roughly, visible } from '../parts/text.js';
 import { usePolled } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
+import { sayChanged } from './changes.js';
 import { RemoveDialog } from './remove-dialog.js';
-import { sayChanged } from './say-changed.js';
 import { DEFAULT_TTL_SECONDS, TokenDialog } from './token-dialog.js';
 
 const EVERY_MS = 10_000;
@@ -21,7 +22,7 @@ const SOON_MS = 7 * 86_400_000;
 const END_ALL = 'all tokens';
 
 async function readNewestFirst(signal: AbortSignal): Promise<readonly Token[]> {
-  return (await readTokens(signal)).toReversed();
+  return (await send(calls.listAccess('tokens'), { signal })).items.toReversed();
 }
 
 /** An administrator sees the tokens of all users, the others their own. */
@@ -110,7 +111,7 @@ function EndAllDialog({ onClose }: { readonly onClose: () => void }): JSX.Elemen
       snippets={replaceKeysSnippets()}
       onClose={onClose}
       onConfirm={async () => {
-        sayChanged('All tokens and logins have ended', await replaceSigningKeys());
+        sayChanged('All tokens and logins have ended', await send(calls.replaceSigningKeys));
         isLoginNeeded.value = true;
       }}
     >

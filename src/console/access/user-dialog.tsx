@@ -1,13 +1,15 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { mustBeUnchanged, readRoles, setUser, type User } from '../api/access.js';
+import type { User } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { userSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Checkbox, Field, toggled } from '../parts/fields.js';
 import { Failure, Loading } from '../parts/states.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledList } from '../state/poll.js';
+import { mustBeUnchanged, sayChanged } from './changes.js';
 import { roleText } from './rules.js';
-import { sayChanged } from './say-changed.js';
 
 interface UserDialogProps {
   /** Null: a new one. */
@@ -30,7 +32,7 @@ export function UserDialog({ user, blocked, onSaved, onClose }: UserDialogProps)
   const [name, setName] = useState(base?.name ?? '');
   const [password, setPassword] = useState('');
   const [roles, setRoles] = useState(base?.roles ?? []);
-  const known = usePolled(readRoles, EVERY_MS);
+  const known = usePolledList(calls.listAccess('roles'), EVERY_MS);
   const hasPassword = password !== '' && !isForeign(name);
   return (
     <Confirm
@@ -41,7 +43,7 @@ export function UserDialog({ user, blocked, onSaved, onClose }: UserDialogProps)
       onClose={onClose}
       onConfirm={async () => {
         await mustBeUnchanged('users', name, base);
-        const done = await setUser(name, { roles, ...(hasPassword && { password }) });
+        const done = await send(calls.setUser(name, { roles, ...(hasPassword && { password }) }));
         sayChanged(`${base === null ? 'Created' : 'Saved'} the user ${name}`, done);
         onSaved();
       }}

@@ -1,12 +1,13 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { readUsers, type User } from '../api/access.js';
+import type { User } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
 import { listSnippets, userSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
 import { Empty } from '../parts/states.js';
 import { addressOf, change, route } from '../state/address.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledList } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
 import { PasswordDialog } from './password-dialog.js';
 import { RemoveDialog } from './remove-dialog.js';
@@ -16,7 +17,7 @@ import { isForeign, UserDialog } from './user-dialog.js';
 const EVERY_MS = 10_000;
 
 export function Users({ self }: { readonly self: string }): JSX.Element {
-  const users = usePolled(readUsers, EVERY_MS);
+  const users = usePolledList(calls.listAccess('users'), EVERY_MS);
   const blocked = useAccessBlocked('admin');
   const [dialog, setDialog] = useState<'new' | readonly ['password' | 'right' | 'delete', User] | null>(null);
   const [action, chosen] = dialog === null || dialog === 'new' ? [] : dialog;

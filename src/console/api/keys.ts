@@ -1,7 +1,8 @@
+import { query } from '../../client/management/calls.js';
 import { elements, exactText, members } from '../json/text.js';
 import { notePresent } from './instants.js';
 import { consistency } from './mirror.js';
-import { ApiError, query, request, requestJson } from './request.js';
+import { ApiError, request, requestJson } from './request.js';
 
 /** A value as the node stores it. */
 export interface Stored {
@@ -83,11 +84,7 @@ export async function readKey(key: string, at?: number, signal?: AbortSignal): P
   }
   let response: Response;
   try {
-    response = await request(
-      'GET',
-      keyPath(key) + readQuery({ raw: true, at }),
-      signal === undefined ? {} : { signal },
-    );
+    response = await request('GET', keyPath(key) + readQuery({ raw: true, at }), { signal });
   } catch (error) {
     if (error instanceof ApiError && error.code === 'key_not_found') return null;
     throw error;
@@ -167,7 +164,7 @@ export async function historyBegin(target: WatchTarget, signal: AbortSignal): Pr
 
 export async function readRange(options: RangeOptions, signal?: AbortSignal): Promise<KeyPage> {
   const path = `${KEYS}range${readQuery({ ...options })}`;
-  const text = await (await request('GET', path, signal === undefined ? {} : { signal })).text();
+  const text = await (await request('GET', path, { signal })).text();
   const answer = members(text);
   const cursor = answer.get('cursor');
   const revision = Number(answer.get('revision'));

@@ -1,7 +1,8 @@
 import { computed, signal } from '@preact/signals';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
+import * as calls from '../../client/management/calls.js';
 import { poller } from '../state/poll.js';
-import { requestJson } from './request.js';
+import { send } from './request.js';
 
 const EVERY_MS = 2_000;
 /** A source becomes a mirror only by a promotion elsewhere. */
@@ -11,7 +12,7 @@ const SOURCE_EVERY_MS = 15_000;
 export const beganOffline = signal(false);
 
 async function read(stopped: AbortSignal): Promise<MirrorStatusJson> {
-  const status = await requestJson<MirrorStatusJson>('GET', '/api/v1/mirror', { signal: stopped });
+  const status = await send(calls.getMirror, { signal: stopped });
   if (currentMirror.peek() === null) beganOffline.value = isCutOff(status);
   return status;
 }

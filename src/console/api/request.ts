@@ -1,4 +1,5 @@
 import { signal } from '@preact/signals';
+import type { Call } from '../../client/management/calls.js';
 import { settings } from '../state/settings.js';
 
 type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
@@ -6,8 +7,8 @@ type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** A text is sent as JSON, unless `headers` has another type. */
-  readonly body?: string | Blob;
-  readonly signal?: AbortSignal;
+  readonly body?: string | Blob | undefined;
+  readonly signal?: AbortSignal | undefined;
   /** A POST that changes nothing. */
   readonly isRead?: boolean;
   /** If the node wants a user, the request fails and the page stays. */
@@ -71,6 +72,11 @@ export async function requestJson<T>(method: Method, path: string, options: Requ
   return (await response.json()) as T;
 }
 
+/** Sends a call of the management API. */
+export function send<Json>({ method, path, body }: Call<Json>, options: RequestOptions = {}): Promise<Json> {
+  return requestJson(method, path, { ...options, body });
+}
+
 async function errorOf(response: Response): Promise<ApiError> {
   const text = await response.text();
   let details: Record<string, unknown> = {};
@@ -82,11 +88,4 @@ async function errorOf(response: Response): Promise<ApiError> {
   const code = typeof details['code'] === 'string' ? details['code'] : `http_${response.status}`;
   const detail = typeof details['detail'] === 'string' ? details['detail'] : `HTTP status ${response.status}`;
   return new ApiError(response.status, code, detail, details);
-}
-
-export function query(parameters: Readonly<Record<string, string | number | boolean | null | undefined>>): string {
-  const pairs = Object.entries(parameters).flatMap(([name, value]) =>
-    value === undefined || value === null || value === false ? [] : `${name}=${encodeURIComponent(value)}`,
-  );
-  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
 }

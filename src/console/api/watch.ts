@@ -1,5 +1,6 @@
+import { query } from '../../client/management/calls.js';
 import { listedKey, type ListedKey, type WatchTarget } from './keys.js';
-import { ApiError, query, request } from './request.js';
+import { ApiError, request } from './request.js';
 
 export interface Change {
   readonly kind: 'put' | 'delete' | 'expire';

@@ -1,8 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { isEncrypted, readBackupPlan, stopBackup, type Backup } from '../api/backup.js';
+import type { Backup } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
 import { clusterNow } from '../api/instants.js';
-import { isLoginNeeded } from '../api/request.js';
+import { isLoginNeeded, send } from '../api/request.js';
 import { sentenceOf } from '../cluster/backup-state.js';
 import { backupStatusSnippets, startBackupSnippets, stopBackupSnippets } from '../code/admin-snippets.js';
 import { CodeButton } from '../code/code-button.js';
@@ -12,9 +13,9 @@ import { PageHead } from '../parts/page-head.js';
 import { Failure, Pending } from '../parts/states.js';
 import { say } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledCall } from '../state/poll.js';
 import { session, useAccessBlocked } from '../state/session.js';
-import { RestoreCommands } from './restore-commands.js';
+import { isEncrypted, RestoreCommands } from './restore-commands.js';
 import { planOf, StartDialog } from './start-dialog.js';
 
 const EVERY_MS = 2_000;
@@ -30,7 +31,7 @@ const HEADLINES = {
 } as const;
 
 export function BackupsView(): JSX.Element {
-  const { value: backup, error, again } = usePolled(readBackupPlan, EVERY_MS);
+  const { value: backup, error, again } = usePolledCall(calls.getBackup, EVERY_MS);
   const [dialog, setDialog] = useState<'start' | 'stop' | null>(null);
   const blocked = useAccessBlocked('backup');
   const close = (): void => setDialog(null);
@@ -85,7 +86,7 @@ export function BackupsView(): JSX.Element {
           snippets={stopBackupSnippets()}
           onClose={close}
           onConfirm={async () => {
-            await stopBackup();
+            await send(calls.stopBackup);
             again();
             say(`Stopped. The files stay in ${address}`);
           }}

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { isEncrypted, type Backup } from '../api/backup.js';
+import type { Backup } from '../../client/management/bodies.js';
 import { backupFilesCommand } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { Checkbox, Field, Select } from '../parts/fields.js';
@@ -103,4 +103,8 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
       </section>
     </>
   );
+}
+
+export function isEncrypted({ key = 'plain' }: Backup): boolean {
+  return key !== 'plain';
 }

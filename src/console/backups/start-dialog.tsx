@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { startBackup, type Backup, type BackupPlan } from '../api/backup.js';
+import type { Backup, BackupPlan } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { startBackupSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field, Select } from '../parts/fields.js';
@@ -57,7 +59,7 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
       {...(problem === null && { snippets: startBackupSnippets(withoutSecret) })}
       onClose={onClose}
       onConfirm={async () => {
-        await startBackup(wanted);
+        await send(calls.startBackup(wanted));
         onStarted();
         say(`The backup to ${wanted.address} has begun`);
       }}

@@ -1,14 +1,14 @@
 import type { JSX } from 'preact';
-import { readBackupPlan } from '../api/backup.js';
-import type { BackupStatus } from '../api/cluster-answers.js';
+import type { Backup } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
 import { ago, clockTime, count } from '../parts/text.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledCall } from '../state/poll.js';
 
 const EVERY_MS = 5_000;
 
 /** Nothing for users who may not see it. */
 export function BackupState(): JSX.Element | null {
-  const { value } = usePolled(readBackupPlan, EVERY_MS);
+  const { value } = usePolledCall(calls.getBackup, EVERY_MS);
   if (value === null) return null;
   return (
     <section class="card" aria-labelledby="backup-title">
@@ -20,7 +20,7 @@ export function BackupState(): JSX.Element | null {
   );
 }
 
-export function sentenceOf({ address, state, restorableUntil, copiedKeys = 0 }: BackupStatus, nowMs: number): string {
+export function sentenceOf({ address, state, restorableUntil, copiedKeys = 0 }: Backup, nowMs: number): string {
   if (address === null)
     return 'None yet. “cairn backup start s3://bucket/prefix” begins one, which follows every change.';
   const copying = state === 'copying' ? ` ${count(copiedKeys, 'key')} of a new full backup are copied.` : '';

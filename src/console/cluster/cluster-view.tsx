@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { compactTables } from '../api/cluster.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
@@ -64,10 +65,10 @@ export function ClusterView(): JSX.Element {
           title={`Compact the tables of ${state.asked}`}
           action="Compact"
           blocked={blocked}
-          snippets={managementSnippets('POST', '/api/v1/compact', null, '', [])}
+          snippets={managementSnippets(calls.compactTables, '', [])}
           onClose={() => setDialog(null)}
           onConfirm={async () => {
-            const { durationMs } = await compactTables();
+            const { durationMs } = await send(calls.compactTables);
             say(`Compacted in ${duration(durationMs)}`);
           }}
         >

@@ -1,4 +1,4 @@
-import type { Sample } from '../api/cluster-answers.js';
+import type { Sample } from '../../client/management/bodies.js';
 
 const STEP_MS = 10_000;
 const MAX_POINTS = 360;

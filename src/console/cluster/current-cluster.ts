@@ -1,7 +1,7 @@
 import { computed } from '@preact/signals';
-import { readCluster } from '../api/cluster.js';
+import * as calls from '../../client/management/calls.js';
 import { notePresent } from '../api/instants.js';
-import { ApiError } from '../api/request.js';
+import { ApiError, send } from '../api/request.js';
 import { route } from '../state/address.js';
 import { poller } from '../state/poll.js';
 import { clusterState, healthOf, type ClusterState } from './health.js';
@@ -11,7 +11,7 @@ const EVERY_MS = 1_500;
 const ELSEWHERE_MS = 5_000;
 
 async function read(signal: AbortSignal): Promise<ClusterState> {
-  const views = await readCluster(signal);
+  const views = await send(calls.getNodeStatuses, { signal });
   notePresent(views.items[0]!.revision);
   return clusterState(views);
 }

@@ -1,6 +1,5 @@
-import type { EncryptionProgress, ZoneStatus } from '../../base/cluster-json.js';
+import type { EncryptionProgress, MemberEntry, NodeMoves, NodeStatuses, ZoneStatus } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
-import type { Member, NodeViews } from '../api/cluster-answers.js';
 
 /** The cluster version of release 21ecdda, whose nodes report none. */
 const UNREPORTED_VERSION = 5;
@@ -25,7 +24,7 @@ export interface NodeState {
   /** Null when it does not answer, or runs a release without encryption. */
   readonly encryption: EncryptionStatus | null;
   /** Null while the cluster has no map. */
-  readonly member: Member | null;
+  readonly member: (MemberEntry & NodeMoves) | null;
 }
 
 export interface PartitionState {
@@ -59,7 +58,7 @@ export interface Health {
 }
 
 /** Puts together what the nodes have answered. A leader knows most about its partition. */
-export function clusterState({ items, unreachable, zones, encryption }: NodeViews): ClusterState {
+export function clusterState({ items, unreachable, zones, encryption }: NodeStatuses): ClusterState {
   const own = items[0]!;
   const partitions = own.partitions.map(({ partition }, i): PartitionState => {
     const views = items.flatMap((item) => item.partitions[i] ?? []);

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 import { useCallback, useState } from 'preact/hooks';
-import { readHistories, readSamples } from '../api/cluster.js';
-import type { Histories, Sample } from '../api/cluster-answers.js';
+import type { ClusterSamples, Sample } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { Pending } from '../parts/states.js';
 import { clockTime } from '../parts/text.js';
 import { usePolled } from '../state/poll.js';
@@ -55,8 +56,8 @@ export function LastHour({ state: { asked, nodes } }: { readonly state: ClusterS
 function PolledPlots({ node, asked }: { readonly node: string | null; readonly asked: string }): JSX.Element {
   const read = useCallback(
     async (signal: AbortSignal): Promise<Shown> => {
-      if (node === asked) return { samples: await readSamples(signal), notes: [] };
-      const histories = await readHistories(signal);
+      if (node === asked) return { samples: (await send(calls.getSamples, { signal })).samples, notes: [] };
+      const histories = await send(calls.getClusterSamples, { signal });
       return node === null ? ofCluster(histories) : ofNode(histories, node);
     },
     [node, asked],
@@ -81,13 +82,13 @@ function PolledPlots({ node, asked }: { readonly node: string | null; readonly a
   );
 }
 
-function ofNode({ items, unreachable }: Histories, node: string): Shown {
+function ofNode({ items, unreachable }: ClusterSamples, node: string): Shown {
   const samples = items.find(({ nodeId }) => nodeId === node)?.samples ?? null;
   const reason = unreachable.find(({ id }) => id === node)?.reason ?? 'there is no connection';
   return { samples, notes: samples === null ? [`${node} can't be shown: ${reason}.`] : [] };
 }
 
-function ofCluster({ items, unreachable }: Histories): Shown {
+function ofCluster({ items, unreachable }: ClusterSamples): Shown {
   const begins = items.map(({ nodeId, samples: [first] }) => ({
     nodeId,
     beginMs: first === undefined ? Infinity : Date.parse(first.at),

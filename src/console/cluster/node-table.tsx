@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { removeNode, setNodeState } from '../api/cluster.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
@@ -137,27 +138,23 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
   const { id } = node;
   const others = state.nodes.filter((other) => other.id !== id && other.state === 'serving').length;
   const blocked = useBlocked('admin');
-  const path = '/api/v1/cluster/nodes';
   const replicas = count(node.replicas, 'replica');
   const fewer = `After that, partitions have at most ${count(others, 'replica')}.`;
   const texts = {
     drain: {
       title: `Drain ${id}`,
       text: `${id} gives its ${replicas} to other nodes and stays in the cluster without data. The cluster serves meanwhile. Undrain it to take the data back.`,
-      snippets: managementSnippets('POST', path, { id, state: 'draining' }, 'node drain', [id]),
-      run: () => setNodeState(id, 'draining'),
+      call: calls.changeNode({ id, state: 'draining' }),
     },
     undrain: {
       title: `Undrain ${id}`,
       text: `${id} takes its part of the data again. The cluster serves meanwhile.`,
-      snippets: managementSnippets('POST', path, { id, state: 'active' }, 'node undrain', [id]),
-      run: () => setNodeState(id, 'active'),
+      call: calls.changeNode({ id, state: 'active' }),
     },
     remove: {
       title: `Remove ${id} from the cluster`,
       text: `${id} gives its ${replicas} to other nodes and then leaves. To come back, it has to join with an empty directory.`,
-      snippets: managementSnippets('DELETE', `${path}/${encodeURIComponent(id)}`, null, 'node remove', [id]),
-      run: () => removeNode(id),
+      call: calls.removeNode(id),
     },
   }[what];
   return (
@@ -166,10 +163,10 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
       action={what === 'drain' ? 'Drain' : what === 'undrain' ? 'Undrain' : 'Remove'}
       isDangerous={what === 'remove'}
       blocked={blocked}
-      snippets={texts.snippets}
+      snippets={managementSnippets(texts.call, `node ${what}`, [id])}
       onClose={onClose}
       onConfirm={async () => {
-        await texts.run();
+        await send(texts.call);
         readClusterAgain();
       }}
     >

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { lead } from '../api/cluster.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Select } from '../parts/fields.js';
@@ -63,16 +64,16 @@ function PartitionDialog({
   const options = Object.fromEntries(candidates.map((id) => [id, id]));
   const [node, setNode] = useState(candidates[0] ?? '');
   const blocked = useBlocked('admin');
-  const path = `/api/v1/cluster/partitions/${partition}/leader`;
+  const call = calls.setLeader(partition, node);
   return (
     <Confirm
       title={`Partition ${partition}`}
       action={node === '' ? 'Change the leader' : `Make ${node} the leader`}
       blocked={blocked ?? (candidates.length === 0 ? 'No other node has a replica' : null)}
-      snippets={managementSnippets('POST', path, { node }, 'node lead', [node, String(partition)])}
+      snippets={managementSnippets(call, 'node lead', [node, String(partition)])}
       onClose={onClose}
       onConfirm={async () => {
-        await lead(partition, node);
+        await send(call);
         readClusterAgain();
       }}
     >

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useCallback, useMemo } from 'preact/hooks';
 import type uPlot from 'uplot';
-import type { Sample } from '../api/cluster-answers.js';
+import type { Sample } from '../../client/management/bodies.js';
 import { axisLook, resolvedColor, usePlot, type PlotLook } from '../parts/plot.js';
 import { bytes, shortNumber } from '../parts/text.js';
 

@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
-import { readSlowRequests } from '../api/cluster.js';
+import * as calls from '../../client/management/calls.js';
 import { TableHead } from '../parts/table-head.js';
 import { clockTime } from '../parts/text.js';
 import { Pending } from '../parts/states.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledList } from '../state/poll.js';
 
 const EVERY_MS = 5_000;
 const COLUMNS = {
@@ -17,7 +17,7 @@ const COLUMNS = {
 } as const;
 
 export function SlowRequests({ node }: { readonly node: string }): JSX.Element {
-  const { value, error, again } = usePolled(readSlowRequests, EVERY_MS);
+  const { value, error, again } = usePolledList(calls.listSlowRequests, EVERY_MS);
   return (
     <section class="card" aria-labelledby="slow-title">
       <h2 id="slow-title">

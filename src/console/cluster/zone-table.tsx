@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ZoneEntry, ZoneStatus } from '../../base/cluster-json.js';
-import { LEADER_ZONE, setLeaderZone } from '../api/cluster.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
@@ -99,10 +100,10 @@ function LeaderZoneDialog({ zone, onClose }: LeaderZoneDialogProps): JSX.Element
       title={zone === null ? 'Unset the leader zone' : `Make ${zone} the leader zone`}
       action={zone === null ? 'Unset' : `Lead from ${zone}`}
       blocked={blocked}
-      snippets={managementSnippets('PUT', LEADER_ZONE, { zone }, words, zone === null ? [] : [zone])}
+      snippets={managementSnippets(calls.setLeaderZone(zone), words, zone === null ? [] : [zone])}
       onClose={onClose}
       onConfirm={async () => {
-        await setLeaderZone(zone);
+        await send(calls.setLeaderZone(zone));
         readClusterAgain();
       }}
     >

@@ -2,10 +2,14 @@
 // code reads it from a variable or a file.
 import type { Role } from '../../base/roles.js';
 import type { IndexDefinitionJson } from '../../base/query-json.js';
-import { accessPath, AUTH, questionPath, type Kind, type RightQuestion, type TokenRequest } from '../api/access.js';
-import { BACKUP, type BackupPlan } from '../api/backup.js';
-import { INDEXES, indexPath } from '../api/indexes.js';
-import { schemaPath, SCHEMAS, type SchemaMode } from '../api/schemas.js';
+import type {
+  AccessKind,
+  BackupPlan,
+  RightQuestion,
+  SchemaMode,
+  TokenRequest,
+} from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
 import { compact } from '../json/text.js';
 import { shell } from './shell-argument.js';
 import { curl as curlCall, hasUser, type Snippets } from './snippets.js';
@@ -13,52 +17,45 @@ import { curl as curlCall, hasUser, type Snippets } from './snippets.js';
 /** Options without a value are left out. */
 type Options = Readonly<Record<string, string | boolean | undefined>>;
 
-interface Call {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  readonly path: string;
-  /** JSON. */
-  readonly body?: string;
+interface Call extends calls.Call {
   /** Further members of the body, each with the environment variable that has its value. */
   readonly secrets?: Readonly<Record<string, string>>;
 }
 
 const NOUNS = { users: 'user', roles: 'role', tokens: 'token' } as const;
 
-export function listSnippets(kind: Kind): Snippets {
-  return snippets({ method: 'GET', path: accessPath(kind) }, manage(`${NOUNS[kind]} list`));
+export function listSnippets(kind: AccessKind): Snippets {
+  return snippets(calls.listAccess(kind), manage(`${NOUNS[kind]} list`));
 }
 
-export function removeSnippets(kind: Kind, name: string): Snippets {
+export function removeSnippets(kind: AccessKind, name: string): Snippets {
   const words = `${NOUNS[kind]} ${kind === 'tokens' ? 'revoke' : 'delete'}`;
-  return snippets({ method: 'DELETE', path: accessPath(kind, name) }, manage(words, [name]));
+  return snippets(calls.deleteAccess(kind, name), manage(words, [name]));
 }
 
 export function userSnippets(name: string, roles: readonly string[], hasPassword: boolean): Snippets {
   const secrets = hasPassword ? { password: 'NEW_PASSWORD' } : {};
   return snippets(
-    { method: 'PUT', path: accessPath('users', name), body: JSON.stringify({ roles }), secrets },
+    { ...calls.setUser(name, { roles }), secrets },
     manage('user set', [name], { roles: roles.join(), 'password-file': hasPassword && 'password.txt' }),
   );
 }
 
 export function passwordSnippets(name: string, isOwn: boolean): Snippets {
   const secrets = { password: 'NEW_PASSWORD', ...(isOwn && { currentPassword: 'CURRENT_PASSWORD' }) };
-  return snippets(
-    { method: 'PUT', path: accessPath('users', name), body: '{}', secrets },
-    manage('user password', isOwn ? [] : [name]),
-  );
+  return snippets({ ...calls.setUser(name, {}), secrets }, manage('user password', isOwn ? [] : [name]));
 }
 
 export function roleSnippets({ name, ...role }: Role): Snippets {
   return snippets(
-    { method: 'PUT', path: accessPath('roles', name), body: JSON.stringify(role) },
+    calls.setRole(name, role),
     manage('role set', [name], { allow: JSON.stringify(role.allow), 'rate-limit': role.rateLimit }),
   );
 }
 
 export function tokenSnippets(wanted: TokenRequest): Snippets {
   return snippets(
-    { method: 'POST', path: accessPath('tokens'), body: JSON.stringify(wanted) },
+    calls.createToken(wanted),
     manage('token create', [], { user: wanted.user, note: wanted.note || undefined, ttl: `${wanted.ttl}s` }),
   );
 }
@@ -66,16 +63,16 @@ export function tokenSnippets(wanted: TokenRequest): Snippets {
 export function questionSnippets(question: RightQuestion): Snippets {
   const { user, right, key, prefix } = question;
   const command = manage('auth can-i', key === undefined ? [right] : [right, key], { prefix, as: user });
-  return snippets({ method: 'GET', path: questionPath(question) }, command);
+  return snippets(calls.checkRight(question), command);
 }
 
 export function authenticationSnippets(enabled: boolean): Snippets {
   const command = manage(enabled ? 'auth enable' : 'auth disable');
-  return snippets({ method: 'PUT', path: AUTH, body: JSON.stringify({ enabled }) }, command);
+  return snippets(calls.setAuthentication(enabled), command);
 }
 
 export function replaceKeysSnippets(): Snippets {
-  return snippets({ method: 'POST', path: `${AUTH}/keys` }, manage('auth replace-keys'));
+  return snippets(calls.replaceSigningKeys, manage('auth replace-keys'));
 }
 
 export function initCommand(): string {
@@ -83,17 +80,17 @@ export function initCommand(): string {
 }
 
 export function listSchemasSnippets(): Snippets {
-  return snippets({ method: 'GET', path: SCHEMAS }, schemaCommand('get', []));
+  return snippets(calls.listSchemas, schemaCommand('get', []));
 }
 
 export function getSchemaSnippets(prefix: string): Snippets {
-  return snippets({ method: 'GET', path: schemaPath(prefix) }, schemaCommand('get', [prefix]));
+  return snippets(calls.getSchema(prefix), schemaCommand('get', [prefix]));
 }
 
 export function setSchemaSnippets(prefix: string, text: string, mode: SchemaMode): Snippets {
   const body = compact(text);
   return snippets(
-    { method: 'PUT', path: `${schemaPath(prefix)}?mode=${mode}`, body },
+    calls.setSchema(prefix, body, mode),
     `printf %s ${shell(body)} \\\n  | ${schemaCommand('set', [prefix], { warn: mode === 'warn' })}`,
   );
 }
@@ -101,13 +98,13 @@ export function setSchemaSnippets(prefix: string, text: string, mode: SchemaMode
 export function checkSchemaSnippets(prefix: string, text: string): Snippets {
   const body = compact(text);
   return snippets(
-    { method: 'PUT', path: `${schemaPath(prefix)}?dryRun=true`, body },
+    calls.checkSchema(prefix, body),
     `printf %s ${shell(body)} \\\n  | ${schemaCommand('check', [prefix, '-'])}`,
   );
 }
 
 export function deleteSchemaSnippets(prefix: string): Snippets {
-  return snippets({ method: 'DELETE', path: schemaPath(prefix) }, schemaCommand('del', [prefix]));
+  return snippets(calls.deleteSchema(prefix), schemaCommand('del', [prefix]));
 }
 
 export function typesCommand(prefix: string): string {
@@ -115,32 +112,29 @@ export function typesCommand(prefix: string): string {
 }
 
 export function listIndexesSnippets(): Snippets {
-  return snippets({ method: 'GET', path: INDEXES }, overHttp('index list', []));
+  return snippets(calls.listIndexes, overHttp('index list', []));
 }
 
 export function createIndexSnippets(name: string, { prefix, fields }: IndexDefinitionJson): Snippets {
-  return snippets(
-    { method: 'PUT', path: indexPath(name), body: JSON.stringify({ prefix, fields }) },
-    overHttp('index create', [name, prefix, ...fields]),
-  );
+  return snippets(calls.createIndex(name, { prefix, fields }), overHttp('index create', [name, prefix, ...fields]));
 }
 
 export function deleteIndexSnippets(name: string): Snippets {
-  return snippets({ method: 'DELETE', path: indexPath(name) }, overHttp('index del', [name]));
+  return snippets(calls.deleteIndex(name), overHttp('index del', [name]));
 }
 
 export function backupStatusSnippets(): Snippets {
-  return snippets({ method: 'GET', path: BACKUP }, manage('backup status'));
+  return snippets(calls.getBackup, manage('backup status'));
 }
 
 export function startBackupSnippets(plan: Omit<BackupPlan, 'secretAccessKey'>): Snippets {
   const { keep, baseEvery, key, region, addressing, sse, sseKmsKeyId, accessKeyId } = plan;
   const [address, endpoint] = [withoutLogin(plan.address), plan.endpoint && withoutLogin(plan.endpoint)];
   const store = { endpoint, region, addressing, sse, sseKmsKeyId, accessKeyId };
-  const body = JSON.stringify({ address, keep, baseEvery, key, ...store });
+  const call = calls.startBackup({ address, keep, baseEvery, key, ...store });
   const hasKey = accessKeyId !== undefined;
   return snippets(
-    { method: 'PUT', path: BACKUP, body, secrets: hasKey ? { secretAccessKey: 'AWS_SECRET_ACCESS_KEY' } : {} },
+    { ...call, secrets: hasKey ? { secretAccessKey: 'AWS_SECRET_ACCESS_KEY' } : {} },
     manage('backup start', [address], {
       keep,
       'base-every': baseEvery,
@@ -157,21 +151,12 @@ export function startBackupSnippets(plan: Omit<BackupPlan, 'secretAccessKey'>): 
 }
 
 export function stopBackupSnippets(): Snippets {
-  return snippets({ method: 'DELETE', path: BACKUP }, manage('backup stop'));
+  return snippets(calls.stopBackup, manage('backup stop'));
 }
 
 /** A call about nodes or partitions. `words` is '' if the `cairn` command has no such action. */
-export function managementSnippets(
-  method: Call['method'],
-  path: string,
-  body: object | null,
-  words: string,
-  operands: readonly string[],
-): Snippets {
-  return snippets(
-    { method, path, ...(body !== null && { body: JSON.stringify(body) }) },
-    words && manage(words, operands),
-  );
+export function managementSnippets(call: Call, words: string, operands: readonly string[]): Snippets {
+  return snippets(call, words && manage(words, operands));
 }
 
 /** A command that reads the files of a backup itself. */

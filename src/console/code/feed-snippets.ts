@@ -1,10 +1,12 @@
 import type { FeedStartJson } from '../../base/feed-json.js';
-import { definitionText, feedPath, FEEDS, type FeedDefinition } from '../api/feeds.js';
+import type { FeedDefinition } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { createFeedCall } from '../api/feeds.js';
 import { manage, snippets } from './admin-snippets.js';
 import type { Snippets } from './snippets.js';
 
 export function listFeedsSnippets(): Snippets {
-  return snippets({ method: 'GET', path: FEEDS }, manage('feed list'));
+  return snippets(calls.listFeeds, manage('feed list'));
 }
 
 /** The sink must have no secret (`hasSecret` in feeds/feed-form.ts). */
@@ -21,27 +23,23 @@ export function createFeedSnippets(name: string, definition: FeedDefinition): Sn
     prev,
     'keys-only': keysOnly,
   });
-  return snippets({ method: 'PUT', path: feedPath(name), body: definitionText(definition) }, command);
+  return snippets(createFeedCall(name, definition), command);
 }
 
 export function pauseFeedSnippets(name: string): Snippets {
-  return snippets({ method: 'POST', path: `${feedPath(name)}/pause` }, manage('feed pause', [name]));
+  return snippets(calls.pauseFeed(name), manage('feed pause', [name]));
 }
 
 export function resumeFeedSnippets(name: string, start: FeedStartJson = {}): Snippets {
-  return snippets(
-    { method: 'POST', path: `${feedPath(name)}/resume`, body: JSON.stringify(start) },
-    manage('feed resume', [name], startOptions(start)),
-  );
+  return snippets(calls.resumeFeed(name, start), manage('feed resume', [name], startOptions(start)));
 }
 
 export function skipBatchSnippets(name: string, batch: string): Snippets {
-  const body = JSON.stringify({ batch });
-  return snippets({ method: 'POST', path: `${feedPath(name)}/skip`, body }, manage('feed skip', [name], { batch }));
+  return snippets(calls.skipBatch(name, batch), manage('feed skip', [name], { batch }));
 }
 
 export function deleteFeedSnippets(name: string): Snippets {
-  return snippets({ method: 'DELETE', path: feedPath(name) }, manage('feed delete', [name]));
+  return snippets(calls.deleteFeed(name), manage('feed delete', [name]));
 }
 
 function startOptions({ since, initial }: FeedStartJson): Record<string, string | boolean | undefined> {

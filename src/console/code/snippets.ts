@@ -1,5 +1,5 @@
+import { query } from '../../client/management/calls.js';
 import { keyPath, type RangeOptions } from '../api/keys.js';
-import { query } from '../api/request.js';
 import { compact } from '../json/text.js';
 import { session } from '../state/session.js';
 import type { Language } from '../state/settings.js';

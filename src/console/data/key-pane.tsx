@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { query } from '../../client/management/calls.js';
 import { clusterNow, timeOf } from '../api/instants.js';
 import { deleteKey, keyPath, type Stored } from '../api/keys.js';
-import { query } from '../api/request.js';
 import { violationsOf } from '../api/schemas.js';
 import { CopyButton } from '../code/code-block.js';
 import { CodeButton, type Action } from '../code/code-button.js';

@@ -1,7 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { deleteFeed, resumeFeed, skipBatch, type Feed } from '../api/feeds.js';
+import * as calls from '../../client/management/calls.js';
+import type { Feed } from '../api/feeds.js';
 import { clusterNow, timeOf } from '../api/instants.js';
+import { send } from '../api/request.js';
 import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/feed-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { clockTime } from '../parts/text.js';
@@ -36,7 +38,7 @@ export function ReplayDialog({ feed, onChanged, onClose }: FeedDialogProps): JSX
       {...(blocked === null && { snippets: resumeFeedSnippets(name, start) })}
       onClose={onClose}
       onConfirm={async () => {
-        await resumeFeed(name, start);
+        await send(calls.resumeFeed(name, start));
         onChanged();
         say(`The feed ${name} has begun a new run`);
       }}
@@ -61,7 +63,7 @@ export function SkipDialog({ feed: { name, failedBatch }, onChanged, onClose }: 
       snippets={skipBatchSnippets(name, batch.id)}
       onClose={onClose}
       onConfirm={async () => {
-        await skipBatch(name, batch.id);
+        await send(calls.skipBatch(name, batch.id));
         onChanged();
         say(`The feed ${name} has skipped the batch`);
       }}
@@ -81,7 +83,7 @@ export function DeleteFeedDialog({ feed: { name }, onChanged, onClose }: FeedDia
       snippets={deleteFeedSnippets(name)}
       onClose={onClose}
       onConfirm={async () => {
-        await deleteFeed(name);
+        await send(calls.deleteFeed(name));
         onChanged();
         say(`Deleted the feed ${name}`);
       }}

@@ -1,6 +1,6 @@
 // What the user has typed into the dialogs of feeds, and the requests that follow from it.
 import type { FeedStartJson, SinkJson } from '../../base/feed-json.js';
-import type { FeedDefinition } from '../api/feeds.js';
+import type { FeedDefinition } from '../../client/management/bodies.js';
 import { syntaxProblem } from '../json/syntax.js';
 
 export interface StartForm {

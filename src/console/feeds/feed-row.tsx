@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
 import type { FailedBatchJson, FeedState } from '../../base/feed-json.js';
-import { pauseFeed, resumeFeed, type Feed } from '../api/feeds.js';
+import * as calls from '../../client/management/calls.js';
+import type { Feed } from '../api/feeds.js';
+import { send } from '../api/request.js';
 import { Button } from '../parts/button.js';
 import { duration, visible } from '../parts/text.js';
 import { say, sayError } from '../parts/toasts.js';
@@ -26,8 +28,8 @@ const UP_TO_DATE_SECONDS = 5;
 export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.Element {
   const { name, state, lagSeconds, error, failedBatch } = feed;
   const isCurrent = state === 'running' && lagSeconds < UP_TO_DATE_SECONDS;
-  const change = (call: (name: string) => Promise<void>, done: string): void =>
-    void call(name)
+  const change = (call: calls.Call, done: string): void =>
+    void send(call)
       .then(() => say(done), sayError)
       .then(onChanged);
   return (
@@ -48,7 +50,7 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
             icon="play"
             label={`Resume ${name}`}
             blocked={blocked}
-            onClick={() => change(resumeFeed, `Resumed the feed ${name}`)}
+            onClick={() => change(calls.resumeFeed(name), `Resumed the feed ${name}`)}
           />
         )}
         {(state === 'running' || state === 'retrying') && (
@@ -56,7 +58,9 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
             icon="pause"
             label={`Pause ${name}`}
             blocked={blocked}
-            onClick={() => change(pauseFeed, `Paused ${name}. The nodes keep its changes for at most 24 hours`)}
+            onClick={() =>
+              change(calls.pauseFeed(name), `Paused ${name}. The nodes keep its changes for at most 24 hours`)
+            }
           />
         )}
         {failedBatch && (

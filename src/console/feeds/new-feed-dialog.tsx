@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { createFeed, readFeeds, type FeedList } from '../api/feeds.js';
+import { createFeedCall, readFeeds, type FeedList } from '../api/feeds.js';
 import { Code } from '../code/code-block.js';
 import { createFeedSnippets } from '../code/feed-snippets.js';
 import { Button } from '../parts/button.js';
@@ -10,7 +10,7 @@ import { Field, Select } from '../parts/fields.js';
 import { SseFields } from '../parts/sse-fields.js';
 import { visible } from '../parts/text.js';
 import { say } from '../parts/toasts.js';
-import { ApiError } from '../api/request.js';
+import { ApiError, send } from '../api/request.js';
 import {
   asShown,
   definitionOf,
@@ -53,7 +53,7 @@ export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps):
     let made: string | undefined;
     try {
       await refuseExisting(form.name);
-      made = await createFeed(form.name, definition);
+      made = (await send(createFeedCall(form.name, definition))).secret;
     } finally {
       isSent.current = made !== undefined;
     }

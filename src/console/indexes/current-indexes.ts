@@ -1,11 +1,13 @@
 import { computed } from '@preact/signals';
-import { readIndexes, type IndexList } from '../api/indexes.js';
+import type { IndexList } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { poller } from '../state/poll.js';
 
 const EVERY_MS = 15_000;
 const WHILE_BUILDING_MS = 500;
 
-const list = poller<IndexList>(readIndexes, pauseMs);
+const list = poller<IndexList>((signal) => send(calls.listIndexes, { signal }), pauseMs);
 
 export const { error: indexesError, follow: followIndexes, refresh: readIndexesAgain } = list;
 export const currentIndexes = computed(() => list.value.value?.items ?? null);

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
-import { createIndex, deleteIndex } from '../api/indexes.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { createIndexSnippets, deleteIndexSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field } from '../parts/fields.js';
@@ -33,7 +34,7 @@ export function NewIndexDialog({ proposal, onClose }: NewIndexDialogProps): JSX.
       {...(blocked === null && { snippets: createIndexSnippets(name, definition) })}
       onClose={onClose}
       onConfirm={async () => {
-        const { state } = await createIndex(name, definition);
+        const { state } = await send(calls.createIndex(name, definition));
         await readIndexesAgain();
         say(state === 'ready' ? `The index ${name} is ready` : `Created the index ${name}`);
       }}
@@ -74,7 +75,7 @@ interface DeleteIndexDialogProps {
 export function DeleteIndexDialog({ index, onClose }: DeleteIndexDialogProps): JSX.Element {
   const { name } = index;
   const createAgain = async (): Promise<void> => {
-    await createIndex(name, index);
+    await send(calls.createIndex(name, index));
     await readIndexesAgain();
   };
   return (
@@ -85,7 +86,7 @@ export function DeleteIndexDialog({ index, onClose }: DeleteIndexDialogProps): J
       snippets={deleteIndexSnippets(name)}
       onClose={onClose}
       onConfirm={async () => {
-        await deleteIndex(name);
+        await send(calls.deleteIndex(name));
         await readIndexesAgain();
         say(`Deleted the index ${name}`, { label: 'Build it again', run: createAgain });
       }}

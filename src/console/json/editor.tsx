@@ -17,7 +17,7 @@ import { tags } from '@lezer/highlight';
 import { effect, type ReadonlySignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import type { Violation } from '../api/schemas.js';
+import type { Violation } from '../../base/errors.js';
 import { errorMarks, diagnosticsOf } from './error-marks.js';
 
 interface EditorProps {

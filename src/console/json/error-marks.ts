@@ -1,7 +1,8 @@
 import { linter, type Diagnostic } from '@codemirror/lint';
 import type { EditorState, Extension } from '@codemirror/state';
 import { Decoration, EditorView } from '@codemirror/view';
-import { violationText, type Violation } from '../api/schemas.js';
+import type { Violation } from '../../base/errors.js';
+import { violationText } from '../api/schemas.js';
 import { syntaxProblem } from './syntax.js';
 import { pointerFinder } from './text.js';
 

@@ -1,16 +1,18 @@
 import type { JSX } from 'preact';
-import { readModels } from '../api/plugins.js';
+import * as calls from '../../client/management/calls.js';
+import type { ModelListJson } from '../../plugins/models/model-json.js';
 import { Code } from '../code/code-block.js';
 import { Failure } from '../parts/states.js';
 import { TableHead } from '../parts/table-head.js';
 import { bytes, visible } from '../parts/text.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledCall } from '../state/poll.js';
 
 /** The list reads every version of every model, and these change seldom. */
+const LIST_MODELS: calls.Call<ModelListJson> = { method: 'GET', path: `${calls.listPlugins.path}/models/v2/models` };
 const EVERY_MS = 10_000;
 
 export function ModelsCard(): JSX.Element {
-  const { value: list, error } = usePolled(readModels, EVERY_MS);
+  const { value: list, error } = usePolledCall(LIST_MODELS, EVERY_MS);
   return (
     <section class="card plugin" aria-labelledby="models-title">
       <h2 id="models-title">Models</h2>

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
-import { PLUGINS } from '../api/plugins.js';
+import * as calls from '../../client/management/calls.js';
 import { TableHead } from '../parts/table-head.js';
 import { count, duration, visible } from '../parts/text.js';
 
@@ -32,7 +32,7 @@ function Routes({ plugin: { name, routes } }: { readonly plugin: PluginJson }): 
   return (
     <div class="routes">
       <h3>
-        Routes below {PLUGINS}/{name}
+        Routes below {calls.listPlugins.path}/{name}
       </h3>
       <ul>
         {routes.map((route) => (

@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
 import type { PluginJson } from '../../base/plugin-json.js';
-import { PLUGINS, readPlugins } from '../api/plugins.js';
+import * as calls from '../../client/management/calls.js';
 import { manage, snippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { CodeButton, type Action } from '../code/code-button.js';
 import { PageHead } from '../parts/page-head.js';
 import { Failure, Pending } from '../parts/states.js';
-import { usePolled } from '../state/poll.js';
+import { usePolledCall } from '../state/poll.js';
 import { ModelsCard } from './models-card.js';
 import { PluginCard } from './plugin-card.js';
 
@@ -16,7 +16,7 @@ const FIRST_PLUGIN = `export default function hello(plugin) {
 }`;
 
 export function PluginsView(): JSX.Element {
-  const { value: list, error, again } = usePolled(readPlugins, EVERY_MS);
+  const { value: list, error, again } = usePolledCall(calls.listPlugins, EVERY_MS);
   if (list === null) {
     return (
       <main class="page">
@@ -58,8 +58,9 @@ function FirstSteps(): JSX.Element {
         <li>
           <Code text="cairn serve --plugin hello=./hello.mjs" label="Copy the command" />
           <p>
-            Restart each node with this option. Its HTTP port then serves <code>{PLUGINS}/hello/greet/Ann</code>. To
-            serve ONNX models, add <code>--plugin models</code>.
+            Restart each node with this option. Its HTTP port then serves{' '}
+            <code>{calls.listPlugins.path}/hello/greet/Ann</code>. To serve ONNX models, add{' '}
+            <code>--plugin models</code>.
           </p>
         </li>
       </ol>
@@ -68,5 +69,5 @@ function FirstSteps(): JSX.Element {
 }
 
 function codeActions(): readonly Action[] {
-  return [['List the plugins', snippets({ method: 'GET', path: PLUGINS }, manage('plugin list'))]];
+  return [['List the plugins', snippets(calls.listPlugins, manage('plugin list'))]];
 }

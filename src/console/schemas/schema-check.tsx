@@ -1,6 +1,9 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { trySchema, violationText, type Trial } from '../api/schemas.js';
+import type { SchemaReport } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
+import { violationText } from '../api/schemas.js';
 import { Button } from '../parts/button.js';
 import { Failure } from '../parts/states.js';
 import { count, visible } from '../parts/text.js';
@@ -19,7 +22,7 @@ const MAX_VIOLATIONS = 5;
 /** Lists the stored values that do not fit. It changes nothing, so it works in read-only mode. */
 export function SchemaCheck({ prefix, text, blocked }: SchemaCheckProps): JSX.Element {
   const [running, setRunning] = useState<AbortController | null>(null);
-  const [found, setFound] = useState<{ readonly text: string; readonly trial: Trial } | null>(null);
+  const [found, setFound] = useState<{ readonly text: string; readonly trial: SchemaReport } | null>(null);
   const [error, setError] = useState<unknown>(null);
   const notAdmin = useMissingRight('admin');
   const notReader = useMissingRight('read', { prefix });
@@ -30,7 +33,7 @@ export function SchemaCheck({ prefix, text, blocked }: SchemaCheckProps): JSX.El
     setFound(null);
     setError(null);
     try {
-      setFound({ text, trial: await trySchema(prefix, text, stopped.signal) });
+      setFound({ text, trial: await send(calls.checkSchema(prefix, text), { signal: stopped.signal, isRead: true }) });
     } catch (thrown) {
       if (stopped.signal.aborted) return;
       setError(thrown);
@@ -82,7 +85,7 @@ export function SchemaCheck({ prefix, text, blocked }: SchemaCheckProps): JSX.El
   );
 }
 
-function summaryOf({ checked, count: misfits, items, unchecked = [] }: Trial, isOutdated: boolean): string {
+function summaryOf({ checked, count: misfits, items, unchecked = [] }: SchemaReport, isOutdated: boolean): string {
   const sentences = [
     `${count(checked, 'value')} checked: ${misfits === 0 ? 'all fit' : count(misfits, 'does not fit', 'do not fit')}.`,
   ];

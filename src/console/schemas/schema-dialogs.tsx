@@ -1,14 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { ApiError } from '../api/request.js';
-import {
-  deleteSchema,
-  readSchemas,
-  setSchema,
-  type PrefixSchema,
-  type SchemaChange,
-  type SchemaMode,
-} from '../api/schemas.js';
+import type { SchemaChange, SchemaMode } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { ApiError, send } from '../api/request.js';
+import { readSchemas, type PrefixSchema } from '../api/schemas.js';
 import { deleteSchemaSnippets, setSchemaSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Select } from '../parts/fields.js';
@@ -46,7 +41,7 @@ export function SetSchemaDialog(props: SetSchemaDialogProps): JSX.Element {
       onClose={onClose}
       onConfirm={async () => {
         await mustBeUnchanged(prefix, replaced);
-        const done = await setSchema(prefix, text, mode);
+        const done = await send(calls.setSchema(prefix, text, mode));
         await readSchemasAgain();
         onSaved?.();
         say(sentenceOf(`The schema of ${visible(prefix)} ${mode === 'warn' ? 'only warns' : 'is enforced'}`, done));
@@ -72,7 +67,7 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
   const above = currentSchemas.value?.findLast((each) => each.prefix !== prefix && prefix.startsWith(each.prefix));
   const undo = async (): Promise<void> => {
     await mustBeUnchanged(prefix, undefined);
-    await setSchema(prefix, text, mode);
+    await send(calls.setSchema(prefix, text, mode));
     await readSchemasAgain();
   };
   return (
@@ -85,7 +80,7 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
       onClose={onClose}
       onConfirm={async () => {
         await mustBeUnchanged(prefix, shown);
-        const done = await deleteSchema(prefix);
+        const done = await send(calls.deleteSchema(prefix));
         await readSchemasAgain();
         onDeleted();
         go({ view: 'schemas' });

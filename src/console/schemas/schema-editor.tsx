@@ -1,7 +1,8 @@
 import { signal, useComputed } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { PrefixSchema, SchemaMode } from '../api/schemas.js';
+import type { SchemaMode } from '../../client/management/bodies.js';
+import type { PrefixSchema } from '../api/schemas.js';
 import {
   checkSchemaSnippets,
   deleteSchemaSnippets,

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
-import type { PrefixSchema, SchemaMode } from '../api/schemas.js';
+import type { SchemaMode } from '../../client/management/bodies.js';
+import type { PrefixSchema } from '../api/schemas.js';
 import { visible } from '../parts/text.js';
 import { addressOf } from '../state/address.js';
 import { schemaOf } from './current-schemas.js';

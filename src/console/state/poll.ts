@@ -1,5 +1,8 @@
 import { signal } from '@preact/signals';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
+import type { List } from '../../client/management/bodies.js';
+import type { Call } from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 
 type Read<T> = (signal: AbortSignal) => Promise<T>;
 
@@ -55,6 +58,17 @@ export function usePolled<T>(read: Read<T>, everyMs: number): Polled<T> {
   const { value, error, refresh, follow } = useMemo(() => poller(read, () => everyMs), [read, everyMs]);
   useEffect(follow, [follow]);
   return { value: value.value, error: error.value, again: () => void refresh() };
+}
+
+/** Polls a GET of the management API. */
+export function usePolledCall<T>(call: Call<T>, everyMs: number): Polled<T> {
+  const read = useCallback((stopped: AbortSignal) => send(call, { signal: stopped }), [call.path]);
+  return usePolled(read, everyMs);
+}
+
+export function usePolledList<T>(call: Call<List<T>>, everyMs: number): Polled<readonly T[]> {
+  const polled = usePolledCall(call, everyMs);
+  return { ...polled, value: polled.value?.items ?? null };
 }
 
 const NOT_LOADED = { value: null, error: null };

@@ -1,32 +1,10 @@
 import { computed, signal } from '@preact/signals';
+import type { Session, SessionRule } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
 import { mirroredPrefixes } from '../api/mirror.js';
-import { ApiError, isLoginNeeded, query, requestJson } from '../api/request.js';
+import { ApiError, isLoginNeeded, send } from '../api/request.js';
 import { useLoaded } from './poll.js';
 import { settings } from './settings.js';
-
-interface Session {
-  /** Whether authentication is on in the cluster. */
-  readonly enabled: boolean;
-  /**
-   * Whether this node wants a user with each request. One that other machines can reach does so
-   * from its start.
-   */
-  readonly required: boolean;
-  /**
-   * Whether there are users. Then only they may manage access and backups, also while
-   * authentication is off.
-   */
-  readonly initialized: boolean;
-  readonly user: string | null;
-  /** What the user may do. Missing: everything. */
-  readonly allow?: readonly Rule[];
-}
-
-interface Rule {
-  readonly prefix?: string;
-  readonly key?: string;
-  readonly rights?: readonly string[];
-}
 
 type Right = 'read' | 'write' | 'metrics' | 'backup' | 'feeds' | 'admin';
 
@@ -36,7 +14,7 @@ export const session = signal<Session | null>(null);
 
 /** Rejects when the node can't say who asks. */
 export async function loadSession(): Promise<void> {
-  const found = await requestJson<Session>('GET', '/api/v1/auth');
+  const found = await send(calls.getSession);
   session.value = found.initialized && !found.required ? { ...found, user: await voluntaryUser() } : found;
 }
 
@@ -46,8 +24,7 @@ export async function loadSession(): Promise<void> {
  */
 async function voluntaryUser(): Promise<string | null> {
   try {
-    const path = '/api/v1/auth/can-i?right=admin';
-    return (await requestJson<{ user: string }>('GET', path, { isLoginOptional: true })).user;
+    return (await send(calls.checkRight({ right: 'admin' }), { isLoginOptional: true })).user;
   } catch (error) {
     if (error instanceof ApiError && error.code === 'unauthenticated') return null;
     throw error;
@@ -55,15 +32,14 @@ async function voluntaryUser(): Promise<string | null> {
 }
 
 export async function logIn(user: string, password: string): Promise<void> {
-  const body = JSON.stringify({ user, password, cookie: true });
-  await requestJson('POST', '/api/v1/auth/login', { body, isRead: true });
+  await send(calls.logIn({ user, password, cookie: true }), { isRead: true });
   await beginSession('password');
 }
 
 /** The node keeps the token in a cookie that scripts can't read. An edge has no other login. */
 export async function logInWithToken(token: string): Promise<void> {
   if (!/^[\w.-]+$/.test(token)) throw new ApiError(0, 'unauthenticated', 'A token has only letters, digits and ._-');
-  await requestJson('PUT', '/api/v1/auth/cookie', { headers: { Authorization: `Bearer ${token}` }, isRead: true });
+  await send(calls.setTokenCookie, { headers: { Authorization: `Bearer ${token}` }, isRead: true });
   await beginSession('token');
 }
 
@@ -82,7 +58,7 @@ async function beginSession(proof: 'password' | 'token'): Promise<void> {
 }
 
 export async function logOut(): Promise<void> {
-  await requestJson('DELETE', '/api/v1/auth/login', { isRead: true });
+  await send(calls.logOut, { isRead: true });
   const last = session.peek();
   if (last?.required === false) {
     session.value = { ...last, user: null };
@@ -99,7 +75,7 @@ const allowed = computed(() => {
 });
 
 /** What the user may read and this node has, or null: all keys. */
-export const readable = computed((): readonly Rule[] | null => {
+export const readable = computed((): readonly SessionRule[] | null => {
   const prefixes = mirroredPrefixes.value;
   if (prefixes === null) return allowed.value;
   const rules = allowed.value ?? [{ prefix: '' }];
@@ -144,9 +120,8 @@ export function useMissingRight(right: Right, target: Target = {}): string | nul
 
 /** Asks the node, if there is a user and a right. */
 function useRefusal(user: string | null, right: Right | null, { key, prefix }: Target): string | null {
-  const path = `/api/v1/auth/can-i${query({ right, key, prefix })}`;
-  const read = (stopped: AbortSignal): Promise<{ allowed: boolean }> => requestJson('GET', path, { signal: stopped });
+  const call = user === null || right === null ? null : calls.checkRight({ right, key, prefix });
   // If this request fails, the node refuses the action itself, with its reason.
-  const { value } = useLoaded(user === null || right === null ? null : read, [user, path]);
+  const { value } = useLoaded(call && ((stopped) => send(call, { signal: stopped })), [user, call?.path]);
   return value?.allowed === false ? `${user} lacks the right "${right}" here` : null;
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Sample } from '../../../src/console/api/cluster-answers.js';
+import type { Sample } from '../../../src/client/management/bodies.js';
 import { combinedSamples } from '../../../src/console/cluster/combined-samples.js';
 
 function sample(second: number, value: number, latency: number | null = value): Sample {

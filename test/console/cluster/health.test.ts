@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { NodeView, NodeViews } from '../../../src/console/api/cluster-answers.js';
+import type { ClusterStatus, NodeStatuses } from '../../../src/base/cluster-json.js';
 import { clusterState, healthOf, upgradeAdvice } from '../../../src/console/cluster/health.js';
 
 const IDS = ['n1', 'n2', 'n3'];
@@ -12,14 +12,14 @@ interface Given {
   readonly waiting?: number;
 }
 
-function views({ ids = IDS, silent = [], leaders = ['n1', 'n2'], waiting = 0 }: Given): NodeViews {
-  const view = (nodeId: string): NodeView => ({
+function views({ ids = IDS, silent = [], leaders = ['n1', 'n2'], waiting = 0 }: Given): NodeStatuses {
+  const view = (nodeId: string): ClusterStatus => ({
     nodeId,
     clusterId: 'c',
     revision: 1,
     nodes: [
-      { id: nodeId, state: 'serving', version: '1' },
-      ...ids.filter((id) => id !== nodeId).map((id) => ({ id, state: 'connected' })),
+      { id: nodeId, state: 'serving', partitionsLed: 0, version: '1' },
+      ...ids.filter((id) => id !== nodeId).map((id) => ({ id, state: 'connected' as const, partitionsLed: 0 })),
     ],
     partitions: leaders.map((leader, partition) => ({
       partition,
@@ -27,11 +27,17 @@ function views({ ids = IDS, silent = [], leaders = ['n1', 'n2'], waiting = 0 }: 
       replicas: ids,
       role: leader === nodeId ? 'leader' : 'follower',
       term: 2,
+      voters: ids,
+      commitIndex: 0,
+      appliedIndex: 0,
+      lag: 0,
+      elections: { stood: 0, won: 0 },
       ...(leader === nodeId
         ? { followers: ids.filter((id) => id !== nodeId).map((id) => ({ id, state: 'replicate', lag: 7 })) }
         : {}),
     })),
     members: {
+      epoch: 1,
       waiting,
       moving: 0,
       nodes: ids.map((id) => ({ id, state: 'active', weight: 1, address: `${id}:9091`, toCome: 0, toGo: 0 })),
@@ -84,7 +90,7 @@ test('the advice on an upgrade names the next step', () => {
   /** `highest` lacks the nodes of release 0.1.1, which report no versions. */
   const advice = (clusterVersion: number, highest: Record<string, number>, silent: string[] = []): string | null => {
     const { items, unreachable } = views({ silent });
-    const reporting = items.map((item): NodeView => {
+    const reporting = items.map((item): ClusterStatus => {
       const highestVersion = highest[item.nodeId];
       if (highestVersion === undefined) return item;
       return { ...item, clusterVersion, nodes: item.nodes.with(0, { ...item.nodes[0]!, highestVersion }) };

@@ -1,32 +1,18 @@
-import { callManagement, type ManagementCall } from '../../connect/call-management.js';
+import type { AccessChange } from '../../../client/management/bodies.js';
+import type { Call } from '../../../client/management/calls.js';
+import { callManagement, type ManagementPort } from '../../connect/call-management.js';
 import { say, type Terminal } from '../../terminal/output.js';
 
-const PATH = '/api/v1/auth';
-
-/** `path` is below /api/v1/auth. Says so when some nodes have not heard of a change yet. */
-export async function callAccess<T>(
+/** Changes users, roles or tokens. Tells the user if some nodes have not confirmed the change. */
+export async function changeAccess<Json extends AccessChange>(
   terminal: Terminal,
-  options: ManagementCall,
-  method: string,
-  path: string,
-  body?: unknown,
-): Promise<T> {
-  const answer = await callManagement<T & Changed>(options, method, PATH + path, body);
-  sayPending(terminal, answer);
-  return answer;
-}
-
-export interface Changed {
-  /** Nodes that have not confirmed the change. */
-  readonly pending?: readonly string[];
-}
-
-export function sayPending(terminal: Terminal, { pending = [] }: Changed): void {
-  if (pending.length === 0) return;
+  port: ManagementPort,
+  call: Call<Json>,
+): Promise<Json> {
+  const answer = await callManagement(port, call);
+  const { pending = [] } = answer;
+  if (pending.length === 0) return answer;
   const nodes = `${pending.slice(0, 10).join(', ')}${pending.length > 10 ? ` and ${pending.length - 10} others` : ''}`;
   say(terminal, `stored, but not confirmed by ${nodes}: until they hear of it, what was allowed before counts there`);
-}
-
-export function pathOf(list: 'users' | 'roles' | 'tokens', name: string): string {
-  return `/${list}/${encodeURIComponent(name)}`;
+  return answer;
 }

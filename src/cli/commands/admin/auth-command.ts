@@ -3,10 +3,14 @@ import path from 'node:path';
 import type { Command } from 'commander';
 import { CairnError } from '../../../base/errors.js';
 import { AuthError } from '../../../client/errors.js';
+import * as calls from '../../../client/management/calls.js';
 import type { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.js';
-import { callAccess } from './access-call.js';
-import { callHttpPort } from '../../connect/call-http.js';
-import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import {
+  addManagementOptions,
+  callHttpPort,
+  callManagement,
+  type ManagementOptions,
+} from '../../connect/call-management.js';
 import { commandName } from '../../command-name.js';
 import {
   addOutputOption,
@@ -20,6 +24,7 @@ import { addTlsOption, tlsOptionsOf, type TlsOptions } from '../../connect/fetch
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
 import { contextNamed, readContexts, writeContexts } from '../../connect/contexts.js';
+import { changeAccess } from './access-call.js';
 
 type LoginOptions = OutputOptions &
   TlsOptions & {
@@ -32,13 +37,6 @@ type LoginOptions = OutputOptions &
     readonly usedContext?: string;
   };
 type CanIOptions = ManagementOptions & { readonly as?: string; readonly prefix?: string };
-
-interface Status {
-  readonly enabled: boolean;
-  readonly required: boolean;
-  readonly initialized: boolean;
-  readonly user: string | null;
-}
 
 export function defineAuth(auth: Command, terminal: Terminal): void {
   auth.addHelpText(
@@ -95,7 +93,7 @@ function defineLogin(login: Command, terminal: Terminal): void {
 }
 
 async function status(terminal: Terminal, options: ManagementOptions): Promise<void> {
-  const found = await callAccess<Status>(terminal, options, 'GET', '');
+  const found = await callManagement(options, calls.getSession);
   const { enabled, required, initialized, user } = found;
   const row = [enabled ? 'on' : 'off', initialized ? 'yes' : 'no', user ?? ''];
   await writeRows(terminal, options.output, found, ['AUTHENTICATION', 'ADMINISTRATOR', 'YOU'], [row]);
@@ -110,7 +108,7 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
 }
 
 async function enable(terminal: Terminal, options: ManagementOptions, isEnabled: boolean): Promise<void> {
-  const answer = await callAccess<{ enabled: boolean }>(terminal, options, 'PUT', '', { enabled: isEnabled });
+  const answer = await changeAccess(terminal, options, calls.setAuthentication(isEnabled));
   await writeRows(terminal, options.output, answer, ['AUTHENTICATION'], [[answer.enabled ? 'on' : 'off']]);
 }
 
@@ -120,16 +118,11 @@ async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void
     throw new UsageError('--save: expected a context to keep the token in, found none in use; see `cairn context`');
   }
   const given = await readCurrentPassword(terminal, options.passwordFile, `Password of ${user}`);
-  const logIn = (password: string): Promise<Response> =>
-    callHttpPort({ http, timeoutMs, hasPassword: true, ...tlsOptionsOf(options) }, '/api/v1/auth/login', {
-      method: 'POST',
-      headers: { 'Content-Type': 'application/json' },
-      body: JSON.stringify({ user, password }),
-    });
-  const response = await tryPassword(terminal, given, logIn).catch((error: unknown) => {
+  const port = { http, timeoutMs, hasPassword: true, ...tlsOptionsOf(options) } as const;
+  const login = tryPassword(terminal, given, (password) => callHttpPort(port, calls.logIn({ user, password })));
+  const { token, expiresAt } = await login.catch((error: unknown) => {
     throw error instanceof AuthError ? new CredentialsError(error.message) : error;
   });
-  const { token, expiresAt } = (await response.json()) as { token: string; expiresAt: string };
   if (save === true) {
     saveToken(terminal, usedContext!, token);
     say(terminal, `${user} is logged in to the context ${usedContext} until ${expiresAt}.`);
@@ -153,11 +146,7 @@ function saveToken(terminal: Terminal, name: string, token: string): void {
 
 async function canI(terminal: Terminal, right: string, key: string | undefined, options: CanIOptions): Promise<void> {
   const { as: user, prefix, output } = options;
-  const parameters = Object.entries({ right, key, prefix, user }).flatMap(([name, value]) =>
-    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
-  );
-  const path = `/can-i?${parameters.join('&')}`;
-  const answer = await callAccess<{ allowed: boolean; reason?: string }>(terminal, options, 'GET', path);
+  const answer = await callManagement(options, calls.checkRight({ right, key, prefix, user }));
   const { allowed, reason = '' } = answer;
   const word = allowed ? 'yes' : 'no';
   if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
@@ -167,7 +156,7 @@ async function canI(terminal: Terminal, right: string, key: string | undefined, 
 
 async function replaceKeys(terminal: Terminal, options: ManagementOptions & { readonly yes?: true }): Promise<void> {
   await confirm(terminal, options, 'End the tokens of all users and programs?');
-  const answer = await callAccess<{ key: string }>(terminal, options, 'POST', '/keys');
+  const answer = await changeAccess(terminal, options, calls.replaceSigningKeys);
   await writeRows(terminal, options.output, answer, ['KEY'], [[answer.key]]);
   say(terminal, 'All earlier tokens have ended, also the one of this command.');
 }

@@ -1,22 +1,17 @@
+import * as calls from '../../../client/management/calls.js';
 import { plainByDefault } from '../../../streams/backup/backup-keys.js';
 import { AuthError } from '../../../client/errors.js';
-import { callManagement, type ManagementCall } from '../../connect/call-management.js';
+import { callManagement, type ManagementPort } from '../../connect/call-management.js';
 import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.js';
 import { fetchOverview } from './cluster/fetch-status.js';
 import type { Finding } from './doctor-cluster.js';
 
-interface Status {
-  readonly address: string | null;
-  readonly key?: string;
-  readonly warning?: string;
-}
-
 const check = 'backup key';
 
 /** Warns if nodes lack the key of the backup, or if encrypted nodes have a backup that is plain by default. */
-export async function backupFindings(call: ManagementCall): Promise<Finding[]> {
+export async function backupFindings(call: ManagementPort): Promise<Finding[]> {
   try {
-    const { address, key, warning } = await callManagement<Status>(call, 'GET', '/api/v1/backup');
+    const { address, key, warning } = await callManagement(call, calls.getBackup);
     if (address === null) return [];
     if (warning !== undefined) return [{ check, status: 'warn', detail: warning }];
     if (key !== undefined) return [{ check, status: 'ok', detail: key === 'plain' ? 'plain, as chosen' : key }];

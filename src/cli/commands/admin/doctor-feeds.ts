@@ -1,7 +1,6 @@
 import type { FeedJson } from '../../../base/feed-json.js';
 import { AuthError } from '../../../client/errors.js';
-import type { ManagementCall } from '../../connect/call-management.js';
-import { listFeeds, NoFeedsError } from '../../connect/feed-calls.js';
+import { fetchFeeds, UnsupportedError, type ManagementPort } from '../../connect/call-management.js';
 import { messageOf, NotServingError, UsageError } from '../../exit-code.js';
 import { troubleText } from '../feeds/print-feeds.js';
 import type { Finding } from './doctor-cluster.js';
@@ -12,14 +11,14 @@ const FAR_BEHIND_SECONDS = 300;
 const LONG_PAUSE_SECONDS = 3600;
 
 /** A warning for each feed that is lost, failing or far behind. A cluster without feeds has no finding. */
-export async function feedFindings(call: ManagementCall): Promise<Finding[]> {
+export async function feedFindings(call: ManagementPort): Promise<Finding[]> {
   try {
-    return findingsOf((await listFeeds(call)).json.items);
+    return findingsOf((await fetchFeeds(call)).json.items);
   } catch (error) {
     if (error instanceof AuthError && error.code === 'forbidden')
       return [{ check: 'feeds', status: 'ok', detail: 'not checked: this user lacks the right feeds' }];
     // The check of the cluster version reports a node that is old, is silent or wants a token.
-    if ([NoFeedsError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
+    if ([UnsupportedError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
     return [{ check: 'feeds', status: 'warn', detail: messageOf(error) }];
   }
 }

@@ -2,16 +2,15 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { AuthError } from '../../../client/errors.js';
+import * as calls from '../../../client/management/calls.js';
 import { dataDirOption } from '../../connect/connection-options.js';
-import { sayPending, type Changed } from './access-call.js';
-import { callHttp } from '../../connect/call-http.js';
-import { addManagementOptions, MANAGEMENT_PORT, type ManagementOptions } from '../../connect/call-management.js';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { commandName } from '../../command-name.js';
 import { CredentialsError, NotFoundError } from '../../exit-code.js';
-import { tlsOptionsOf } from '../../connect/fetch-node.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 import { readNewPassword } from '../../terminal/questions.js';
 import { readToken } from '../../connect/token-option.js';
+import { changeAccess } from './access-call.js';
 
 type Options = ManagementOptions & {
   readonly user: string;
@@ -46,19 +45,14 @@ Examples:
 }
 
 async function runInit(terminal: Terminal, options: Options): Promise<void> {
-  const { user, management, timeoutMs } = options;
+  const { user, management } = options;
   const secret = readSecret(options);
   const password = await readNewPassword(terminal, options.passwordFile, `New password of ${user}`);
-  const call = { address: management, port: MANAGEMENT_PORT, timeoutMs, ...tlsOptionsOf(options) };
-  const response = await callHttp({ ...call, token: secret }, '/api/v1/auth/init', {
-    method: 'POST',
-    body: JSON.stringify({ user, password }),
-  }).catch((error: unknown) => {
+  const call = calls.createAdministrator({ user, password });
+  const answer = await changeAccess(terminal, { ...options, token: secret }, call).catch((error: unknown) => {
     if (!(error instanceof AuthError)) throw error;
     throw new CredentialsError(`${error.message}; is it the data directory of the node at ${management}?`);
   });
-  const answer = (await response.json()) as { readonly name: string; readonly warning?: string } & Changed;
-  sayPending(terminal, answer);
   if (answer.warning !== undefined) say(terminal, answer.warning);
   await writeRows(terminal, options.output, answer, ['ADMINISTRATOR'], [[answer.name]]);
   const cairn = commandName(terminal.environment);

@@ -1,5 +1,7 @@
 import type { Command } from 'commander';
-import type { MemberEntry, MembersStatus } from '../../../base/cluster-json.js';
+import type { MemberEntry } from '../../../base/cluster-json.js';
+import type { NodeChange } from '../../../client/management/bodies.js';
+import * as calls from '../../../client/management/calls.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { NotServingError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';
@@ -31,7 +33,7 @@ Examples:
   const add = (name: string, description: string): Command =>
     addManagementOptions(node.command(name).description(description)).setOptionValue('mayOmitToken', true);
   add('list', 'show nodes, their states, weights and zones').action(async (options: Options) => {
-    const { members } = await callManagement<{ members: MembersStatus | null }>(options, 'GET', '/api/v1/cluster');
+    const { members } = await callManagement(options, calls.getCluster);
     if (members === null)
       throw new NotServingError('the initial nodes of the cluster have not all reached each other yet');
     await show(terminal, options, members.nodes);
@@ -58,15 +60,13 @@ Examples:
   );
 }
 
-async function change(terminal: Terminal, options: Options, fields: Readonly<Record<string, unknown>>): Promise<void> {
-  const path = '/api/v1/cluster/nodes';
-  const { nodes } = await callManagement<MembersStatus>(options, 'POST', path, fields);
+async function change(terminal: Terminal, options: Options, fields: NodeChange): Promise<void> {
+  const { nodes } = await callManagement(options, calls.changeNode(fields));
   await show(terminal, options, nodes);
 }
 
 async function lead(terminal: Terminal, options: Options, node: string, partition: string): Promise<void> {
-  const path = `/api/v1/cluster/partitions/${encodeURIComponent(partition)}/leader`;
-  const answer = await callManagement<{ partition: number; leader: string }>(options, 'POST', path, { node });
+  const answer = await callManagement(options, calls.setLeader(partition, node));
   await writeRows(
     terminal,
     options.output,
@@ -77,10 +77,9 @@ async function lead(terminal: Terminal, options: Options, node: string, partitio
 }
 
 async function remove(terminal: Terminal, given: Options, id: string): Promise<void> {
-  const path = `/api/v1/cluster/nodes/${encodeURIComponent(id)}`;
-  const { nodeId } = await callManagement<{ nodeId: string }>(given, 'GET', '/api/v1/cluster');
+  const { nodeId } = await callManagement(given, calls.getCluster);
   const options = { ...given, asksLeaver: nodeId === id };
-  let { nodes } = await callManagement<{ nodes: readonly MemberEntry[] }>(options, 'DELETE', path);
+  let { nodes } = await callManagement(options, calls.removeNode(id));
   if (options.wait !== false) {
     say(terminal, `moving the data of ${id} to other nodes; Ctrl-C does not stop this`);
     while (nodes.some((node) => node.id === id)) {
@@ -102,8 +101,8 @@ async function othersThan(
   before: readonly MemberEntry[],
 ): Promise<readonly MemberEntry[]> {
   try {
-    const { members } = await callManagement<{ members: MembersStatus }>(options, 'GET', '/api/v1/cluster');
-    return members.nodes;
+    const { members } = await callManagement(options, calls.getCluster);
+    return members!.nodes;
   } catch (error) {
     if (!(error instanceof NotServingError) || !options.asksLeaver) throw error;
     return before.filter((node) => node.id !== id);

@@ -7,11 +7,12 @@ import {
   type Role,
   type Rule,
 } from '../../../base/roles.js';
-import { callAccess, pathOf } from './access-call.js';
-import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import * as calls from '../../../client/management/calls.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { UsageError } from '../../exit-code.js';
 import { checkJson, readJson } from '../../input/json-input.js';
 import { write, writeRows, type Terminal } from '../../terminal/output.js';
+import { changeAccess } from './access-call.js';
 
 type SetOptions = ManagementOptions & {
   readonly allow?: string;
@@ -83,7 +84,7 @@ function clusterRights(text: string, before: readonly ClusterRight[] = []): Clus
 }
 
 async function list(terminal: Terminal, options: ManagementOptions): Promise<void> {
-  const answer = await callAccess<{ items: readonly Role[] }>(terminal, options, 'GET', '/roles');
+  const answer = await callManagement(options, calls.listAccess('roles'));
   await show(terminal, options, answer, answer.items);
 }
 
@@ -109,7 +110,7 @@ function ruleCells(rule: Rule): string[] {
 
 /** Without the name, so that the output can be edited and set again. */
 async function get(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  const { name: _, ...role } = await callAccess<Role>(terminal, options, 'GET', pathOf('roles', name));
+  const { name: _, ...role } = await callManagement(options, calls.getAccess('roles', name));
   await write(terminal, `${JSON.stringify(role, null, options.output === 'table' ? 2 : 0)}\n`);
 }
 
@@ -130,7 +131,7 @@ async function set(terminal: Terminal, name: string, file: string | undefined, o
     body = Array.isArray(value) ? { allow: value as unknown[] } : value;
   }
   if (rateLimit !== undefined) body = { ...(body as object), rateLimit };
-  const role = await callAccess<Role>(terminal, options, 'PUT', pathOf('roles', name), body);
+  const role = await changeAccess(terminal, options, calls.setRole(name, body));
   await show(terminal, options, role, [role]);
 }
 
@@ -151,7 +152,7 @@ function rulesOf(options: SetOptions): readonly Rule[] {
 
 async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
   // The node takes the deletion of an unknown role for done. Here the name may be mistyped.
-  await callAccess<Role>(terminal, options, 'GET', pathOf('roles', name));
-  const answer = await callAccess(terminal, options, 'DELETE', pathOf('roles', name));
+  await callManagement(options, calls.getAccess('roles', name));
+  const answer = await changeAccess(terminal, options, calls.deleteAccess('roles', name));
   await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);
 }

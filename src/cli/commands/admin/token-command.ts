@@ -1,20 +1,13 @@
 import { Option, type Command } from 'commander';
+import * as calls from '../../../client/management/calls.js';
 import { LISTED } from '../../../database/access/auth-config.js';
-import { callAccess, pathOf } from './access-call.js';
-import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { NotFoundError } from '../../exit-code.js';
 import { seconds } from '../../input/numbers.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
+import { changeAccess } from './access-call.js';
 
 type CreateOptions = ManagementOptions & { readonly user?: string; readonly note?: string; readonly ttl: number };
-
-interface ListedToken {
-  readonly id: string;
-  readonly user: string;
-  readonly note: string;
-  readonly createdAt: string;
-  readonly expiresAt: string;
-}
 
 const DEFAULT_DAYS = 90;
 
@@ -51,20 +44,14 @@ Examples:
 
 async function create(terminal: Terminal, options: CreateOptions): Promise<void> {
   const { user, note, ttl, output } = options;
-  const answer = await callAccess<{ id: string; user: string; token: string; expiresAt: string }>(
-    terminal,
-    options,
-    'POST',
-    '/tokens',
-    { user, note, ttl },
-  );
+  const answer = await changeAccess(terminal, options, calls.createToken({ user, note, ttl }));
   if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
   else await write(terminal, output === 'raw' ? `${answer.token}\n` : `TOKEN\n${answer.token}\n`);
   say(terminal, `${answer.id} has the rights of ${answer.user} until ${answer.expiresAt}. It is not shown again.`);
 }
 
 async function list(terminal: Terminal, options: ManagementOptions): Promise<void> {
-  const answer = await callAccess<{ items: readonly ListedToken[] }>(terminal, options, 'GET', '/tokens');
+  const answer = await callManagement(options, calls.listAccess('tokens'));
   const rows = answer.items.map(({ id, user, createdAt, expiresAt, note }) => [id, user, createdAt, expiresAt, note]);
   await writeRows(terminal, options.output, answer, ['ID', 'USER', 'CREATED', 'EXPIRES', 'NOTE'], rows);
 }
@@ -72,9 +59,9 @@ async function list(terminal: Terminal, options: ManagementOptions): Promise<voi
 async function revoke(terminal: Terminal, id: string, options: ManagementOptions): Promise<void> {
   if (id.startsWith(LISTED)) {
     // The node takes an unknown token for revoked. Here the id may be mistyped.
-    const { items } = await callAccess<{ items: readonly ListedToken[] }>(terminal, options, 'GET', '/tokens');
+    const { items } = await callManagement(options, calls.listAccess('tokens'));
     if (!items.some((token) => token.id === id)) throw new NotFoundError(`there is no token ${JSON.stringify(id)}`);
   }
-  const answer = await callAccess(terminal, options, 'DELETE', pathOf('tokens', id));
+  const answer = await changeAccess(terminal, options, calls.deleteAccess('tokens', id));
   await writeRows(terminal, options.output, answer, ['REVOKED'], [[id]]);
 }

@@ -1,19 +1,15 @@
 import type { Command } from 'commander';
 import { commaList } from '../../../base/comma-list.js';
 import { AuthError } from '../../../client/errors.js';
-import { callAccess, pathOf } from './access-call.js';
-import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import type { User } from '../../../client/management/bodies.js';
+import * as calls from '../../../client/management/calls.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { commandName } from '../../command-name.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 import { readCurrentPassword, readNewPassword, tryPassword, type Password } from '../../terminal/questions.js';
 import { ListOption } from '../../input/repeated-flags.js';
-
-interface User {
-  readonly name: string;
-  readonly roles: readonly string[];
-  readonly hasPassword: boolean;
-}
+import { changeAccess } from './access-call.js';
 
 type SetOptions = ManagementOptions & { readonly roles?: readonly string[]; readonly passwordFile?: string };
 type PasswordOptions = ManagementOptions & { readonly passwordFile?: string; readonly currentPasswordFile?: string };
@@ -57,7 +53,7 @@ async function show(terminal: Terminal, { output }: ManagementOptions, answer: u
 }
 
 async function list(terminal: Terminal, options: ManagementOptions): Promise<void> {
-  const answer = await callAccess<{ items: readonly User[] }>(terminal, options, 'GET', '/users');
+  const answer = await callManagement(options, calls.listAccess('users'));
   await show(terminal, options, answer, answer.items);
 }
 
@@ -67,15 +63,15 @@ async function set(terminal: Terminal, name: string, options: SetOptions): Promi
     throw new UsageError(`expected --roles with what "${name}" may do; --roles '' for nothing`);
   }
   const text = passwordFile === undefined ? undefined : await readNewPassword(terminal, passwordFile, name);
-  const isNew = await callAccess(terminal, options, 'GET', pathOf('users', name)).then(
+  const isNew = await callManagement(options, calls.getAccess('users', name)).then(
     () => false,
     (error: unknown) => {
       if (error instanceof NotFoundError) return true;
       throw error;
     },
   );
-  await callAccess(terminal, options, 'PUT', pathOf('users', name), { roles, password: text });
-  const user = await callAccess<User>(terminal, options, 'GET', pathOf('users', name));
+  await changeAccess(terminal, options, calls.setUser(name, { roles, password: text }));
+  const user = await callManagement(options, calls.getAccess('users', name));
   await show(terminal, options, user, [user]);
   if (!isNew || user.hasPassword || name.includes(FOREIGN)) return;
   const cairn = commandName(terminal.environment);
@@ -88,15 +84,14 @@ async function set(terminal: Terminal, name: string, options: SetOptions): Promi
 }
 
 async function password(terminal: Terminal, given: string | undefined, options: PasswordOptions): Promise<void> {
-  const self = await callAccess<{ user: string; allowed: boolean }>(terminal, options, 'GET', '/can-i?right=admin');
+  const self = await callManagement(options, calls.checkRight({ right: 'admin' }));
   const name = given ?? self.user;
   const isOwn = name === self.user;
   if (!self.allowed && !isOwn) {
     const text = `user "${self.user}" may not change the password of "${name}"; administrators may`;
     throw new AuthError('forbidden', text, 'refused');
   }
-  const hadPassword =
-    !self.allowed || (await callAccess<User>(terminal, options, 'GET', pathOf('users', name))).hasPassword;
+  const hadPassword = !self.allowed || (await callManagement(options, calls.getAccess('users', name))).hasPassword;
   let current: Password | null = null;
   if (isOwn && hadPassword) {
     const { currentPasswordFile: file } = options;
@@ -107,7 +102,7 @@ async function password(terminal: Terminal, given: string | undefined, options: 
   }
   const text = await readNewPassword(terminal, options.passwordFile, `New password of ${name}`);
   const change = (currentPassword?: string): Promise<object> =>
-    callAccess(terminal, options, 'PUT', pathOf('users', name), { password: text, currentPassword });
+    changeAccess(terminal, options, calls.setUser(name, { password: text, currentPassword }));
   const answer = await (current === null ? change() : tryPassword(terminal, current, change));
   await writeRows(terminal, options.output, answer, ['USER'], [[name]]);
   say(terminal, hadPassword ? `"${name}" has to log in again.` : `"${name}" can log in now.`);
@@ -115,7 +110,7 @@ async function password(terminal: Terminal, given: string | undefined, options: 
 
 async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
   // The node takes the deletion of an unknown user for done. Here the name may be mistyped.
-  await callAccess<User>(terminal, options, 'GET', pathOf('users', name));
-  const answer = await callAccess(terminal, options, 'DELETE', pathOf('users', name));
+  await callManagement(options, calls.getAccess('users', name));
+  const answer = await changeAccess(terminal, options, calls.deleteAccess('users', name));
   await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);
 }

@@ -1,8 +1,10 @@
 import path from 'node:path';
 import type { Command } from 'commander';
 import { parseKeyName } from '../../../base/key-id.js';
-import { sseText, type SseSettings } from '../../../base/s3-encryption.js';
+import { sseText } from '../../../base/s3-encryption.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
+import type { Backup } from '../../../client/management/bodies.js';
+import * as calls from '../../../client/management/calls.js';
 import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
@@ -28,20 +30,6 @@ type StartOptions = ManagementOptions &
     readonly secretKeyFile?: string;
   };
 
-interface Status extends SseSettings {
-  readonly address: string | null;
-  /** Release 0.1.1 does not send `endpoint`. */
-  readonly endpoint?: string;
-  readonly node?: string | null;
-  readonly key?: string;
-  readonly warning?: string;
-  readonly state: 'starting' | 'copying' | 'following' | 'trouble';
-  readonly restorableUntil: string | null;
-  readonly copiedKeys: number;
-  readonly trouble: string | null;
-}
-
-const PATH = '/api/v1/backup';
 /** The start has this long to reach a distant store, retries included. */
 const START_MS = 30_000;
 /** What a node without keys says; the second text is that of release 0.1.1. */
@@ -65,14 +53,14 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
     .action((target: string, options: StartOptions) => start(terminal, target, options));
   add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
     async (options: ManagementOptions) => {
-      const status = await callManagement<Status>(options, 'GET', PATH);
+      const status = await callManagement(options, calls.getBackup);
       await show(terminal, options, status);
       if (status.address === null || status.trouble !== null) throw new SaidError(EXIT_CODES.error);
     },
   );
   add('stop', 'copy nothing any more; the files stay').action(async (options: ManagementOptions) => {
-    const { address } = await callManagement<Status>(options, 'GET', PATH);
-    const status = await callManagement<Status>(options, 'DELETE', PATH);
+    const { address } = await callManagement(options, calls.getBackup);
+    const status = await callManagement(options, calls.stopBackup);
     if (address === null || options.output === 'json') await show(terminal, options, status);
     if (address !== null) say(terminal, `stopped; the files stay in ${address}`);
   });
@@ -91,7 +79,7 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
   const location = locationForNodes(terminal, address, options);
   const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
   const wanted = { address, keep, baseEvery, key, ...location, addressing, accessKeyId, secretAccessKey };
-  const status = await callManagement<Status>(options, 'PUT', PATH, { ...wanted, ...sseOf(options) }).catch(blameNodes);
+  const status = await callManagement(options, calls.startBackup({ ...wanted, ...sseOf(options) })).catch(blameNodes);
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
   const where = targetText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
@@ -119,19 +107,19 @@ async function styleOfProfile(
   style?: string,
 ): Promise<string | undefined> {
   if (style === undefined) return undefined;
-  const { clusterVersion } = await callManagement<{ clusterVersion?: number }>(call, 'GET', '/api/v1/cluster');
+  const { clusterVersion } = await callManagement(call, calls.getCluster);
   if (featuresOf(clusterVersion ?? LOWEST_VERSION).has('backup-profiles')) return style;
   if (style !== 'path') warn(terminal, `addressing_style = ${style} is ignored until \`cairn cluster upgrade\``);
   return undefined;
 }
 
-async function show(terminal: Terminal, { output }: ManagementOptions, status: Status): Promise<void> {
+async function show(terminal: Terminal, { output }: ManagementOptions, status: Backup): Promise<void> {
   await write(terminal, `${output === 'json' ? JSON.stringify(status) : describe(status)}\n`);
   if (output !== 'json' && status.warning !== undefined) warn(terminal, status.warning);
 }
 
-function describe(status: Status): string {
-  const { address, endpoint, key = 'plain', node, state, restorableUntil, copiedKeys, trouble } = status;
+function describe(status: Backup): string {
+  const { address, endpoint, key = 'plain', node, state, restorableUntil, copiedKeys, trouble = null } = status;
   if (address === null) return 'there is no backup; `cairn backup start` begins one';
   // The job owner may have just begun to read the target.
   const nothing = state === 'copying' ? 'nothing can be restored yet' : 'it is not known yet what can be restored';

@@ -2,12 +2,13 @@
 // keys, as one build costs less than rows with each write. It deletes no index: an index changes
 // no answer, and a program may demand it by name.
 
+import * as calls from '../../../client/management/calls.js';
 import type { PastIndex } from '../../../streams/backup/restore/past-settings.js';
 import { errorOrThrow } from '../../../base/errors.js';
 import { ConflictError } from '../../../client/errors.js';
 import type { IndexDefinition } from '../../../database/commands/index-rows.js';
 import { parseIndexDefinition, withDefinition } from '../../../database/schemas/index-definitions.js';
-import { createIndex, listIndexes, NoIndexesError, UPGRADE_REMEDY, type HttpPort } from '../../connect/index-calls.js';
+import { callIndexes, UnsupportedError, UPGRADE_REMEDY, type HttpPort } from '../../connect/call-management.js';
 
 const WITHOUT = 'Nothing was written; --no-indexes restores without the indexes';
 
@@ -16,11 +17,11 @@ const WITHOUT = 'Nothing was written; --no-indexes restores without the indexes'
  * the restore than after it.
  */
 export async function missingIndexes(past: readonly PastIndex[], port: HttpPort): Promise<PastIndex[]> {
-  const { items, needsUpgrade } = await listIndexes(port).catch((error: unknown) => {
-    throw error instanceof NoIndexesError ? new NoIndexesError(`${error.message}. ${WITHOUT}`) : error;
+  const { items, needsUpgrade } = await callIndexes(port, calls.listIndexes).catch((error: unknown) => {
+    throw error instanceof UnsupportedError ? new UnsupportedError(`${error.message}. ${WITHOUT}`) : error;
   });
   if (needsUpgrade === true) {
-    throw new NoIndexesError(`the backup has indexes, which need cluster version 8: ${UPGRADE_REMEDY}. ${WITHOUT}`);
+    throw new UnsupportedError(`the backup has indexes, which need cluster version 8: ${UPGRADE_REMEDY}. ${WITHOUT}`);
   }
   // The nodes decide by the same function. It does not look at ids.
   let all: readonly IndexDefinition[] = items.map((index) => ({ ...index, id: 0 }));
@@ -38,5 +39,5 @@ export async function missingIndexes(past: readonly PastIndex[], port: HttpPort)
 
 /** The nodes build them in the background. */
 export async function createIndexes(indexes: readonly PastIndex[], port: HttpPort): Promise<void> {
-  for (const { name, ...definition } of indexes) await createIndex(port, name, definition);
+  for (const { name, ...definition } of indexes) await callIndexes(port, calls.createIndex(name, definition));
 }

@@ -1,14 +1,19 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import type { SchemaEntry } from '../../../client/management/bodies.js';
+import * as calls from '../../../client/management/calls.js';
 import type { PastSettings } from '../../../streams/backup/restore/past-settings.js';
-import type { MirrorStatusJson } from '../../../base/mirror-json.js';
 import { MirrorError } from '../../../client/errors.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
-import { callHttp, type HttpCall } from '../../connect/call-http.js';
-import { callManagement, type ManagementCall } from '../../connect/call-management.js';
+import {
+  callHttpPort,
+  callManagement,
+  fetchAnswer,
+  httpPort,
+  type ManagementPort,
+} from '../../connect/call-management.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
-import { tlsOptionsOf } from '../../connect/fetch-node.js';
+import { membersOf } from '../transfer/import/json-members.js';
 
 export interface SettingsOptions extends ConnectionOptions {
   readonly http: string;
@@ -19,20 +24,13 @@ interface Named {
   readonly name: string;
 }
 
-const SCHEMAS = '/api/v1/schemas';
-const AUTH = '/api/v1/auth';
-
 /**
  * Rejects if the HTTP port that sets schemas does not answer: better before the restore than after
  * it.
  */
 export async function checkSchemaPort(options: SettingsOptions): Promise<void> {
-  await callHttp(
-    httpCall(options),
-    SCHEMAS,
-    {},
-    '; --http names the HTTP port of a node, --no-schemas leaves them out',
-  );
+  const hint = '; --http names the HTTP port of a node, --no-schemas leaves them out';
+  await callHttpPort({ ...options, hint }, calls.listSchemas);
 }
 
 /**
@@ -40,13 +38,13 @@ export async function checkSchemaPort(options: SettingsOptions): Promise<void> {
  * removes a schema that does not exist, which changes nothing.
  */
 export async function checkSchemaChange(options: SettingsOptions): Promise<void> {
-  await callHttp(httpCall(options), pathOf(`restore-check-${randomUUID()}`), { method: 'DELETE' });
+  await callHttpPort(options, calls.deleteSchema(`restore-check-${randomUUID()}`));
 }
 
 /** Rejects if the management port belongs to a mirror. `what` names the settings to restore. */
 export async function checkIsSource(options: SettingsOptions, what: string): Promise<void> {
   try {
-    const { role } = await callManagement<MirrorStatusJson>(callOf(options), 'GET', '/api/v1/mirror');
+    const { role } = await callManagement(options, calls.getMirror);
     if (role !== 'source')
       throw new MirrorError(
         'read_only',
@@ -89,89 +87,68 @@ export async function removeLaterSchemas(
 ): Promise<void> {
   for (const { prefix } of await schemasOfToday(options)) {
     if (schemas.some((then) => then.prefix === prefix)) continue;
-    await callHttp(httpCall(options), pathOf(prefix), { method: 'DELETE' });
+    await callHttpPort(options, calls.deleteSchema(prefix));
     say(`removed the schema of ${JSON.stringify(prefix)}, which did not exist then`);
   }
 }
 
-interface SchemaOfToday {
-  readonly prefix: string;
-  readonly mode: string;
-  readonly schema: unknown;
-}
-
-export async function schemasOfToday(options: SettingsOptions): Promise<readonly SchemaOfToday[]> {
-  const answer = await callHttp(httpCall(options), SCHEMAS, {});
-  return ((await answer.json()) as { readonly items: readonly SchemaOfToday[] }).items;
+export async function schemasOfToday(options: SettingsOptions): Promise<readonly SchemaEntry[]> {
+  return (await callHttpPort(options, calls.listSchemas)).items;
 }
 
 /** As it was set: numbers may have more digits than JavaScript keeps. */
 export async function schemaText(prefix: string, options: SettingsOptions): Promise<string> {
-  const answer = await callHttp(httpCall(options), pathOf(prefix), {});
-  const text = new JsonText(new Uint8Array(await answer.arrayBuffer()));
-  const name = text.children(0).find((member) => text.string(member) === 'schema')!;
-  return text.bytes.toString('utf8', text.start(name + 1), text.end(name + 1));
+  const answer = await fetchAnswer(httpPort(options), calls.getSchema(prefix));
+  return membersOf(Buffer.from(answer.text)).get('schema')!.toString();
 }
 
 export async function setSchema(
   { prefix, mode, schema }: PastSettings['schemas'][number],
   options: SettingsOptions,
 ): Promise<void> {
-  const headers = { 'Content-Type': 'application/json' };
-  await callHttp(httpCall(options), `${pathOf(prefix)}?mode=${mode}`, { method: 'PUT', headers, body: schema });
-}
-
-function pathOf(prefix: string): string {
-  return `${SCHEMAS}/${encodeURIComponent(prefix)}`;
+  await callHttpPort(options, calls.setSchema(prefix, schema, mode));
 }
 
 /** Rejects if users can't be made: better before the restore than after it. */
 export async function checkUsersPort({ users, roles }: PastSettings, options: SettingsOptions): Promise<void> {
-  const call = callOf(options);
-  const { items } = await callManagement<{ readonly items: readonly Named[] }>(call, 'GET', `${AUTH}/users`);
+  const { items } = await callManagement(options, calls.listAccess('users'));
   if (items.length === 0) {
     throw new UsageError(
       '--with-users: expected a cluster with an administrator, found none; `cairn init` makes the first one',
     );
   }
-  const absent = [...(await missing(call, 'users', users)), ...(await missing(call, 'roles', roles))];
+  const absent = [...(await missing(options, 'users', users)), ...(await missing(options, 'roles', roles))];
   if (absent.length > 0) await checkIsSource(options, 'users and roles');
 }
 
-async function missing<T extends Named>(call: ManagementCall, kind: string, wanted: readonly T[]): Promise<T[]> {
-  const { items } = await callManagement<{ readonly items: readonly Named[] }>(call, 'GET', `${AUTH}/${kind}`);
+async function missing<T extends Named>(
+  options: ManagementPort,
+  kind: 'users' | 'roles',
+  wanted: readonly T[],
+): Promise<T[]> {
+  const { items } = await callManagement(options, calls.listAccess(kind));
   return wanted.filter(({ name }) => !items.some((each) => each.name === name));
 }
 
 /** Makes the users and roles that are missing, with their passwords; others stay as they are. */
 export async function setUsers({ users, roles }: PastSettings, options: SettingsOptions): Promise<void> {
-  const call = callOf(options);
-  for (const { name, ...role } of await missing(call, 'roles', roles)) {
-    await callManagement(call, 'PUT', `${AUTH}/roles/${encodeURIComponent(name)}`, role);
+  for (const { name, ...role } of await missing(options, 'roles', roles)) {
+    await callManagement(options, calls.setRole(name, role));
   }
-  for (const { name, password, roles: own } of await missing(call, 'users', users)) {
+  for (const { name, password, roles: own } of await missing(options, 'users', users)) {
     const wanted = { roles: own, ...(password !== '' && { password: { hash: password } }) };
-    await callManagement(call, 'PUT', `${AUTH}/users/${encodeURIComponent(name)}`, wanted);
+    await callManagement(options, calls.setUser(name, wanted));
   }
 }
 
 /** Whether clients need a token. A backup does not say that, so a restore leaves it as it is. */
 export async function isAuthenticationOn(options: SettingsOptions): Promise<boolean> {
-  return (await callManagement<{ readonly enabled: boolean }>(callOf(options), 'GET', AUTH)).enabled;
+  return (await callManagement(options, calls.getSession)).enabled;
 }
 
 /** Puts back the settings that the backup has as whole documents. */
 export async function setOtherSettings({ others }: PastSettings, options: SettingsOptions): Promise<void> {
   for (const [name, document] of Object.entries(others)) {
-    await callManagement(callOf(options), 'PUT', `/api/v1/settings/${encodeURIComponent(name)}`, { document });
+    await callManagement(options, calls.putSetting(name, document));
   }
-}
-
-function callOf({ management, timeoutMs, token, ...tls }: SettingsOptions): ManagementCall {
-  return { management, timeoutMs, ...tlsOptionsOf(tls), ...(token !== undefined && { token }) };
-}
-
-function httpCall({ http, timeoutMs, token, ...tls }: SettingsOptions): HttpCall {
-  const call = { address: http, port: 'an HTTP port', timeoutMs };
-  return { ...call, ...tlsOptionsOf(tls), ...(token !== undefined && { token }) };
 }

@@ -1,16 +1,16 @@
 import { setTimeout as after } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { IndexJson } from '../../../base/query-json.js';
-import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import * as calls from '../../../client/management/calls.js';
 import {
-  createIndex,
-  deleteIndex,
-  getIndex,
-  listIndexes,
+  addHttpOptions,
+  callHttpPort,
+  callIndexes,
+  checkedName,
   UPGRADE_REMEDY,
   type HttpPort,
-} from '../../connect/index-calls.js';
-import { addAccessOptions } from '../../connect/token-option.js';
+} from '../../connect/call-management.js';
+import type { OutputOptions } from '../../connect/connection-options.js';
 import { NotFoundError, NotServingError } from '../../exit-code.js';
 import { warnOfOddPaths } from '../../input/path-warnings.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
@@ -35,26 +35,23 @@ Examples:
   cairn index list
   cairn index del by-status`,
   );
-  const add = (name: string, description: string): Command => {
-    const command = index.command(name).description(description).addOption(httpOption()).addOption(timeoutOption());
-    addOutputOption(addAccessOptions(command), 'table');
-    return command;
-  };
+  const add = (name: string, description: string): Command =>
+    addHttpOptions(index.command(name).description(description));
   add('create <name> <prefix> <field...>', 'create an index of 1 to 4 fields, and wait until it is ready')
     .option('--no-wait', 'return while the nodes build it')
     .action(async (name: string, prefix: string, fields: string[], options: Options & { readonly wait: boolean }) => {
       warnOfOddPaths(terminal, fields);
-      const created = await createIndex(options, name, { prefix, fields });
+      const created = await callIndexes(options, calls.createIndex(checkedName(name, 'an index'), { prefix, fields }));
       const last = options.wait ? await whenReady(terminal, created, options) : created;
       await print(terminal, options, last, [last]);
     });
   add('list', 'list the indexes, and how far each is built').action(async (options: Options) => {
-    const answer = await listIndexes(options);
+    const answer = await callIndexes(options, calls.listIndexes);
     if (answer.needsUpgrade === true) say(terminal, `this cluster can't have indexes yet: ${UPGRADE_REMEDY}`);
     await print(terminal, options, answer, answer.items);
   });
   add('del <name>', 'delete an index; exit code 3 if there is none').action(async (name: string, options: Options) => {
-    const answer = await deleteIndex(options, name);
+    const answer = await callIndexes(options, calls.deleteIndex(checkedName(name, 'an index')));
     if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
     if (!answer.deleted) throw new NotFoundError(`there is no index ${JSON.stringify(name)}`);
   });
@@ -67,7 +64,7 @@ async function whenReady(terminal: Terminal, created: IndexJson, options: Option
     for (let pauseMs = FIRST_POLL_MS; index.state !== 'ready'; pauseMs = Math.min(2 * pauseMs, LONGEST_POLL_MS)) {
       progress.update(index.readyPartitions);
       await after(pauseMs);
-      index = await getIndex(options, index.name);
+      index = await callHttpPort(options, calls.getIndex(index.name));
     }
     return index;
   } catch (error) {

@@ -1,38 +1,22 @@
 import type { Command } from 'commander';
-import { callHttpPort } from '../../connect/call-http.js';
-import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import type { InvalidValue, SchemaEntry, SchemaReport } from '../../../client/management/bodies.js';
+import * as calls from '../../../client/management/calls.js';
+import { callHttp } from '../../connect/call-http.js';
+import { addHttpOptions, callHttpPort, fetchAnswer, httpPort, type HttpPort } from '../../connect/call-management.js';
+import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
 import { readJson } from '../../input/json-input.js';
 import { cell, say, write, writeRows, type Terminal } from '../../terminal/output.js';
-import { schemaTypes, typeName } from './schema-types.js';
-import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
+import { schemaTypes, typeName, type Json } from './schema-types.js';
 
-type Options = OutputOptions & AccessOptions & { readonly http: string; readonly timeoutMs: number };
-
-interface SchemaEntry {
-  readonly prefix: string;
-  readonly version: number;
-  readonly mode: string;
-  readonly schema: Parameters<typeof schemaTypes>[0];
-}
-
-interface Misfit {
-  readonly key?: string;
-  readonly keyBase64?: string;
-  readonly violations: readonly { readonly path: string; readonly message: string }[];
-}
+type Options = OutputOptions & HttpPort;
 
 /** The last line of a check. */
-interface Summary {
+interface Summary extends Partial<SchemaReport> {
   readonly done?: boolean;
-  readonly checked?: number;
-  readonly count?: number;
-  readonly unchecked?: readonly string[];
   readonly error?: { readonly detail: string };
 }
 
-const JSON_BODY = { 'Content-Type': 'application/json' };
-const PATH = '/api/v1/schemas';
 const MAX_CHECK_MS = 24 * 3_600_000;
 
 export function defineSchema(schema: Command, terminal: Terminal): void {
@@ -52,11 +36,8 @@ Examples:
   cairn schema types user: > user.ts             TypeScript types of the values
   cairn schema del user:`,
   );
-  const add = (name: string, description: string): Command => {
-    const command = schema.command(name).description(description).addOption(httpOption()).addOption(timeoutOption());
-    addOutputOption(addAccessOptions(command), 'table');
-    return command;
-  };
+  const add = (name: string, description: string): Command =>
+    addHttpOptions(schema.command(name).description(description));
   add('set <prefix> [file]', 'set the schema of a prefix; - or no file is standard input')
     .option('--warn', 'accept values that do not fit, and log and count them')
     .action((prefix: string, file: string | undefined, options: Options & { readonly warn?: true }) =>
@@ -77,9 +58,9 @@ Examples:
   );
 }
 
-function pathOf(prefix: string): string {
+function checkedPrefix(prefix: string): string {
   if (prefix === '') throw new UsageError('expected a prefix, found none');
-  return `${PATH}/${encodeURIComponent(prefix)}`;
+  return prefix;
 }
 
 async function set(
@@ -88,10 +69,9 @@ async function set(
   file: string,
   options: Options & { readonly warn?: true },
 ): Promise<void> {
-  const path = `${pathOf(prefix)}?mode=${options.warn === true ? 'warn' : 'enforce'}`;
-  const body = await readJson(file, terminal);
-  const answer = await callHttpPort(options, path, { method: 'PUT', headers: JSON_BODY, body });
-  const result = (await answer.json()) as { version: number; mode: string; unchecked?: string[]; pending?: number[] };
+  const wantedMode = options.warn === true ? 'warn' : 'enforce';
+  const call = calls.setSchema(checkedPrefix(prefix), (await readJson(file, terminal)).toString(), wantedMode);
+  const result = await callHttpPort(options, call);
   const { version, mode, unchecked, pending } = result;
   sayUnchecked(terminal, unchecked);
   sayPending(terminal, pending);
@@ -109,10 +89,10 @@ function sayPending(terminal: Terminal, pending: readonly number[] | undefined):
 }
 
 async function list(terminal: Terminal, options: Options): Promise<void> {
-  const text = await (await callHttpPort(options, PATH)).text();
+  const { json, text } = await fetchAnswer(httpPort(options), calls.listSchemas);
   // The text keeps every digit of the schemas.
   if (options.output === 'json') return write(terminal, `${text}\n`);
-  const { items } = JSON.parse(text) as { items: readonly SchemaEntry[] };
+  const { items } = json;
   const rows = items.map(({ prefix, version, mode, schema }) => [
     prefix,
     String(version),
@@ -128,19 +108,18 @@ async function get(terminal: Terminal, prefix: string, options: Options): Promis
   await write(terminal, `${JSON.stringify(schema, null, options.output === 'table' ? 2 : 0)}\n`);
 }
 
-async function entry(prefix: string, options: Options): Promise<SchemaEntry> {
-  return (await (await callHttpPort(options, pathOf(prefix))).json()) as SchemaEntry;
+function entry(prefix: string, options: Options): Promise<SchemaEntry> {
+  return callHttpPort(options, calls.getSchema(checkedPrefix(prefix)));
 }
 
 async function types(terminal: Terminal, prefix: string, options: Options & { readonly name?: string }): Promise<void> {
   const { schema } = await entry(prefix, options);
-  await write(terminal, schemaTypes(schema, typeName(options.name ?? prefix)));
+  await write(terminal, schemaTypes(schema as Json, typeName(options.name ?? prefix)));
 }
 
 async function remove(terminal: Terminal, prefix: string, options: Options): Promise<void> {
-  const answer = await callHttpPort(options, pathOf(prefix), { method: 'DELETE' });
-  const text = await answer.text();
-  const { deleted, pending } = JSON.parse(text) as { deleted: boolean; pending?: number[] };
+  const { json, text } = await fetchAnswer(httpPort(options), calls.deleteSchema(checkedPrefix(prefix)));
+  const { deleted, pending } = json;
   sayPending(terminal, pending);
   if (options.output === 'json') await write(terminal, `${text}\n`);
   if (deleted) return;
@@ -155,11 +134,9 @@ async function remove(terminal: Terminal, prefix: string, options: Options): Pro
 async function check(terminal: Terminal, prefix: string, file: string | undefined, options: Options): Promise<void> {
   const body =
     file === undefined ? JSON.stringify((await entry(prefix, options)).schema) : await readJson(file, terminal);
-  const response = await callHttpPort({ ...options, timeoutMs: MAX_CHECK_MS }, `${pathOf(prefix)}?dryRun=true`, {
-    method: 'PUT',
-    headers: { ...JSON_BODY, Accept: 'application/x-ndjson' },
-    body,
-  });
+  const call = calls.checkSchema(checkedPrefix(prefix), body.toString());
+  const headers = { Accept: 'application/x-ndjson' };
+  const response = await callHttp(httpPort({ ...options, timeoutMs: MAX_CHECK_MS }), call, { headers });
   let rest = '';
   let last: Summary = {};
   const decoder = new TextDecoder();
@@ -167,9 +144,9 @@ async function check(terminal: Terminal, prefix: string, file: string | undefine
     const lines = (rest + decoder.decode(chunk as Uint8Array, { stream: true })).split('\n');
     rest = lines.pop()!;
     for (const line of lines) {
-      const found = JSON.parse(line) as Misfit & Summary;
+      const found = JSON.parse(line) as InvalidValue & Summary;
       if (found.done !== undefined) last = found;
-      else await write(terminal, options.output === 'json' ? `${line}\n` : misfitLines(found));
+      else await write(terminal, options.output === 'json' ? `${line}\n` : invalidValueLines(found));
     }
   }
   if (last.done !== true) throw new Error(last.error?.detail ?? 'the connection was lost before the end');
@@ -180,7 +157,7 @@ async function check(terminal: Terminal, prefix: string, file: string | undefine
   if (count > 0) throw new SaidError(EXIT_CODES.error);
 }
 
-function misfitLines({ key, keyBase64, violations }: Misfit): string {
+function invalidValueLines({ key, keyBase64, violations }: InvalidValue): string {
   const name = key ?? `${keyBase64} (base64)`;
   return violations
     .map(({ path, message }) => `${cell(name)}\t${cell(path || 'the value')}\t${cell(message)}\n`)

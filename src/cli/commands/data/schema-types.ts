@@ -1,5 +1,5 @@
 /** JSON Schema, as far as types can show it. */
-type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
+export type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
 type JsonObject = Readonly<Record<string, Json>>;
 
 const TYPES: Readonly<Record<string, string>> = {

@@ -1,23 +1,23 @@
 import { Option, type Command } from 'commander';
-import type { SinkJson } from '../../../base/feed-json.js';
 import { ConflictError } from '../../../client/errors.js';
-import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
+import type { FeedChange } from '../../../client/management/bodies.js';
+import * as calls from '../../../client/management/calls.js';
 import {
-  deleteFeed,
-  getFeed,
-  listFeeds,
-  pauseFeed,
-  putFeed,
-  resumeFeed,
-  skipBatch,
-  type FeedAnswer,
-} from '../../connect/feed-calls.js';
-import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+  addManagementOptions,
+  checkedName,
+  fetchAnswer,
+  fetchFeeds,
+  managementPort,
+  type Answer,
+  type ManagementOptions,
+  type ManagementPort,
+} from '../../connect/call-management.js';
+import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-code.js';
 import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { jsonObject, printable, say, timeOf, warn, write, type Terminal } from '../../terminal/output.js';
-import { batchText, printFeed, printList, sinkText } from './print-feeds.js';
+import { printable, say, timeOf, warn, write, type Terminal } from '../../terminal/output.js';
+import { batchText, printFeed, printList, sinkText, type FeedAnswer } from './print-feeds.js';
 import { addSinkOptions, changesSink, hasSecret, sinkOf, type SinkOptions } from './sink-options.js';
 
 type StartOptions = ManagementOptions & { readonly since?: Moment; readonly initial?: true };
@@ -86,7 +86,7 @@ Examples:
     addManagementOptions(feed.command(name).description(description), { timeoutMs });
   defineCreate(add('create <name>', 'deliver the changes of a prefix to a sink', PUT_MS), terminal);
   add('list', 'list the feeds, with state and lag').action(async (options: ManagementOptions) =>
-    printList(terminal, options.output, await listFeeds(options)),
+    printList(terminal, options.output, await fetchFeeds(options)),
   );
   add('show <name>', 'show a feed; exit code 1 while it has an error, 3 if there is none').action(
     (name: string, options: ManagementOptions) => show(terminal, name, options),
@@ -109,7 +109,7 @@ Examples:
     .action((name: string, options: SkipOptions) => skip(terminal, name, options));
   add('delete <name>', 'delete a feed; exit code 3 if there is none').action(
     async (name: string, options: ManagementOptions) =>
-      report(terminal, options, await deleteFeed(options, name), `deleted the feed ${name}`),
+      report(terminal, options, await callFeed(options, name, calls.deleteFeed(name)), `deleted the feed ${name}`),
   );
 }
 
@@ -141,13 +141,13 @@ async function create(terminal: Terminal, name: string, options: CreateOptions):
   const filter = options.filter === undefined ? undefined : filterArgument(options.filter).toString();
   const sink = sinkOf(terminal, options);
   // A second PUT would move the feed to this sink, and a script would get no secret.
-  if ((await listFeeds(options)).json.items.some((feed) => feed.name === name)) {
+  if ((await fetchFeeds(options)).json.items.some((feed) => feed.name === name)) {
     // With `> FILE`, the shell has just emptied the file that had the secret.
     const secret = sink.type === 'webhook' ? ', and with --new-secret it replaces a lost secret' : '';
     const text = `the feed ${name} exists; \`cairn feed update\` changes its sink${secret}`;
     throw new ConflictError('feed_refused', text, 'refused');
   }
-  const answer = await put(options, name, { prefix, sink, prev, keysOnly, maxBytes, ...startOf(options) }, filter);
+  const answer = await put(options, name, { prefix, sink, prev, keysOnly, maxBytes, ...startOf(options), filter });
   await reportStored(terminal, options, answer, answer.json.secret);
 }
 
@@ -155,7 +155,7 @@ async function update(terminal: Terminal, name: string, options: UpdateOptions):
   if (!changesSink(options) && options.maxBytes === undefined) {
     throw new UsageError('expected something to change, such as --to, --new-secret or --max-bytes');
   }
-  const stored = await getFeed(options, name);
+  const stored = await callFeed(options, name, calls.getFeed(name));
   const sink = changesSink(options) ? sinkOf(terminal, options, stored.json.sink) : undefined;
   const answer = await put(options, name, { sink, maxBytes: options.maxBytes });
   if ('headers' in stored.json.sink && !('headers' in answer.json.sink) && !options.removeHeaders) {
@@ -167,45 +167,49 @@ async function update(terminal: Terminal, name: string, options: UpdateOptions):
   return reportStored(terminal, options, { ...answer, text }, made);
 }
 
-/** `filter` is JSON text, which keeps every digit. */
-function put(
-  options: ManagementOptions,
-  name: string,
-  definition: Readonly<Record<string, unknown>> & { readonly sink: SinkJson | undefined },
-  filter?: string,
-): Promise<FeedAnswer> {
-  const members = Object.entries(definition).map(([member, value]) => [member, JSON.stringify(value)] as const);
-  const port = { ...options, ...(definition.sink && hasSecret(definition.sink) && { hasPassword: true as const }) };
-  return putFeed(port, name, jsonObject({ ...Object.fromEntries(members), filter }));
+function put(options: ManagementOptions, name: string, change: FeedChange): Promise<FeedAnswer> {
+  const port = { ...options, ...(change.sink && hasSecret(change.sink) && { hasPassword: true as const }) };
+  return callFeed(port, name, calls.putFeed(name, change));
+}
+
+async function callFeed<Json>(port: ManagementPort, name: string, call: calls.Call<Json>): Promise<Answer<Json>> {
+  checkedName(name, 'a feed');
+  try {
+    return await fetchAnswer(managementPort(port), call);
+  } catch (error) {
+    // A release without feeds responds with 404 too. Listing the feeds tells the two cases apart.
+    if (error instanceof NotFoundError) await fetchFeeds(port);
+    throw error;
+  }
 }
 
 async function show(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  const answer = await getFeed(options, name);
+  const answer = await callFeed(options, name, calls.getFeed(name));
   await printFeed(terminal, options.output, answer);
   if (answer.json.error !== undefined) throw new SaidError(EXIT_CODES.error);
 }
 
 async function pause(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  const answer = await pauseFeed(options, name);
+  const answer = await callFeed(options, name, calls.pauseFeed(name));
   const cost = 'the nodes keep the old versions of all keys for it, for at most 24 hours';
   const isLost = answer.json.state === 'lost';
   await report(terminal, options, answer, `the feed ${name} is ${isLost ? 'lost' : `paused; ${cost}`}`);
 }
 
 async function resume(terminal: Terminal, name: string, options: StartOptions): Promise<void> {
-  const answer = await resumeFeed(options, name, JSON.stringify(startOf(options)));
+  const answer = await callFeed(options, name, calls.resumeFeed(name, startOf(options)));
   const { run, revision } = answer.json;
   const begin = options.initial || revision === 0 ? 'with the state of its keys' : `after ${timeOf(revision)}`;
   await report(terminal, options, answer, `the feed ${name} goes on ${begin}, in run ${run}`);
 }
 
 async function skip(terminal: Terminal, name: string, options: SkipOptions): Promise<void> {
-  const { state, failedBatch } = (await getFeed(options, name)).json;
+  const { state, failedBatch } = (await callFeed(options, name, calls.getFeed(name))).json;
   if (failedBatch === undefined) {
     const text = `expected the feed ${name} to be retrying a batch, found it ${state} without a failed batch`;
     throw new ConflictError('feed_refused', text, 'refused');
   }
-  const answer = await skipBatch(options, name, options.batch ?? failedBatch.id);
+  const answer = await callFeed(options, name, calls.skipBatch(name, options.batch ?? failedBatch.id));
   await report(terminal, options, answer, `the feed ${name} has skipped the batch ${batchText(failedBatch)}`);
 }
 

@@ -1,7 +1,11 @@
-import type { FailedBatchJson, FeedJson, FeedListJson, ShownSinkJson } from '../../../base/feed-json.js';
-import { JsonScanner } from '../../../encoding/codec/json-scan.js';
-import type { Answer, FeedAnswer } from '../../connect/feed-calls.js';
-import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
+import type {
+  FailedBatchJson,
+  FeedJson,
+  FeedListJson,
+  ShownSinkJson,
+  StoredFeedJson,
+} from '../../../base/feed-json.js';
+import { UPGRADE_REMEDY, type Answer } from '../../connect/call-management.js';
 import {
   lagText,
   printable,
@@ -13,7 +17,10 @@ import {
   type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
+import { membersOf } from '../transfer/import/json-members.js';
 import { addressOf } from './sink-options.js';
+
+export type FeedAnswer = Answer<StoredFeedJson>;
 
 const HEADER = ['NAME', 'STATE', 'LAG', 'PREFIX', 'SINK'];
 
@@ -45,7 +52,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
     lag: lagText(lagSeconds),
     run: String(run),
     prefix: JSON.stringify(prefix),
-    filter: filterOf(answer),
+    filter: membersOf(Buffer.from(answer.text)).get('filter')?.toString(),
     content: answer.json.keysOnly ? 'keys' : answer.json.prev ? 'values and previous values' : 'values',
     sink: sinkText(sink),
     headers: sink.type === 'webhook' && sink.headers ? Object.keys(sink.headers).join(', ') : undefined,
@@ -56,20 +63,6 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
   if (output === 'raw') return write(terminal, tabbed(facts));
   const width = Math.max(...facts.map(([label]) => label.length));
   return write(terminal, facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join(''));
-}
-
-/** The filter of a feed as JSON text, with every digit. */
-export function filterOf({ text }: FeedAnswer): string | undefined {
-  const bytes = Buffer.from(text);
-  const scanner = new JsonScanner();
-  scanner.reset(bytes, 0, bytes.length);
-  scanner.enterObject();
-  while (scanner.nextMember()) {
-    const name = scanner.name();
-    scanner.value();
-    if (name === 'filter') return bytes.toString('utf8', scanner.valueStart, scanner.valueEnd);
-  }
-  return undefined;
 }
 
 export function troubleText({ name, state, lagSeconds, error }: FeedJson): string {

@@ -1,9 +1,15 @@
 import type { Command } from 'commander';
 import { REWOUND, type MirrorStatusJson } from '../../../base/mirror-json.js';
-import type { PromotionJson } from '../../../base/promotion-json.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { UPGRADE_REMEDY } from '../../connect/index-calls.js';
-import { EXIT_CODES, NotFoundError, NotServingError, SaidError, UsageError } from '../../exit-code.js';
+import * as calls from '../../../client/management/calls.js';
+import {
+  addManagementOptions,
+  callManagement,
+  checkedName,
+  requireRoute,
+  UPGRADE_REMEDY,
+  type ManagementOptions,
+} from '../../connect/call-management.js';
+import { EXIT_CODES, NotServingError, SaidError, UsageError } from '../../exit-code.js';
 import { printable, say, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { confirm } from '../../terminal/questions.js';
 import { printStatus } from './print-mirror.js';
@@ -12,7 +18,6 @@ type PromoteOptions = ManagementOptions & { readonly force?: true; readonly yes?
 
 type ForgetOptions = ManagementOptions & { readonly formerSource?: true };
 
-const PATH = '/api/v1/mirror';
 /** The standby may have to fetch the last changes from far away. */
 const PROMOTE_MS = 120_000;
 
@@ -91,12 +96,10 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
     );
     await confirm(terminal, options, 'Promote this standby without its source?');
   }
-  const answer = await callManagement<PromotionJson>(options, 'POST', `${PATH}/promote`, { force }).catch(
-    (error: unknown) => {
-      if (!(error instanceof NotServingError)) throw error;
-      throw new NotServingError(`${error.message}\nThe promotion may have begun. The same command waits for its end.`);
-    },
-  );
+  const answer = await callManagement(options, calls.promote(force)).catch((error: unknown) => {
+    if (!(error instanceof NotServingError)) throw error;
+    throw new NotServingError(`${error.message}\nThe promotion may have begun. The same command waits for its end.`);
+  });
   if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
   if (options.output === 'raw') await write(terminal, `${answer.revision}\n`);
   const data = answer.forced
@@ -109,25 +112,18 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
 }
 
 async function forgetFormerSource(terminal: Terminal, options: ManagementOptions): Promise<void> {
-  const answer = await callManagement(options, 'DELETE', `${PATH}/former-source`);
+  const answer = await callManagement(options, calls.forgetFormerSource);
   if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
   say(terminal, 'nothing fences the old source any more: empty its data directories before it starts again');
 }
 
 async function forget(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  // A URL would lose such a segment, and the call would go to another route.
-  if (/^\.{0,2}$/.test(name)) throw new UsageError(`expected the name of a standby, found "${name}"`);
-  const answer = await callManagement(options, 'DELETE', `${PATH}/standbys/${encodeURIComponent(name)}`);
+  const answer = await callManagement(options, calls.forgetStandby(checkedName(name, 'a standby')));
   if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
   say(terminal, `the source keeps no history for ${printable(name)}; a standby that still runs comes back`);
 }
 
-async function readStatus(options: ManagementOptions): Promise<MirrorStatusJson> {
-  try {
-    return await callManagement<MirrorStatusJson>(options, 'GET', PATH);
-  } catch (error) {
-    if (!(error instanceof NotFoundError)) throw error;
-    const found = 'expected the management port of a node that has mirrors, found another port or an earlier release';
-    throw new Error(`${options.management}: ${found}; ${UPGRADE_REMEDY}`, { cause: error });
-  }
+function readStatus(options: ManagementOptions): Promise<MirrorStatusJson> {
+  const problem = 'expected the management port of a node that has mirrors, found another port or an earlier release';
+  return requireRoute(callManagement(options, calls.getMirror), `${options.management}: ${problem}; ${UPGRADE_REMEDY}`);
 }

@@ -1,8 +1,7 @@
 import { Option, type Command } from 'commander';
 import type { ModelListJson, PredictionJson, PushJson } from '../../../plugins/models/model-json.js';
-import { addOutputOption, httpOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
-import type { HttpPort } from '../../connect/index-calls.js';
-import { addAccessOptions } from '../../connect/token-option.js';
+import { addHttpOptions, type HttpPort } from '../../connect/call-management.js';
+import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-code.js';
 import { isTyped, readAll, sourceName } from '../../input/input.js';
 import { checkJson, readJson } from '../../input/json-input.js';
@@ -55,9 +54,8 @@ Examples:
 export function defineModel(model: Command, terminal: Terminal): void {
   model.addHelpText('after', HELP);
   const add = (usage: string, description: string, format: OutputFormat = 'table'): Command => {
-    const command = model.command(usage).description(description).addOption(httpOption()).addOption(timeoutOption());
     const json = new Option('--json', 'the same as -o json').implies({ output: 'json' });
-    return addOutputOption(addAccessOptions(command), format).addOption(json);
+    return addHttpOptions(model.command(usage).description(description), format).addOption(json);
   };
   add('push <name> <file>', 'store an ONNX file as the next version, and make it current; - is standard input')
     .option('--input <input=paths>', 'the paths of a value that fill an input; once for each input', collect)

@@ -1,7 +1,12 @@
 import { Option, type Command } from 'commander';
 import type { PluginsJson } from '../../../base/plugin-json.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { NotFoundError } from '../../exit-code.js';
+import * as calls from '../../../client/management/calls.js';
+import {
+  addManagementOptions,
+  callManagement,
+  requireRoute,
+  type ManagementOptions,
+} from '../../connect/call-management.js';
 import type { Terminal } from '../../terminal/output.js';
 import { printPlugins } from './print-plugins.js';
 
@@ -21,13 +26,7 @@ Examples:
     .action(async (options: ManagementOptions) => printPlugins(terminal, options.output, await listPlugins(options)));
 }
 
-async function listPlugins(options: ManagementOptions): Promise<PluginsJson> {
-  try {
-    return await callManagement(options, 'GET', '/api/v1/plugins');
-  } catch (error) {
-    if (!(error instanceof NotFoundError)) throw error;
-    throw new Error(`${options.management}: expected a node that can run plugins, found an earlier release`, {
-      cause: error,
-    });
-  }
+function listPlugins(options: ManagementOptions): Promise<PluginsJson> {
+  const problem = 'expected a node that can run plugins, found an earlier release';
+  return requireRoute(callManagement(options, calls.listPlugins), `${options.management}: ${problem}`);
 }

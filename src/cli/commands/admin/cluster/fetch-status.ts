@@ -1,10 +1,11 @@
 import type { ClusterStatus, NodeStatuses, ZoneStatus } from '../../../../base/cluster-json.js';
+import * as calls from '../../../../client/management/calls.js';
 import { NotServingError, UsageError } from '../../../exit-code.js';
 import { AuthError } from '../../../../client/errors.js';
-import { errorOf, reasonOf } from '../../../connect/call-http.js';
+import { errorOf, nodeUrl, reasonOf } from '../../../connect/call-http.js';
 import { fetchNode } from '../../../connect/fetch-node.js';
 import type { AccessOptions } from '../../../connect/token-option.js';
-import { MANAGEMENT_PORT, managementUrl } from '../../../connect/call-management.js';
+import { MANAGEMENT_PORT } from '../../../connect/call-management.js';
 import { overviewOf, type Overview } from './overview.js';
 
 /**
@@ -19,7 +20,9 @@ export async function fetchOverview(
 ): Promise<Overview> {
   const listed = management.split(',').map((endpoint) => endpoint.trim());
   const endpoints = listed.some((endpoint) => endpoint !== '') ? listed.filter((endpoint) => endpoint !== '') : listed;
-  const urls = endpoints.map((endpoint) => managementUrl(endpoint, '/api/v1/cluster/nodes', access));
+  const urls = endpoints.map((address) =>
+    nodeUrl({ ...access, address, port: MANAGEMENT_PORT }, calls.getNodeStatuses.path),
+  );
   const answers = new Map<string, ClusterStatus>();
   const unreachable = new Map<string, string>();
   const failures: { endpoint: string; reason: string }[] = [];

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
-import type { ClusterStatus, ZoneStatus } from '../../../../base/cluster-json.js';
+import type { ZoneStatus } from '../../../../base/cluster-json.js';
 import { FEATURE_VERSIONS } from '../../../../base/versions.js';
+import * as calls from '../../../../client/management/calls.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
 import { UsageError } from '../../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../../terminal/output.js';
@@ -36,7 +37,7 @@ async function runLeaderZone(terminal: Terminal, wanted: string | undefined, opt
   const zones = await fetchZones(options);
   const isChange = wanted !== undefined || options.unset === true;
   const zone = isChange ? (wanted ?? null) : (zones?.leaderZone ?? null);
-  if (isChange) await callManagement(options, 'PUT', '/api/v1/cluster/leader-zone', { zone });
+  if (isChange) await callManagement(options, calls.setLeaderZone(zone));
   await writeRows(
     terminal,
     options.output,
@@ -52,7 +53,7 @@ async function runLeaderZone(terminal: Terminal, wanted: string | undefined, opt
 
 /** Null: no node has a zone. Rejects if the node runs a release without zones. */
 export async function fetchZones(options: ManagementOptions): Promise<ZoneStatus | null> {
-  const { nodeId, nodes, zones } = await callManagement<ClusterStatus>(options, 'GET', '/api/v1/cluster');
+  const { nodeId, nodes, zones } = await callManagement(options, calls.getCluster);
   if ((nodes[0]?.highestVersion ?? 0) >= FEATURE_VERSIONS.zones) return zones ?? null;
   throw new Error(
     `node ${nodeId} runs a release without zones: restart all nodes with this release, then run \`cairn cluster upgrade\``,

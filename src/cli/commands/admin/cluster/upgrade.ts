@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { AuthError, ConflictError } from '../../../../client/errors.js';
+import * as calls from '../../../../client/management/calls.js';
 import { say, writeRows, type Terminal } from '../../../terminal/output.js';
 import { confirm, requireYesOrTerminal } from '../../../terminal/questions.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
@@ -50,7 +51,7 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
     `No node can go back to the earlier release after this.\n` +
     `Raise cluster ${overview.clusterId} from version ${overview.clusterVersion} to ${state.version}?`;
   await confirm(terminal, options, question);
-  const { version } = await callManagement<{ version: number }>(options, 'POST', '/api/v1/cluster/upgrade');
+  const { version } = await callManagement(options, calls.upgradeCluster);
   // A node has gone back or joined since the status, or a silent one has started with the old
   // release.
   if (version < state.version) {

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { callHttp } from '../../../connect/call-http.js';
-import { MANAGEMENT_PORT } from '../../../connect/call-management.js';
+import * as calls from '../../../../client/management/calls.js';
+import { callManagement } from '../../../connect/call-management.js';
 import { replaceFile } from '../../../connect/replace-file.js';
 import { readToken } from '../../../connect/token-option.js';
 import { HOST } from './addresses.js';
@@ -66,22 +66,20 @@ export async function admitAdministrator(home: Home): Promise<Administrator> {
   const caFile = caFileOf(home);
   const passwordFile = path.join(home.directory, 'admin.password');
   const tokenFile = path.join(home.directory, 'admin.token');
-  const address = `${HOST}:${home.ports[0]!.management}`;
-  const call = async <T>(method: string, route: string, body: object, token?: string): Promise<T> => {
-    const node = { address, port: MANAGEMENT_PORT, timeoutMs: TIMEOUT_MS, tlsCa: caFile, ...(token && { token }) };
-    const init = { method, headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
-    return (await (await callHttp(node, `/api/v1/auth${route}`, init)).json()) as T;
-  };
+  const port = { management: `${HOST}:${home.ports[0]!.management}`, timeoutMs: TIMEOUT_MS, tlsCa: caFile };
   if (!existsSync(passwordFile)) replaceFile(passwordFile, `${randomBytes(12).toString('hex')}\n`);
   const login = { user: USER, password: passwordIn(passwordFile) };
   // A node removes this file when the cluster has an administrator.
   const secretFile = path.join(home.dataDirectory('n1'), 'admin-token');
-  if (existsSync(secretFile)) await call('POST', '/init', login, readToken(secretFile, 'the secret of n1'));
-  const { token } = await call<{ token: string }>('POST', '/login', login).catch((error: Error) => {
+  if (existsSync(secretFile)) {
+    const secret = readToken(secretFile, 'the secret of n1');
+    await callManagement({ ...port, token: secret }, calls.createAdministrator(login));
+  }
+  const { token } = await callManagement(port, calls.logIn(login)).catch((error: Error) => {
     throw new Error(`${USER} can't log in with the password in ${passwordFile}: ${error.message}`, { cause: error });
   });
   replaceFile(tokenFile, `${token}\n`);
-  await call('PUT', '', { enabled: true }, token);
+  await callManagement({ ...port, token }, calls.setAuthentication(true));
   return { caFile, user: USER, passwordFile, tokenFile };
 }
 

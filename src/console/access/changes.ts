@@ -1,0 +1,25 @@
+import type { Role } from '../../base/roles.js';
+import type { AccessChange, User } from '../../client/management/bodies.js';
+import * as calls from '../../client/management/calls.js';
+import { ApiError, send } from '../api/request.js';
+import { say } from '../parts/toasts.js';
+
+/** Reports the change, and names the nodes on which it does not hold yet. */
+export function sayChanged(text: string, { pending = [] }: AccessChange): void {
+  say(pending.length === 0 ? text : `${text}. It does not hold on ${pending.join(', ')} yet.`);
+}
+
+/**
+ * Rejects unless the user or role is as the page has shown it; `shown` null: there was none. The
+ * API has no conditions for these writes, so a change in the moment between this read and the write
+ * is not noticed.
+ */
+export async function mustBeUnchanged(kind: 'users' | 'roles', name: string, shown: User | Role | null): Promise<void> {
+  const found = await send(calls.getAccess(kind, name)).catch((error: unknown) => {
+    if (error instanceof ApiError && error.code === 'name_not_found') return null;
+    throw error;
+  });
+  if (JSON.stringify(found) === JSON.stringify(shown)) return;
+  const what = shown === null ? `${name} exists already` : `somebody has changed ${name} meanwhile`;
+  throw new ApiError(0, 'changed_meanwhile', `${what}. Close this and open it from the list`);
+}
