@@ -8,7 +8,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
-import { encodingOf, ENCODING_HEAD_BYTES, type TextEncoding } from '../../base/text-encoding.js';
+import { encodingOf, ENCODING_HEAD_BYTES, type TextEncoding } from '../../encoding/import/text-encoding.js';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { Option, type Command } from 'commander';
-import { encodingOf } from '../../../base/text-encoding.js';
+import { encodingOf } from '../../../encoding/import/text-encoding.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import { jsonProblem } from '../../../encoding/codec/json-scan.js';
 import type { PatchOptions, RawEntry } from '../../../client/index.js';

@@ -1,5 +1,5 @@
 import { CairnError } from '../../../../base/errors.js';
-import { encodingOf } from '../../../../base/text-encoding.js';
+import { encodingOf } from '../../../../encoding/import/text-encoding.js';
 import type { BodyBudget } from '../../body-budget.js';
 import { Exchange } from '../exchange.js';
 import type { AnswerTarget } from '../response/answer.js';
