@@ -24,6 +24,8 @@ const STAMP = 'dist/.stamp';
 const ENTRIES = 'dist/if-missing-reinstall-with-npm-scripts-on';
 /** Code for browsers. */
 const CONSOLE = 'src/console';
+/** All folders whose code the console may import. */
+const CONSOLE_INPUTS = [CONSOLE, 'src/client/management', 'src/encoding/import'];
 const CONSOLE_STAMP = 'dist/.console-stamp';
 /** Has the id of the process that is at work here. */
 const LOCK = '.build/lock';
@@ -267,7 +269,8 @@ function writeEntries() {
 }
 
 function buildConsole() {
-  const stamp = fingerprint([...list(CONSOLE, () => true), 'package-lock.json', 'scripts/console.mjs']);
+  const sources = CONSOLE_INPUTS.flatMap((folder) => list(folder, () => true));
+  const stamp = fingerprint([...sources, 'package-lock.json', 'scripts/console.mjs']);
   if (readText(CONSOLE_STAMP) === stamp) return;
   say('building the console (esbuild)');
   fs.rmSync(path.join(root, CONSOLE_STAMP), { force: true });

@@ -52,6 +52,7 @@ const ARROWS: readonly (readonly [string, string, string])[] = [
   ['main on the command line', 'src/main.ts', `import './cli/cairn.js';`],
   ['code of a node in the console', 'src/console/x.ts', `import { merge } from '../storage/lsm/merge.js';`],
   ['code of a node beside its types', 'src/console/x.ts', `import { type Bytes } from '../base/bytes.js';`],
+  ['code of a node in a folder for browsers', 'src/client/management/x.ts', `import { b } from '../../base/bytes.js';`],
   ['the console in a node', 'src/server/api/x.ts', `import { view } from '../../console/view.js';`],
   ['a folder in no layer', 'src/things/x.ts', `import '../base/bytes.js';`],
 ];

@@ -19,6 +19,7 @@ const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
     'storage/engine',
     'storage/log',
     'storage/lsm',
+    'encoding/import',
     'encoding/codec',
     'ports',
     'base',
@@ -61,6 +62,9 @@ const CLIENT_NOT_SEEN_BY: ReadonlySet<string> = new Set([
   'replication/raft',
   'storage/lsm',
 ]);
+
+/** The console, and the folders that it shares with the command. scripts/prepare.mjs lists them too. */
+const BROWSER_CODE = /^src\/(?:console|client\/management|encoding\/import)\//;
 
 /** The composition roots: where the real ports are chosen. */
 const PLATFORM_IMPORTERS = [
@@ -111,10 +115,10 @@ function arrowViolation({ from, target, kind, isTypeOnly }: Import): string | nu
       ? null
       : 'platform/ is imported by composition roots only';
   }
-  // It runs in browsers, and is built and served apart.
-  if (importer === 'console') {
-    return imported === 'console' || isTypeOnly ? null : 'the console may import only types from other folders';
+  if (BROWSER_CODE.test(from) && !BROWSER_CODE.test(target) && !isTypeOnly) {
+    return 'code for browsers may import only types from folders that browsers do not run';
   }
+  if (importer === 'console') return null;
   if (imported === 'console') return 'only a browser can run the console';
   const seen = LAYERS_SEEN[importer];
   if (seen !== undefined)

@@ -4,6 +4,7 @@
 //   {"a": 1, "b": 2}
 // The first and the last one both begin with an object. Its first members decide.
 
+import { END, OPEN_BRACE, OPEN_BRACKET } from '../../encoding/import/json-splitter.js';
 import { members } from '../json/text.js';
 import { entryOf, OTHER_FORMATS, type Entry, type Members } from './entry.js';
 import { FileError } from './file-text.js';
@@ -27,15 +28,15 @@ const DECIDING_MEMBERS = 8;
  * The keys of a file, one after the other. Throws a FileError, also at the end of an export that
  * was cut off.
  */
-export async function* fileEntries(text: AsyncGenerator<string>): AsyncGenerator<Entry> {
+export async function* fileEntries(text: AsyncGenerator<Uint8Array>): AsyncGenerator<Entry> {
   const reader = new JsonReader(text);
   try {
     const first = await reader.peek();
-    if (first === '') throw new FileError(null, 'The file is empty.');
-    if (first === '[') yield* entriesOfItems(elementsOf(reader), false);
-    else if (first === '{') yield* entriesOfObjects(reader);
+    if (first === END) throw new FileError(null, 'The file is empty.');
+    if (first === OPEN_BRACKET) yield* entriesOfItems(elementsOf(reader), false);
+    else if (first === OPEN_BRACE) yield* entriesOfObjects(reader);
     else throw new FileError(reader.line, `expected JSON that begins with { or [. ${OTHER_FORMATS}`);
-    if ((await reader.peek()) !== '') {
+    if ((await reader.peek()) !== END) {
       throw new FileError(reader.line, `expected the end of the file, or "key" in every line. ${OTHER_FORMATS}`);
     }
   } finally {
@@ -101,32 +102,19 @@ function checkEnd(line: number, end: Members, count: number): void {
 
 async function* linesOf(reader: JsonReader, first: Item): AsyncGenerator<Item> {
   yield first;
-  while ((await reader.peek()) !== '') yield await itemOf(reader);
+  while ((await reader.peek()) !== END) yield await itemOf(reader);
 }
 
 async function* elementsOf(reader: JsonReader): AsyncGenerator<Item> {
-  await reader.skip('[');
-  if (await reader.skip(']')) return;
-  do yield await itemOf(reader);
-  while (await reader.skip(','));
-  if (!(await reader.skip(']'))) throw await reader.unexpected(', or ]');
+  for await (const _ of reader.elements()) yield await itemOf(reader);
 }
 
 async function itemOf(reader: JsonReader): Promise<Item> {
-  if ((await reader.peek()) !== '{') throw await reader.unexpected('{"key": …, "value": …}');
+  await reader.expect((byte) => byte === OPEN_BRACE, '{"key": …, "value": …}');
   const { line } = reader;
   return { line, members: members(await reader.value()) };
 }
 
 async function* membersOf(reader: JsonReader): AsyncGenerator<Member> {
-  await reader.skip('{');
-  if (await reader.skip('}')) return;
-  do {
-    if ((await reader.peek()) !== '"') throw await reader.unexpected('a name in quotes');
-    const { line } = reader;
-    const name = JSON.parse(await reader.value()) as string;
-    if (!(await reader.skip(':'))) throw await reader.unexpected(':');
-    yield { line, name, value: await reader.value() };
-  } while (await reader.skip(','));
-  if (!(await reader.skip('}'))) throw await reader.unexpected(', or }');
+  for await (const { number, name } of reader.members()) yield { line: number, name, value: await reader.value() };
 }

@@ -1,3 +1,6 @@
+import { ChunkDecoder } from '../../encoding/import/text-decoder.js';
+import { exactText } from '../json/text.js';
+
 /** Why a file can't be imported. */
 export class FileError extends Error {
   /** `line` counts from 1. Null: the file as a whole is wrong. */
@@ -6,34 +9,28 @@ export class FileError extends Error {
   }
 }
 
-/**
- * The text ends here, because the next part has bytes that are none of its encoding. The reader
- * knows the line.
- */
-export class EncodingError extends Error {
-  /** Line ends between the end of the text and these bytes. */
-  readonly lineEnds: number;
-
-  constructor(message: string, lineEnds = 0) {
-    super(message);
-    this.lineEnds = lineEnds;
-  }
-}
-
 /** Unpacked. The page sends all of it through one tab, so larger files are for `cairn import`. */
 export const MAX_FILE_BYTES = 256 << 20;
-const LINE_FEED = 0x0a;
 
 /**
- * The text of a file in parts: unpacked if it is gzip, and without a byte order mark. It is UTF-8,
- * unless the mark says UTF-16. `onRead` gets the share of the file that is read, from 0 to 1.
+ * Yields the text of a file as chunks of UTF-8, decompressed if the file is gzip.
+ * `onRead` gets the fraction of the file that has been read, from 0 to 1.
  */
 export async function* fileText(
   file: Blob,
   onRead: (share: number) => void,
   maxBytes = MAX_FILE_BYTES,
-): AsyncGenerator<string> {
-  let decoder: InstanceType<typeof TextDecoder> | null = null;
+): AsyncGenerator<Uint8Array> {
+  const decoder = new ChunkDecoder({
+    concat,
+    encode: (text) => new TextEncoder().encode(text),
+    isUtf8: (bytes) => exactText(bytes) !== null,
+    error: (line, reason, isCut) =>
+      new FileError(
+        line,
+        isCut ? 'the file ends within a character: it was cut off.' : `${reason}. Save the file as UTF-8.`,
+      ),
+  });
   let total = 0;
   for await (const bytes of unpacked(file, onRead)) {
     total += bytes.length;
@@ -41,43 +38,19 @@ export async function* fileText(
       const limit = `The console imports at most ${maxBytes >> 20} MiB, unpacked`;
       throw new FileError(null, `${limit}. “cairn import” reads files of any size.`);
     }
-    decoder ??= new TextDecoder(encodingOf(bytes), { fatal: true });
-    let text: string;
-    try {
-      text = decoder.decode(bytes, { stream: true });
-    } catch {
-      const lines = decoder.encoding === 'utf-8' ? linesBeforeError(bytes, total === bytes.length) : 0;
-      throw new EncodingError('expected UTF-8, found other bytes. Save the file as UTF-8.', lines);
-    }
-    yield text;
+    yield* decoder.write(bytes);
   }
-  try {
-    decoder?.decode();
-  } catch {
-    throw new EncodingError('the file ends within a character: it was cut off.');
-  }
+  yield* decoder.end();
 }
 
-function encodingOf([first, second]: Uint8Array): string {
-  if (first === 0xff && second === 0xfe) return 'utf-16le';
-  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
-}
-
-/** How many lines of `bytes` come before the first one that is not UTF-8. */
-function linesBeforeError(bytes: Uint8Array, isFirst: boolean): number {
-  const decoder = new TextDecoder('utf-8', { fatal: true });
-  // Later parts can begin within a character.
-  let start = isFirst ? 0 : bytes.findIndex((byte) => byte >> 6 !== 0b10);
-  let lines = 0;
-  try {
-    for (let end; (end = bytes.indexOf(LINE_FEED, start)) !== -1; start = end + 1) {
-      decoder.decode(bytes.subarray(start, end));
-      lines++;
-    }
-  } catch {
-    // This is the line.
+export function concat(parts: readonly Uint8Array[]): Uint8Array {
+  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    whole.set(part, at);
+    at += part.length;
   }
-  return lines;
+  return whole;
 }
 
 /** Small, as gzip can make a part a thousand times as large. */

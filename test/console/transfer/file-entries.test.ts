@@ -6,7 +6,7 @@ import { fileEntries } from '../../../src/console/transfer/file-entries.js';
 import { fileText } from '../../../src/console/transfer/file-text.js';
 import { planImport, type ImportPlan } from '../../../src/console/transfer/import-plan.js';
 
-async function pairsOf(text: AsyncGenerator<string>): Promise<unknown[]> {
+async function pairsOf(text: AsyncGenerator<Uint8Array>): Promise<unknown[]> {
   const pairs = [];
   for await (const { key, value } of fileEntries(text)) pairs.push([key, value]);
   return pairs;
@@ -46,8 +46,9 @@ test('each format gives the text of its values, wherever the parts of the file e
       const items = all.map(([key, value]) => `{${end}"value": ${value}, "key": ${JSON.stringify(key)}}`);
       const members = all.map(([key, value]) => `${JSON.stringify(key)}:${value}`);
       for (const text of [items.join(end), `[${items.join(`,${end}`)}]${end}`, ` {${members.join()}}`]) {
-        const parts = async function* (): AsyncGenerator<string> {
-          for (let i = 0; i < text.length; i += size) yield text.slice(i, i + size);
+        const parts = async function* (): AsyncGenerator<Uint8Array> {
+          const bytes = new TextEncoder().encode(text);
+          for (let i = 0; i < bytes.length; i += size) yield bytes.subarray(i, i + size);
         };
         assert.deepEqual(await pairsOf(parts()), all);
       }

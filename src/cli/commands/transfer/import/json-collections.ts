@@ -2,10 +2,11 @@
  * A file that is one JSON array of items, or one object of keys. Neither is ever in memory as a
  * whole.
  */
+import { END } from '../../../../encoding/import/json-splitter.js';
 import { UsageError } from '../../../exit-code.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { itemOf, itemParser, jsonPut } from './json-items.js';
-import { checked, END, inPiece, JsonStream, mistakeIn } from './json-stream.js';
+import { checked, inPiece, JsonStream, mistakeIn } from './json-stream.js';
 
 /** Several arrays may follow each other, as the pages of an API do. */
 export async function* readArray(source: Source, options: ReadOptions): AsyncGenerator<Item> {

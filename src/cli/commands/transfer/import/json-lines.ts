@@ -1,12 +1,13 @@
 /**
  * JSON objects one after the other, each in one line or pretty-printed. An export is such a file.
  */
+import { END, OPEN_BRACE } from '../../../../encoding/import/json-splitter.js';
 import { UsualPutReader } from '../../../../streams/backup/format/usual-put.js';
 import { UsageError } from '../../../exit-code.js';
 import { PlainLine } from '../plain-line.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { itemOf, itemParser, type ParseItem } from './json-items.js';
-import { END, JsonStream, OPEN_BRACE, type Piece } from './json-stream.js';
+import { JsonStream, type Piece } from './json-stream.js';
 
 /** How the last line of an export begins. No operation has this member. */
 const EXPORT_END = Buffer.from('{"done":');

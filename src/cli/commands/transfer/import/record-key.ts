@@ -1,9 +1,9 @@
 /** The key of a plain JSON record, from the members that `--key` names. */
+import { OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/import/json-splitter.js';
 import { UsageError } from '../../../exit-code.js';
 import { dottedNameWarning } from './column-paths.js';
 import type { Source } from './format.js';
 import { excerpt, membersOf, stringOf } from './json-members.js';
-import { OPEN_BRACE, OPEN_BRACKET } from './json-stream.js';
 import { KeyTemplate, type KeyMember } from './key-template.js';
 
 /** MongoDB's Extended JSON wraps these types in an object of one string. */
