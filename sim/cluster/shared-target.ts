@@ -1,6 +1,12 @@
 import type { NodeOptions } from '../../src/server/node/node-options.js';
-import { restorable, type Restorable } from '../../src/streams/backup/format/names.js';
-import { fullBackupsOf, changesOf, LEASE, withoutParts } from '../../src/streams/backup/format/names.js';
+import {
+  restorable,
+  type Restorable,
+  fullBackupsOf,
+  changesOf,
+  LEASE,
+  withoutParts,
+} from '../../src/streams/backup/format/names.js';
 import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
 import type { Prng } from '../../src/base/prng.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
@@ -30,20 +36,20 @@ export const BACKUP_TUNING: BackupTuning = {
   fileBytes: 20_000,
   partBytes: 1,
   pageItems: 3,
-  gentleMs: 300,
+  throttleMs: 300,
   historyMs: 1000,
   minFreeBytes: 0,
   historyPollMs: 50,
   pauseMs: 50,
   stalledMs: 3000,
-  againMs: 100,
-  doubtMs: 200,
-  tidyMs: 1000,
-  onceMs: 500,
+  restartMs: 100,
+  recheckMs: 200,
+  maintenanceMs: 1000,
+  markerCheckMs: 500,
   mergeMs: 1000,
   mergedBytes: 5000,
-  beatMs: 100,
-  stillMs: 400,
+  leaseRenewalMs: 100,
+  leaseTimeoutMs: 400,
 };
 
 /** The files that all nodes see. Tells of each change. */

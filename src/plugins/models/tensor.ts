@@ -155,8 +155,8 @@ export function elementOf(datatype: Datatype, value: unknown, path: string, inde
   const { read, expected } = TYPES[datatype];
   const element = read(value);
   if (element !== undefined) return element;
-  const place = index === undefined ? '' : ` as element ${index}`;
-  throw invalidInput(path, `expected ${expected}${place}, found ${found(value)}`);
+  const location = index === undefined ? '' : ` as element ${index}`;
+  throw invalidInput(path, `expected ${expected}${location}, found ${found(value)}`);
 }
 
 /** Makes a tensor of a flat list of JSON elements. Throws `invalid_input`. */

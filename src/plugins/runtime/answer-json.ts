@@ -41,6 +41,6 @@ function isLost(value: unknown): boolean {
 }
 
 function notJson(where: string, value: unknown, name: string): TypeError {
-  const place = name === '' ? '' : ` in the member ${found(name)}`;
-  return new TypeError(`${where}: expected what JSON can hold, found ${found(value)}${place}`);
+  const location = name === '' ? '' : ` in the member ${found(name)}`;
+  return new TypeError(`${where}: expected what JSON can hold, found ${found(value)}${location}`);
 }

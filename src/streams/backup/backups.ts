@@ -111,7 +111,7 @@ export class Backups {
       isFailing: ({ progress }) => progress?.state === 'trouble',
       call: (nodeId, request, timeoutMs) =>
         backups.#rpc.call(nodeId, request.kind === 'find' ? { ...request, id: request.plan.id } : request, timeoutMs),
-      probeIntervalMs: backups.#tuning.againMs,
+      probeIntervalMs: backups.#tuning.restartMs,
       logFields: ({ address }) => ({ place: address }),
     });
     backups.#hasJob = true;

@@ -3,7 +3,7 @@
 // nothing of encryption (FORMAT.md).
 //
 // A file has up to 32 MiB, which would block the main thread for too long. So it is encrypted in
-// pieces, one in each turn of the loop. A piece is bound to its file by the key, and to its place by
+// pieces, one in each turn of the loop. A piece is bound to its file by the key, and to its position by
 // the associated data, so nobody can cut, reorder or exchange anything unnoticed.
 import { CorruptionError } from '../../base/errors.js';
 import { keyName } from '../../base/key-id.js';
@@ -74,7 +74,7 @@ export class EncryptedTarget implements BackupTarget {
     for (let i = 0; i < count; i++) {
       if (i > 0) await this.#nextTurn();
       const piece = plain.subarray(i * PIECE_BYTES, (i + 1) * PIECE_BYTES);
-      cipher.encrypt(piece, placeOf(i, count), this.#options.random, stored, head.length + i * STORED_PIECE_BYTES);
+      cipher.encrypt(piece, positionOf(i, count), this.#options.random, stored, head.length + i * STORED_PIECE_BYTES);
     }
     return stored;
   }
@@ -93,7 +93,7 @@ export class EncryptedTarget implements BackupTarget {
     for (let i = 0; i < count; i++) {
       if (i > 0) await this.#nextTurn();
       const envelope = pieces.subarray(i * STORED_PIECE_BYTES, (i + 1) * STORED_PIECE_BYTES);
-      plain.set(cipher.decrypt(envelope, placeOf(i, count), name), i * PIECE_BYTES);
+      plain.set(cipher.decrypt(envelope, positionOf(i, count), name), i * PIECE_BYTES);
     }
     return plain.subarray(0, pieces.length - count * ENVELOPE_BYTES);
   }
@@ -113,9 +113,9 @@ function staysPlain(name: string): boolean {
 }
 
 /** The associated data of a piece. */
-function placeOf(index: number, count: number): Uint8Array {
-  const place = Buffer.alloc(8);
-  place.writeUInt32BE(index, 0);
-  place.writeUInt32BE(count, 4);
-  return place;
+function positionOf(index: number, count: number): Uint8Array {
+  const position = Buffer.alloc(8);
+  position.writeUInt32BE(index, 0);
+  position.writeUInt32BE(count, 4);
+  return position;
 }

@@ -17,8 +17,8 @@ import { isBlankEdge, takePrefixes } from './prefix-change.js';
 import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
 import type { Fencing } from './standby/stages.js';
-import type { History, MirrorState } from './state.js';
-import { divergedMark, whyDiverged, whyRewound } from './succession.js';
+import type { Lineage, MirrorState } from './state.js';
+import { divergedWatermark, whyDiverged, whyRewound } from './succession.js';
 
 export interface FollowerOptions extends ClusterContext {
   readonly role: Role;
@@ -29,10 +29,10 @@ export interface FollowerOptions extends ClusterContext {
   readonly adoptSettings: (json: string, isCurrent: () => boolean) => Promise<void>;
 }
 
-interface Pulse {
+interface HeartbeatResponse {
   readonly instant: Revision;
   readonly asOfMs: number;
-  readonly history: History;
+  readonly history: Lineage;
   /** See `MirrorState.timeline`. */
   readonly timeline: string | undefined;
   /** How much the source has of the timeline that the mirror has stored. Null if that has not ended. */
@@ -48,9 +48,9 @@ interface Pulse {
   readonly hasSettings: boolean;
 }
 
-const BEAT_MS = 1000;
+const HEARTBEAT_MS = 1000;
 /** Nobody can write until a promotion has heard of the source's last revision. */
-const FENCING_BEAT_MS = 50;
+const FENCING_HEARTBEAT_MS = 50;
 /** Revisions are a few seconds ahead after each crash of the source. That is not worth an entry. */
 const MIN_AHEAD_CHANGE_MS = 5000;
 const PAUSES_MS = [100, 2000] as const;
@@ -81,7 +81,7 @@ export class Follower {
     return Promise.reject(new CairnError('not_ready', 'this mirror is connecting to its source; retry'));
   }
 
-  beatNow(): void {
+  sendHeartbeat(): void {
     this.#session?.wake();
   }
 
@@ -135,11 +135,11 @@ class Session {
     try {
       this.#generation = (await this.#options.role.latest()).generation;
       // Another node of the source may have a copy of its settings that is a moment older.
-      const pulse = await this.#beat(true, true);
-      await this.#meet(pulse);
+      const pulse = await this.#heartbeat(true, true);
+      await this.#adoptLineage(pulse);
       await this.#take(pulse);
       this.hasBegun = true;
-      void this.#keepBeating();
+      void this.#sendHeartbeats();
       const session = {
         generation: () => this.#generation,
         change: this.#change,
@@ -163,7 +163,7 @@ class Session {
   }
 
   async instant(): Promise<Revision> {
-    const pulse = await this.#beat(true, false);
+    const pulse = await this.#heartbeat(true, false);
     await this.#take(pulse);
     if (pulse.successorId !== '') {
       throw new CairnError('not_ready', 'the source is fenced, as a standby takes over; retry');
@@ -171,10 +171,10 @@ class Session {
     return pulse.instant;
   }
 
-  async #keepBeating(): Promise<void> {
+  async #sendHeartbeats(): Promise<void> {
     try {
       for (await this.#pause(); this.#ending === null; await this.#pause()) {
-        await this.#take(await this.#beat(false, true));
+        await this.#take(await this.#heartbeat(false, true));
       }
     } catch (error) {
       this.end(errorOrThrow(error));
@@ -184,12 +184,12 @@ class Session {
   #pause(): Promise<void> {
     const { clock, role } = this.#options;
     return new Promise((resolve) => {
-      clock.setTimer(role.state.promotion?.stage === 'fencing' ? FENCING_BEAT_MS : BEAT_MS, resolve);
+      clock.setTimer(role.state.promotion?.stage === 'fencing' ? FENCING_HEARTBEAT_MS : HEARTBEAT_MS, resolve);
       this.wake = resolve;
     });
   }
 
-  async #beat(isFresh: boolean, withSettings: boolean): Promise<Pulse> {
+  async #heartbeat(isFresh: boolean, withSettings: boolean): Promise<HeartbeatResponse> {
     const { clock, role, features, requestTimeoutMs } = this.#options;
     const sentMs = clock.monotonicMs();
     const { history, mark, copy } = role.state;
@@ -205,8 +205,12 @@ class Session {
       neededFrom,
     };
     // A beat without settings serves reads, whose clients do not wait. Its failure ends no session.
-    const isPatient = withSettings;
-    const { pulse } = await this.#connection.call({ historyId: history?.id ?? '', beat }, requestTimeoutMs, isPatient);
+    const extendsTimeout = withSettings;
+    const { pulse } = await this.#connection.call(
+      { historyId: history?.id ?? '', beat },
+      requestTimeoutMs,
+      extendsTimeout,
+    );
     if (!pulse?.historyId) throw new CairnError('protocol_error', 'expected the answer to a beat, found another');
     const ancestors = (pulse.ancestors ?? []).map(({ id, lastRevision, nextRevision }) => ({
       id: id ?? '',
@@ -230,7 +234,7 @@ class Session {
     };
   }
 
-  async #take(pulse: Pulse): Promise<void> {
+  async #take(pulse: HeartbeatResponse): Promise<void> {
     const { history, instant, asOfMs, aheadMs, settings, settingsTag, successorId, hasSettings } = pulse;
     const { role, staleness, adoptSettings } = this.#options;
     if (this.#ending !== null) throw this.#ending;
@@ -259,7 +263,7 @@ class Session {
   }
 
   /** Takes the history of a source that is new to this mirror, or stores that the two have diverged. */
-  async #meet({ history, timeline, timelineEnd }: Pulse): Promise<void> {
+  async #adoptLineage({ history, timeline, timelineEnd }: HeartbeatResponse): Promise<void> {
     const { role } = this.#options;
     const own = role.state.history;
     if (own?.id === history.id) return this.#checkTimeline(timelineEnd);
@@ -297,9 +301,9 @@ class Session {
     return Math.max(...sealed.map((partition) => partition.highest));
   }
 
-  async #diverge(divergence: string, found?: History): Promise<never> {
+  async #diverge(divergence: string, found?: Lineage): Promise<never> {
     this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
-    await this.#change((state) => ({ divergence, ...(found && { mark: divergedMark(state, found) }) }));
+    await this.#change((state) => ({ divergence, ...(found && { mark: divergedWatermark(state, found) }) }));
     throw new CairnError('mirror_refused', divergence);
   }
 

@@ -65,10 +65,10 @@ export class SourceConnection {
 
   /**
    * Rejects with the source's error, with `unavailable` if nothing was executed, or with `deadline_exceeded`.
-   * On a slow link the answer may be behind megabytes of pages. With `isPatient` the timeout therefore
+   * On a slow link the answer may be behind megabytes of pages. With `extendsTimeout` the timeout therefore
    * begins again if anything has arrived meanwhile.
    */
-  call(fields: MirrorFields, timeoutMs: number, isPatient = false): Promise<MirrorAnswer> {
+  call(fields: MirrorFields, timeoutMs: number, extendsTimeout = false): Promise<MirrorAnswer> {
     const channel = this.#channel;
     return new Promise((resolve, reject) => {
       if (!channel.usable) throw new CairnError('unavailable', `the connection to ${this.endpoint} has ended`);
@@ -85,7 +85,7 @@ export class SourceConnection {
       });
       let { receivedBytes } = channel;
       const late = (): void => {
-        if (!isPatient || channel.receivedBytes <= receivedBytes)
+        if (!extendsTimeout || channel.receivedBytes <= receivedBytes)
           return end(lost(`${this.endpoint} has not answered within ${timeoutMs} ms`, 'unknown'));
         ({ receivedBytes } = channel);
         timer = this.#clock.setTimer(timeoutMs, late);

@@ -51,7 +51,7 @@ export interface MirrorServiceOptions extends Pick<ClusterContext, 'host' | 'eng
   readonly maxStalenessMs: number;
 }
 
-type Wishes = Pick<ReadOptions, 'consistency' | 'minRevision'>;
+type ConsistencyOptions = Pick<ReadOptions, 'consistency' | 'minRevision'>;
 
 /** A timestamp that was chosen here may fall behind the history floor, when a copy ends. */
 const MAX_ATTEMPTS = 3;
@@ -96,13 +96,13 @@ export class MirrorService implements Service {
     minRevision = 0,
     arrivedMs?: number,
   ): 'found' | 'absent' | 'blocked' {
-    if (!this.#role.isSource) return this.#tryAtMark(key, start, length, isStale === true, minRevision, arrivedMs);
+    if (!this.#role.isSource) return this.#tryAtWatermark(key, start, length, isStale === true, minRevision, arrivedMs);
     this.stalenessMs = 0;
     return this.#routed.tryGet(key, start, length);
   }
 
   /** The hot path of an edge. It needs no pin, as it ends within this step. `get` gives the reasons for 'blocked'. */
-  #tryAtMark(
+  #tryAtWatermark(
     key: Uint8Array,
     start: number,
     length: number,
@@ -117,7 +117,7 @@ export class MirrorService implements Service {
     const group = host.groups[partition]!;
     const mark =
       isStale && isInRanges(this.#role.ranges, key, start, length)
-        ? this.#markHere(group, minRevision, arrivedMs)
+        ? this.#localWatermark(group, minRevision, arrivedMs)
         : null;
     if (mark === null) return 'blocked';
     const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, mark.revision);
@@ -129,7 +129,7 @@ export class MirrorService implements Service {
   }
 
   /** Returns the mark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
-  #markHere({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Mark | null {
+  #localWatermark({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Mark | null {
     const { engine, staleness, maxStalenessMs } = this.#options;
     const { mark } = this.#role.state;
     if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
@@ -145,7 +145,7 @@ export class MirrorService implements Service {
     const { host, engine } = this.#options;
     const group = host.groups[key.partition]!;
     const isPlain = options.consistency === 'stale' && options.at === 0 && this.#keyRefusal([key.bytes]) === null;
-    const mark = isPlain ? this.#markHere(group, options.minRevision ?? 0) : null;
+    const mark = isPlain ? this.#localWatermark(group, options.minRevision ?? 0) : null;
     if (mark === null) return this.#getAnywhere(key, options);
     // This read has only missed the cache. It needs no pin, as it checks afterwards that the history was kept.
     options.onStaleness?.(this.stalenessMs);
@@ -240,7 +240,7 @@ export class MirrorService implements Service {
       );
     }
     const keys = specOf(command).keys(command);
-    const refusal = this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#noMarkRefusal();
+    const refusal = this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#noWatermarkRefusal();
     if (refusal === null) this.#options.forwarding.write(command, done);
     else queueMicrotask(() => done(refusal));
   }
@@ -250,7 +250,7 @@ export class MirrorService implements Service {
     if (!this.#role.isMirror) return readiness;
     // Without `--mirror-from` a source that was fenced by force never finds out that it has diverged.
     const parted = this.#role.state.divergence ?? this.#role.jobHold.reason;
-    const problem = parted ?? this.#noMarkRefusal()?.message ?? this.stalenessRefusal()?.message ?? null;
+    const problem = parted ?? this.#noWatermarkRefusal()?.message ?? this.stalenessRefusal()?.message ?? null;
     const check = { name: 'mirror', ok: problem === null, detail: problem ?? 'has a copy of its source' };
     return { ready: readiness.ready && check.ok, checks: [...readiness.checks, check] };
   }
@@ -274,7 +274,7 @@ export class MirrorService implements Service {
   async #read<T>(
     refusal: () => CairnError | null,
     at: Revision,
-    wishes: Wishes,
+    options: ConsistencyOptions,
     read: (at: Revision, stale: { readonly stalenessMs?: number }) => Promise<T>,
   ): Promise<T> {
     const { mirrorView, staleness } = this.#options;
@@ -288,13 +288,13 @@ export class MirrorService implements Service {
       // The limit also bounds how long an offline mirror honours rights that were taken away.
       const tooStale = this.#role.isSource ? null : this.stalenessRefusal();
       if (tooStale !== null) throw tooStale;
-      return read(at, isOfPast(at, wishes) ? { stalenessMs: this.#ageOf(at) } : {});
+      return read(at, isOfPast(at, options) ? { stalenessMs: this.#ageOf(at) } : {});
     }
     for (let attempt = 1; ; attempt++) {
       if (this.#role.isSource) return read(0, {});
       try {
-        if (wishes.consistency !== 'stale') return await readIfServed(await mirrorView.latest(), {});
-        await this.#reach(wishes.minRevision ?? 0);
+        if (options.consistency !== 'stale') return await readIfServed(await mirrorView.latest(), {});
+        await this.#reach(options.minRevision ?? 0);
         const tooStale = this.stalenessRefusal();
         if (tooStale !== null) throw tooStale;
         return await readIfServed(mirrorView.mark.revision, { stalenessMs: staleness.ms });
@@ -322,12 +322,12 @@ export class MirrorService implements Service {
 
   async #admit(refusal: CairnError | null): Promise<void> {
     if (!this.#role.isKnown) await this.#role.latest();
-    const problem = refusal ?? this.#noMarkRefusal();
+    const problem = refusal ?? this.#noWatermarkRefusal();
     if (problem !== null) throw problem;
   }
 
   /** Before its first copy a mirror may not have the source's users either. */
-  #noMarkRefusal(): CairnError | null {
+  #noWatermarkRefusal(): CairnError | null {
     return this.#role.isMirror && this.#role.state.mark === null ? noMark() : null;
   }
 
@@ -352,12 +352,12 @@ export class MirrorService implements Service {
 }
 
 /** A stale read that names its revision, as a later page does. It admits the age of that revision. */
-function isOfPast(at: Revision, { consistency }: Wishes): boolean {
+function isOfPast(at: Revision, { consistency }: ConsistencyOptions): boolean {
   return at !== 0 && consistency === 'stale';
 }
 
 /** A source has every revision, but a replica there may not. So it reads linearizably. */
-function atSource<Options extends Wishes>(options: Options): Options {
+function atSource<Options extends ConsistencyOptions>(options: Options): Options {
   if (options.minRevision === undefined) return options;
   const { consistency: _, ...linearizable } = options;
   return linearizable as Options;

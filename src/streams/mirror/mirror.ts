@@ -87,8 +87,8 @@ export class Mirror {
     this.#copied = new CopiedSettings(options);
     this.partitions = new Partitions(options);
     this.#contact = new Contact({ ...options, staleness, follower: () => this.#followerHere() });
-    const beatNow = (): void => this.#follower?.running.beatNow();
-    this.#switchover = new Switchover({ ...options, link, partitions: this.partitions, beatNow });
+    const sendHeartbeat = (): void => this.#follower?.running.sendHeartbeat();
+    this.#switchover = new Switchover({ ...options, link, partitions: this.partitions, sendHeartbeat });
     role.jobHold = this.#sourceCheck = new SourceCheck({ ...options, link });
     options.standbys.onChanged = () => this.#sourceCheck.reconcile(this.#isRunning);
     const restartFollower = (): void => {
@@ -101,7 +101,7 @@ export class Mirror {
       ...options,
       fences: this.#switchover.fences,
       known: access.known,
-      async takeInstant() {
+      async takeTimestamp() {
         const timestamp = await pins.pin(0, allPartitions);
         timestamp.release();
         return timestamp.revision;
@@ -114,12 +114,12 @@ export class Mirror {
     mirrorView.askSource = () => this.#contact.instant();
     const sourceTime = new SourceTime(clock, staleness);
     access.known.sourceNowMs = () => sourceTime.nowMs(role.state);
-    let hadMark = role.state.mark !== null;
+    let hadWatermark = role.state.mark !== null;
     role.onChanged = () => {
       this.#reconcile();
       // A mirror is ready with its first mark, and must not judge its first requests by its own clock.
-      if (hadMark !== (role.state.mark !== null)) access.known.tick();
-      hadMark = role.state.mark !== null;
+      if (hadWatermark !== (role.state.mark !== null)) access.known.tick();
+      hadWatermark = role.state.mark !== null;
     };
     this.#reconcile();
   }

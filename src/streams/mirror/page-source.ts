@@ -17,7 +17,7 @@ export class PageSource {
   withheldTimeline: string | null = null;
   readonly #watch: Watch;
   readonly #valuesAbove: Revision;
-  readonly #isOfHistory: () => boolean;
+  readonly #isOfLineage: () => boolean;
   readonly #pageBytes: number;
   #isCopying: boolean;
   /** The changes of the last event that no page has taken yet. */
@@ -27,8 +27,8 @@ export class PageSource {
   #packed: Page[] = [];
 
   /** `valuesAbove` is null without a copy. Otherwise the mirror has the values up to that revision. */
-  constructor(watch: Watch, valuesAbove: Revision | null, isOfHistory: () => boolean, pageBytes: number = PAGE_BYTES) {
-    this.#isOfHistory = isOfHistory;
+  constructor(watch: Watch, valuesAbove: Revision | null, isOfLineage: () => boolean, pageBytes: number = PAGE_BYTES) {
+    this.#isOfLineage = isOfLineage;
     this.#pageBytes = pageBytes;
     this.#watch = watch;
     this.#isCopying = valuesAbove !== null;
@@ -39,7 +39,7 @@ export class PageSource {
   async next(): Promise<Page | null> {
     const page = await this.#nextPage();
     // A watch goes on across a promotion. A mirror that took those changes for the old history's would diverge.
-    if (page === null || this.#isOfHistory()) return page;
+    if (page === null || this.#isOfLineage()) return page;
     throw new CairnError('unavailable', 'the source has begun a new history');
   }
 

@@ -21,7 +21,7 @@ import { prefixesAfterCopy } from './prefix-change.js';
 import type { Role } from './role.js';
 import { readRows } from './row-list.js';
 import type { Staleness } from './staleness.js';
-import type { MirrorState, StoredMark } from './state.js';
+import type { MirrorState, StoredWatermark } from './state.js';
 
 export interface PageStoreOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
   readonly role: Role;
@@ -37,7 +37,7 @@ export interface PageStoreOptions extends Pick<ClusterContext, 'host' | 'clock' 
 }
 
 /** Each mark is an entry that all nodes apply and parse. */
-const MIN_MARK_INTERVAL_MS = 20;
+const MIN_WATERMARK_INTERVAL_MS = 20;
 
 export class PageStore {
   readonly #options: PageStoreOptions;
@@ -117,7 +117,7 @@ export class PageStore {
           ...prefixesAfterCopy(state),
           copy: null,
           historyFrom: revision,
-          mark: this.#markAt(revision, indexes, state),
+          mark: this.#watermarkAt(revision, indexes, state),
         }));
         return queue;
       }
@@ -138,7 +138,7 @@ export class PageStore {
       // Progress alone is worth an entry only when somebody has asked the source for its time, or for its end.
       const { mark, promotion } = role.state;
       const isAwaited = (staleness.newest?.revision ?? 0) > mark!.revision || promotion?.stage === 'fencing';
-      if (this.#hasUnmarkedRows || isAwaited) this.#marking ??= this.#storeMarks();
+      if (this.#hasUnmarkedRows || isAwaited) this.#marking ??= this.#storeWatermarks();
     }
   }
 
@@ -154,14 +154,14 @@ export class PageStore {
   }
 
   /** Runs beside the next pages, until the mark has caught up. */
-  async #storeMarks(): Promise<void> {
+  async #storeWatermarks(): Promise<void> {
     const { role, change, clock, fail } = this.#options;
     try {
       do {
-        const pause = sleep(clock, MIN_MARK_INTERVAL_MS);
+        const pause = sleep(clock, MIN_WATERMARK_INTERVAL_MS);
         if (this.#reached > role.state.mark!.revision) {
           this.#hasUnmarkedRows = false;
-          await change((state) => ({ mark: this.#markAt(this.#reached, [...this.#indexes], state) }));
+          await change((state) => ({ mark: this.#watermarkAt(this.#reached, [...this.#indexes], state) }));
         }
         await pause;
       } while (this.#reached > (role.state.mark?.revision ?? Infinity));
@@ -171,7 +171,7 @@ export class PageStore {
     this.#marking = null;
   }
 
-  #markAt(revision: Revision, indexes: readonly number[], { mark, copy }: MirrorState): StoredMark {
+  #watermarkAt(revision: Revision, indexes: readonly number[], { mark, copy }: MirrorState): StoredWatermark {
     // The last mark of an earlier session may have been committed after this one began.
     if (mark !== null && mark.revision > revision) return mark;
     const { staleness, clock } = this.#options;

@@ -22,7 +22,7 @@ import type { Role } from './role.js';
 import type { Fences } from './standby/fence.js';
 import { isSealing } from './standby/stages.js';
 import type { StandbyList } from './standby/standby-list.js';
-import { MAX_PREFIXES, rangesOf, SOURCE, type History } from './state.js';
+import { MAX_PREFIXES, rangesOf, SOURCE, type Lineage } from './state.js';
 import { StreamLimit } from './stream-limit.js';
 
 /** The users and schemas of the source, as a mirror may have them. */
@@ -43,7 +43,7 @@ export interface SourceOptions extends ClusterContext {
   /** The service of the whole cluster, whatever its role is. */
   readonly routed: Service;
   /** Takes a read timestamp of all partitions. */
-  readonly takeInstant: () => Promise<Revision>;
+  readonly takeTimestamp: () => Promise<Revision>;
   readonly tuning?: { readonly mirror?: { readonly pageBytes: number } };
   readonly exportSettings: (isStandby: boolean) => Promise<ExportedSettings>;
 }
@@ -79,7 +79,7 @@ class Shared<T> {
 
 export class Source {
   readonly #options: SourceOptions;
-  readonly #instant = new Shared<Revision>();
+  readonly #timestamp = new Shared<Revision>();
   readonly #settings = { edge: new Shared<ExportedSettings>(), standby: new Shared<ExportedSettings>() };
   readonly #streamLimits = { edge: new StreamLimit('edges'), standby: new StreamLimit('standbys') };
   #streams = 0;
@@ -112,7 +112,7 @@ export class Source {
   }
 
   /** Resolves with the history of this source. Rejects with `read_only` on a mirror. */
-  async history(): Promise<History> {
+  async history(): Promise<Lineage> {
     const { role, random, historyBegin } = this.#options;
     if (!role.isKnown) await role.latest();
     if (!role.isMirror && role.state.history === null) {
@@ -139,7 +139,7 @@ export class Source {
     return fence?.successor === standby && !fence.isForced && history!.id === historyId && !isSealing(promotion);
   }
 
-  async #lastBeat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
+  async #lastHeartbeat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
     const { role, mirrorView, exportSettings } = this.#options;
     await mirrorView.whenMarked(1);
     // A shared read of the settings may be from before the fence.
@@ -154,34 +154,34 @@ export class Source {
     const { timelines } = this.#options;
     if (!timelines.isStored) await timelines.renew().catch(unlessDiskFull);
     const timelineEnd = await timelines.endOf(beat.timeline ?? '');
-    const { pulse } = await this.#pulse(caller, beat, timelineEnd === null);
+    const { pulse } = await this.#answerHeartbeat(caller, beat, timelineEnd === null);
     return { pulse: { ...pulse, timeline: timelines.token, timelineEnd } };
   }
 
   /** The mark of a standby is not trusted while the standby may have changes that this source has lost. */
-  async #pulse(
+  async #answerHeartbeat(
     caller: MirrorCaller,
     beat: NonNullable<MirrorFields['beat']>,
-    isMarkTrusted: boolean,
+    isWatermarkTrusted: boolean,
   ): Promise<MirrorAnswer> {
-    const { clock, host, takeInstant, exportSettings, standbys } = this.#options;
-    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
+    const { clock, host, takeTimestamp, exportSettings, standbys } = this.#options;
+    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastHeartbeat(caller, beat);
     const receivedMs = clock.monotonicMs();
     const before = await this.history();
-    if (isMarkTrusted && caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
+    if (isWatermarkTrusted && caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
       await standbys.heard(
         { name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 },
-        takeInstant,
+        takeTimestamp,
       );
     }
     const nowMs = clock.monotonicMs();
     const sinceMs = beat.isFresh === true ? Infinity : nowMs - SHARED_MS;
     const isStandby = caller.standby !== '';
-    const instant = this.#instant.since(sinceMs, nowMs, takeInstant);
+    const instant = this.#timestamp.since(sinceMs, nowMs, takeTimestamp);
     const shared = this.#settings[isStandby ? 'standby' : 'edge'];
     const exporting = beat.withSettings === true ? shared.since(sinceMs, nowMs, () => exportSettings(isStandby)) : null;
     const [revision, settings] = await Promise.all([instant.result, exporting?.result]);
-    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastBeat(caller, beat);
+    if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastHeartbeat(caller, beat);
     const history = await this.history();
     if (history.id !== before.id) throw roleChanged();
     const ageMs = Math.max(0, Math.ceil(receivedMs - instant.beganMs));
@@ -215,9 +215,9 @@ export class Source {
         : identity.clusterRefusal('standby') && identity.clusterRefusal(caller.standby === '' ? 'mirror' : 'standby');
     known.follow({ watch, refusal });
     const isProvable = !isCopy || (await this.#writeBehindCopy(watch));
-    const isOfHistory = (): boolean => this.#options.role.state.history?.id === caller.historyId;
+    const isOfLineage = (): boolean => this.#options.role.state.history?.id === caller.historyId;
     const pageBytes = this.#options.tuning?.mirror?.pageBytes;
-    const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfHistory, pageBytes);
+    const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfLineage, pageBytes);
     if (!isProvable) pages.withheldTimeline = this.#options.timelines.token;
     return pages;
   }
@@ -251,7 +251,7 @@ export class Source {
 }
 
 function pulseOf(
-  { id: historyId, beganAt, ancestors }: History,
+  { id: historyId, beganAt, ancestors }: Lineage,
   settings: ExportedSettings | undefined,
   { settingsTag }: NonNullable<MirrorFields['beat']>,
 ): NonNullable<MirrorAnswer['pulse']> {

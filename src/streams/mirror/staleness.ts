@@ -4,10 +4,10 @@
 
 import { type Revision, revisionToMs } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
-import type { StoredMark, MirrorState } from './state.js';
+import type { StoredWatermark, MirrorState } from './state.js';
 
 /** The source had nothing above the revision at this time of the monotonic clock. */
-export interface Instant {
+export interface SourceTimestamp {
   readonly revision: Revision;
   readonly asOfMs: number;
 }
@@ -19,11 +19,11 @@ export class Staleness {
   readonly #clock: Clock;
   readonly #startedMs: number;
   /** The instants above the mark, oldest first. */
-  #pending: Instant[] = [];
-  #reached: Instant = { revision: 0, asOfMs: -Infinity };
+  #pending: SourceTimestamp[] = [];
+  #reached: SourceTimestamp = { revision: 0, asOfMs: -Infinity };
   /** The time of the mark by the wall clock. It counts only until the source has named an instant. */
   #estimatedMs = -Infinity;
-  #markRevision: Revision = 0;
+  #watermark: Revision = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -42,7 +42,7 @@ export class Staleness {
   }
 
   /** The newest instant that the source has named. Null if there is none. */
-  get newest(): Instant | null {
+  get newest(): SourceTimestamp | null {
     return this.#pending.at(-1) ?? (this.#reached.asOfMs === -Infinity ? null : this.#reached);
   }
 
@@ -52,7 +52,7 @@ export class Staleness {
     return asOfMs === -Infinity ? null : Math.floor(this.#clock.wallMs() - (this.#clock.monotonicMs() - asOfMs));
   }
 
-  heard(instant: Instant): void {
+  heard(instant: SourceTimestamp): void {
     if (instant.asOfMs <= (this.newest?.asOfMs ?? -Infinity)) return;
     if (this.#pending.length >= MAX_PENDING) this.#pending = this.#pending.filter((_, i) => i % 2 === 0);
     this.#pending.push(instant);
@@ -60,13 +60,13 @@ export class Staleness {
   }
 
   /** Null: the cluster has no mark, or is a source. */
-  marked(mark: StoredMark | null, hasDiverged: boolean): void {
+  marked(mark: StoredWatermark | null, hasDiverged: boolean): void {
     // The instants of a diverged mirror may come from a source that had been replaced already.
-    if (hasDiverged || (mark === null && this.#markRevision > 0)) {
+    if (hasDiverged || (mark === null && this.#watermark > 0)) {
       this.#pending = [];
       this.#reached = { revision: 0, asOfMs: -Infinity };
     }
-    this.#markRevision = mark?.revision ?? 0;
+    this.#watermark = mark?.revision ?? 0;
     if (mark === null) return;
     const nowMs = this.#clock.monotonicMs();
     const ageMs = this.#clock.wallMs() - mark.currentAtMs;
@@ -76,7 +76,7 @@ export class Staleness {
   }
 
   #advance(): void {
-    const count = this.#pending.findLastIndex(({ revision }) => revision <= this.#markRevision) + 1;
+    const count = this.#pending.findLastIndex(({ revision }) => revision <= this.#watermark) + 1;
     if (count > 0) this.#reached = this.#pending.splice(0, count).at(-1)!;
   }
 }

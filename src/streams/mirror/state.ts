@@ -8,7 +8,7 @@ import type { Mark } from '../../database/reads/mirror-view.js';
 import type { Fence, FormerSource, Promotion } from './standby/stages.js';
 
 /** Names one sequence of changes. A source that is built again, or a promoted standby, begins another. */
-export interface History {
+export interface Lineage {
   readonly id: string;
   /** `HistoryBegin.revision` of the first source. */
   readonly beganAt: Revision;
@@ -24,7 +24,7 @@ export interface Ancestor {
   readonly nextRevision: Revision;
 }
 
-export interface StoredMark extends Mark {
+export interface StoredWatermark extends Mark {
   /** By the mirror's wall clock: when the source had nothing above the mark. Only a restart uses it. */
   readonly currentAtMs: number;
 }
@@ -33,7 +33,7 @@ export interface StoredMark extends Mark {
 export interface Copy {
   /** 0 until the source has named it. */
   readonly revision: Revision;
-  /** As in `StoredMark`, for `revision`. A follower that resumes the copy has heard of no instant that old. */
+  /** As in `StoredWatermark`, for `revision`. A follower that resumes the copy has heard of no instant that old. */
   readonly currentAtMs?: number;
   /** The keys before this one are done. It is in base64. */
   readonly from: string;
@@ -60,12 +60,12 @@ export interface MirrorState extends Versioned {
   /** The source node that was followed last encrypts its data directory. */
   readonly isSourceEncrypted?: boolean | undefined;
   /** Null until a mirror has met its source, or a source its first mirror. */
-  readonly history: History | null;
+  readonly history: Lineage | null;
   /** The token by which the source can tell whether it still has what was copied (cluster/timelines.ts). */
   readonly timeline?: string | undefined;
   /** Rises when the steps of earlier followers must no longer take effect (apply-step.ts). */
   readonly generation: number;
-  readonly mark: StoredMark | null;
+  readonly mark: StoredWatermark | null;
   readonly historyFrom: Revision;
   readonly copy: Copy | null;
   /** Why the mirror can't follow its source any more, or null. */

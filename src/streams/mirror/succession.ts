@@ -6,7 +6,7 @@ import { REWOUND } from '../../base/mirror-json.js';
 import { shellWord } from '../../base/shell-word.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import { isBeyond, type Position } from '../../replication/cluster/timelines.js';
-import { type History, type MirrorState, type StoredMark, servedPrefixes } from './state.js';
+import { type Lineage, type MirrorState, type StoredWatermark, servedPrefixes } from './state.js';
 
 /** How the divergence from an unrelated cluster begins. Only its text is stored, so this must not change. */
 export const UNRELATED = 'expected a source with history';
@@ -18,7 +18,7 @@ export function isSourceRewound({ divergence }: Pick<MirrorState, 'divergence'>)
 }
 
 /** Returns null if the mirror can follow `found`. `highest` is the highest revision of its rows. */
-export function whyDiverged(state: MirrorState, found: History, highest: Revision): string | null {
+export function whyDiverged(state: MirrorState, found: Lineage, highest: Revision): string | null {
   const [own, mark] = [state.history!, state.mark?.revision ?? 0];
   const remedy = 'This mirror keeps its data. To follow that source, start it with an empty data directory';
   const ancestor = found.ancestors.find(({ id }) => id === own.id);
@@ -41,7 +41,7 @@ export function whyDiverged(state: MirrorState, found: History, highest: Revisio
 }
 
 /** A mirror that has followed a replaced source lacks the successor's writes since the promotion. */
-export function divergedMark({ mark, history, fence }: MirrorState, found: History): StoredMark | null {
+export function divergedWatermark({ mark, history, fence }: MirrorState, found: Lineage): StoredWatermark | null {
   const ancestor = found.ancestors.find(({ id }) => id === history!.id);
   // The mark of a fenced source has that age already.
   if (mark === null || ancestor === undefined || fence !== undefined) return mark;

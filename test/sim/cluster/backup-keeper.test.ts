@@ -123,7 +123,7 @@ test('with the usual times, a backup goes on within seconds when its owner dies,
   const others = cluster.hosts.filter((host) => host !== owner);
   cluster.kill(owner, 'exit');
   const afterDeathMs = await lagMs(others[0]!.name);
-  assert.ok(afterDeathMs < DEFAULT_TUNING.stillMs, `${afterDeathMs} ms`);
+  assert.ok(afterDeathMs < DEFAULT_TUNING.leaseTimeoutMs, `${afterDeathMs} ms`);
 
   for (const host of others) cluster.kill(host, 'exit');
   await scheduler.run(cluster.startAll(), LIMIT_MS);

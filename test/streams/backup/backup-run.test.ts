@@ -187,7 +187,7 @@ for (const fault of ['fails', { slowMs: 120_000 }] as const) {
 
 test('when its full backups or changes are deleted, a backup can be restored again at the next look', async () => {
   for (const prefix of ['base/', 'changes/']) {
-    const { node, backups, target, pass } = await keep({ tuning: { backups: { tidyMs: 10_000 } } });
+    const { node, backups, target, pass } = await keep({ tuning: { backups: { maintenanceMs: 10_000 } } });
     await node.run(backups.set(PLAN));
     for (const value of ['1', '2']) {
       await node.run(node.put('a', value));
@@ -202,7 +202,9 @@ test('when its full backups or changes are deleted, a backup can be restored aga
 });
 
 test('when a part of its only full backup is deleted, a backup begins one new full backup', async () => {
-  const { node, backups, target, pass } = await keep({ tuning: { backups: { tidyMs: 60_000, doubtMs: 10_000 } } });
+  const { node, backups, target, pass } = await keep({
+    tuning: { backups: { maintenanceMs: 60_000, recheckMs: 10_000 } },
+  });
   await node.run(node.put('a', '1'));
   await node.run(backups.set({ ...PLAN, baseEveryMs: 1_000_000 }));
   await pass(12_000);
@@ -235,7 +237,9 @@ test('when a part of its only full backup is deleted, a backup begins one new fu
 });
 
 test('behind a damaged incremental file, a backup begins a new full backup', async () => {
-  const { node, backups, target, pass } = await keep({ tuning: { backups: { tidyMs: 20_000, mergeMs: 20_000 } } });
+  const { node, backups, target, pass } = await keep({
+    tuning: { backups: { maintenanceMs: 20_000, mergeMs: 20_000 } },
+  });
   await node.run(backups.set(PLAN));
   for (const value of ['1', '2', '3']) {
     await node.run(node.put('a', value));
@@ -251,7 +255,7 @@ test('behind a damaged incremental file, a backup begins a new full backup', asy
 });
 
 test('behind a damaged file, nothing newer is promised until the changes have reached the new full backup', async () => {
-  const tuning = { tidyMs: 20_000, mergeMs: 20_000, doubtMs: 6000 };
+  const tuning = { maintenanceMs: 20_000, mergeMs: 20_000, recheckMs: 6000 };
   const { node, backups, target, pass } = await keep({ tuning: { backups: tuning } });
   await node.run(backups.set(PLAN));
   for (const value of ['1', '2', '3']) {
@@ -270,7 +274,7 @@ test('behind a damaged file, nothing newer is promised until the changes have re
 });
 
 test('while a target is not mounted, a backup waits, and then needs no new full backup', async () => {
-  const { node, backups, target, pass, lines } = await keep({ tuning: { backups: { tidyMs: 10_000 } } });
+  const { node, backups, target, pass, lines } = await keep({ tuning: { backups: { maintenanceMs: 10_000 } } });
   await node.run(backups.set(PLAN));
   await pass(12_000);
   const files = [...target.files];
@@ -488,9 +492,9 @@ async function durationsOfFullBackups(tuning: Partial<BackupTuning>): Promise<re
 }
 
 test('only the first full backup is copied at full speed, and others when they have taken long or the disk is nearly full', async () => {
-  const [firstMs, gentleMs] = await durationsOfFullBackups({});
-  assert.ok(gentleMs! > 5 * firstMs!, `${firstMs} and ${gentleMs} ms`);
-  for (const tuning of [{ gentleMs: firstMs! }, { minFreeBytes: Infinity }]) {
+  const [firstMs, throttleMs] = await durationsOfFullBackups({});
+  assert.ok(throttleMs! > 5 * firstMs!, `${firstMs} and ${throttleMs} ms`);
+  for (const tuning of [{ throttleMs: firstMs! }, { minFreeBytes: Infinity }]) {
     const [, nextMs] = await durationsOfFullBackups(tuning);
     assert.ok(nextMs! < 3 * firstMs!, `${firstMs} and ${nextMs} ms`);
   }
@@ -545,7 +549,7 @@ test('a full backup is given up when its target is full for too long, and begins
 });
 
 test('old files are removed while a full backup waits for room in a full target', async () => {
-  const kept = await keep({ tuning: { backups: { tidyMs: 10_000 } } });
+  const kept = await keep({ tuning: { backups: { maintenanceMs: 10_000 } } });
   const { node, backups, target, pass } = kept;
   await node.run(node.put('a', '1'));
   await node.run(backups.set({ ...PLAN, baseEveryMs: 20_000 }));
@@ -583,7 +587,7 @@ test('Rule backups-keep-their-time: a node whose clock is two days ahead removes
 });
 
 test('Rule backups-keep-their-time: nothing goes too early after a clock was 30 days ahead for a second', async () => {
-  const { machine, node, backups, target, pass } = await keep({ tuning: { backups: { tidyMs: 10_000 } } });
+  const { machine, node, backups, target, pass } = await keep({ tuning: { backups: { maintenanceMs: 10_000 } } });
   await node.run(backups.set({ ...PLAN, keep: '1h', baseEveryMs: 10_000 }));
   for (let i = 0; i < 6; i++) {
     await node.run(node.put('a', String(i)));
@@ -651,7 +655,7 @@ test('a full backup that was interrupted goes on, and what has changed meanwhile
 });
 
 test('behind a damaged file, a full backup that was interrupted goes on', async () => {
-  const backupTuning = { tidyMs: 30_000, mergeMs: 30_000, doubtMs: 1000, partBytes: 100 };
+  const backupTuning = { maintenanceMs: 30_000, mergeMs: 30_000, recheckMs: 1000, partBytes: 100 };
   const options = { tuning: { backups: backupTuning } };
   let kept = await keep(options);
   for (let i = 10; i < 40; i++) await kept.node.run(kept.node.put(`k${i}`, '0'));
@@ -677,7 +681,7 @@ test('behind a damaged file, a full backup that was interrupted goes on', async 
 });
 
 test('a full backup that was interrupted is replaced when changes from before its end are damaged', async () => {
-  const options = { tuning: { backups: { tidyMs: 30_000, mergeMs: 30_000, doubtMs: 1000, partBytes: 100 } } };
+  const options = { tuning: { backups: { maintenanceMs: 30_000, mergeMs: 30_000, recheckMs: 1000, partBytes: 100 } } };
   let kept = await keep(options);
   for (let i = 10; i < 100; i++) await kept.node.run(kept.node.put(`k${i}`, '0'));
   kept.fault = { slowMs: 300 };

@@ -11,7 +11,7 @@ import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
 
 /** An hour of one millisecond. */
 const HOUR = REVISIONS_PER_MS;
-const TUNING = { mergeMs: 1, mergedBytes: 1000, fileBytes: 800, doubtMs: 1 };
+const TUNING = { mergeMs: 1, mergedBytes: 1000, fileBytes: 800, recheckMs: 1 };
 
 function files(...spans: readonly (readonly [from: number, to: number, bytes?: number])[]): ChangesFile[] {
   return spans.map(([from, to, bytes = 1]) => ({ name: changesName(from, to), from, to, bytes }));

@@ -61,7 +61,7 @@ export class Delivery {
     const { revision } = this.#position;
     const endMs = clock.monotonicMs() + timings.stateSliceMs;
     const pending = new PendingChanges(definition.maxChanges);
-    const goOnAt = (key: Uint8Array): Position => ({
+    const resumeAt = (key: Uint8Array): Position => ({
       revision,
       state: { ...state, from: Buffer.from(key).toString('base64') },
     });
@@ -72,9 +72,9 @@ export class Delivery {
       if (!isBookkeeping(keyBytes) && definition.matches(entry)) {
         pending.add({ type: 'state', keyBytes, revision: entry.revision, entry });
       }
-      if (pending.overflows) await this.#deliver(pending.takeAllButLast(), goOnAt(keyBytes));
+      if (pending.overflows) await this.#deliver(pending.takeAllButLast(), resumeAt(keyBytes));
       if (clock.monotonicMs() < endMs) continue;
-      await this.#deliver(pending.takeUpTo(Infinity), goOnAt(keyBehind(keyBytes)));
+      await this.#deliver(pending.takeUpTo(Infinity), resumeAt(keyBehind(keyBytes)));
       return;
     }
     await this.#deliver(pending.takeUpTo(Infinity), { revision });
@@ -106,9 +106,9 @@ export class Delivery {
     }
   }
 
-  async #deliver(list: readonly RawChange[], behindIt: Position): Promise<void> {
+  async #deliver(list: readonly RawChange[], next: Position): Promise<void> {
     if (list.length > 0) await this.#calls.deliver(list, this.#signal);
-    this.#advance(behindIt, list.length > 0 || behindIt.state !== this.#position.state);
+    this.#advance(next, list.length > 0 || next.state !== this.#position.state);
   }
 
   #advance(position: Position, hasHandled: boolean): void {

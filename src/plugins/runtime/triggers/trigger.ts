@@ -17,7 +17,7 @@ import { checkpointOf, type Position } from './checkpoint.js';
 import { pause, pauseAfter, type TriggerContext, TIMINGS, type TriggerTimings } from './context.js';
 import { Definition } from './definition.js';
 import { HandlerCalls, messageOf, type TriggerHold } from './handler-calls.js';
-import { Tenure } from './tenure.js';
+import { LeaseHolder } from './lease-holder.js';
 
 /** The part of a client that a trigger needs for its lock. */
 export interface TriggerLocks {
@@ -135,7 +135,7 @@ export class Trigger {
   async #hold(lock: HeldLock): Promise<void> {
     this.#lock = lock;
     this.#isQueued = false;
-    const tenure = new Tenure(this.#context, this.#calls, lock, {
+    const holder = new LeaseHolder(this.#context, this.#calls, lock, {
       hasSeenCheckpoint: () => this.#hasSeenCheckpoint,
       began: (position) => {
         this.#hasSeenCheckpoint = true;
@@ -148,7 +148,7 @@ export class Trigger {
       },
     });
     try {
-      await tenure.run();
+      await holder.run();
     } finally {
       this.#lock = null;
     }

@@ -92,7 +92,7 @@ export class BackupRun {
         await this.#attempt().catch((error: unknown) => {
           if (!(error instanceof Error) || (error as CairnError).code === 'backup_refused') throw error;
           this.#noteError(error);
-          return sleep(clock, tuning.againMs);
+          return sleep(clock, tuning.restartMs);
         });
       }
     } finally {
@@ -112,10 +112,10 @@ export class BackupRun {
     let isOver = false;
     const mustEnd = (): boolean => isOver || this.#isStopped || lease?.isLost === true;
     // Retention is a task of its own, because a full backup may be waiting for room in the target.
-    const removeOld = this.#atMostEvery(tuning.tidyMs, () =>
+    const removeOld = this.#atMostEvery(tuning.maintenanceMs, () =>
       prune(target, keep, pruningMs(revisionToMs(changes.seenUpTo), clock.wallMs()), mustEnd),
     );
-    const restoreDeleted = this.#atMostEvery(tuning.onceMs, () => this.#rewriteDeleted(), clock.monotonicMs());
+    const restoreDeleted = this.#atMostEvery(tuning.markerCheckMs, () => this.#rewriteDeleted(), clock.monotonicMs());
     const renew = async (): Promise<void> => {
       await lease?.keep();
       await restoreDeleted();
@@ -177,7 +177,7 @@ export class BackupRun {
     mustEnd: () => boolean,
   ): Promise<void> {
     const { baseEveryMs, tuning } = this.#options;
-    const check = this.#atMostEvery(tuning.tidyMs, async () => {
+    const check = this.#atMostEvery(tuning.maintenanceMs, async () => {
       const since = await this.#integrity.check(last, mustEnd);
       if (since !== null) next = await FullBackupCopier.begin(this.#options, since);
     });
@@ -196,10 +196,10 @@ export class BackupRun {
   async #copyFullBackup(full: FullBackupCopier): Promise<void> {
     const { logger, target, tuning, baseEveryMs } = this.#options;
     // Without an earlier full backup nothing new can be restored, so then speed counts most.
-    const gentleMs = this.#integrity.fullRevision === null ? 0 : Math.min(tuning.gentleMs, baseEveryMs / 2);
+    const throttleMs = this.#integrity.fullRevision === null ? 0 : Math.min(tuning.throttleMs, baseEveryMs / 2);
     this.#full = full;
     try {
-      if (!(await full.run(gentleMs))) return;
+      if (!(await full.run(throttleMs))) return;
       this.#integrity.fullRevision ??= full.revisions.revision;
       logger.info({ keys: full.count, place: target.address }, 'a new full backup is complete');
     } finally {

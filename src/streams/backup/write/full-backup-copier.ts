@@ -13,11 +13,11 @@ import { earlierName, partName, completeName, type FullBackupRevisions } from '.
 
 const PAGE_BYTES = 256 << 10;
 /** Most parts are smaller when they are compressed. */
-const ROOM_BYTES = 9 << 20;
+const BUFFER_BYTES = 9 << 20;
 /** After a page, the main thread pauses so many times as long as it has read, to serve clients. */
 const SHARE = 2;
 /** A gentle copy pauses so many times as long as it works. So few requests meet it. */
-const GENTLE_PAUSE = 15;
+const THROTTLE_FACTOR = 15;
 /** Other nodes pin the read timestamp of a reader for a minute after its last request. */
 const LONGEST_PAUSE_MS = 20_000;
 const PAUSE_STEP_MS = 200;
@@ -40,7 +40,7 @@ export class FullBackupCopier {
   #isStopped = false;
   readonly #begunMs: number;
   /** One part is written while the next one is made. */
-  #rooms = newRooms();
+  #buffers = newBuffers();
 
   private constructor(options: CopierOptions, tables: TableReads, before: Interruption | null) {
     this.#options = options;
@@ -69,14 +69,14 @@ export class FullBackupCopier {
 
   /**
    * Resolves with whether the full backup is complete. Rejects with the errors of a scan. For
-   * `gentleMs` it pauses between parts.
+   * `throttleMs` it pauses between parts.
    */
-  async run(gentleMs: number): Promise<boolean> {
+  async run(throttleMs: number): Promise<boolean> {
     try {
       // The earlier parts are listed before the first new one, so that the copy can be resumed
       // again.
       if (this.#before !== null) await this.#writeJson(earlierName(this.revisions), { parts: this.#before.parts });
-      await this.#copyParts(this.#begunMs + gentleMs);
+      await this.#copyParts(this.#begunMs + throttleMs);
       await this.#writing;
       const finishedAt = new Date(this.#options.clock.wallMs()).toISOString();
       const summary = { revision: this.revisions.revision, parts: this.#parts, count: this.count, finishedAt };
@@ -91,16 +91,16 @@ export class FullBackupCopier {
     this.#tables.close();
   }
 
-  async #copyParts(gentleUntilMs: number): Promise<void> {
+  async #copyParts(throttleUntilMs: number): Promise<void> {
     const { clock } = this.#options;
     let next: Uint8Array | null = this.#before === null ? new Uint8Array(0) : keyAfter(this.#before.lastKey);
     while (next !== null && !this.#isStopped) {
       const startedMs = clock.monotonicMs();
       const part: CopyKeysOutput = (await this.#copyPart(next)) ?? (await this.#scanPart(next));
-      const pauseMs = Math.min(GENTLE_PAUSE * (clock.monotonicMs() - startedMs), LONGEST_PAUSE_MS);
+      const pauseMs = Math.min(THROTTLE_FACTOR * (clock.monotonicMs() - startedMs), LONGEST_PAUSE_MS);
       if (part.count > 0) await this.#writePart(part);
       next = part.next;
-      if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, gentleUntilMs));
+      if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, throttleUntilMs));
     }
   }
 
@@ -116,7 +116,7 @@ export class FullBackupCopier {
   async #copyPart(startKey: Uint8Array): Promise<CopyKeysOutput | null> {
     const { executor, tuning } = this.#options;
     const { partBytes } = tuning;
-    const room = this.#rooms[this.#parts % 2 === 0 ? 0 : 1];
+    const room = this.#buffers[this.#parts % 2 === 0 ? 0 : 1];
     const shared = await this.#tables.from(startKey);
     try {
       if (shared !== null) return await executor.run('copyKeys', { scan: shared.scan, partBytes, room }, 'background');
@@ -181,7 +181,7 @@ export class FullBackupCopier {
         if (!consumer.hasRoom || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
         this.#options.onError(error as Error);
         // The target may still read the memory, and write it when it can.
-        if (isFirst) this.#rooms = newRooms();
+        if (isFirst) this.#buffers = newBuffers();
         await sleep(clock, tuning.pauseMs);
       }
     }
@@ -193,6 +193,6 @@ export class FullBackupCopier {
   }
 }
 
-function newRooms(): readonly [SharedArrayBuffer, SharedArrayBuffer] {
-  return [new SharedArrayBuffer(ROOM_BYTES), new SharedArrayBuffer(ROOM_BYTES)];
+function newBuffers(): readonly [SharedArrayBuffer, SharedArrayBuffer] {
+  return [new SharedArrayBuffer(BUFFER_BYTES), new SharedArrayBuffer(BUFFER_BYTES)];
 }

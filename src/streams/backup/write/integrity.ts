@@ -61,7 +61,7 @@ export class Integrity {
   async #checkParts(): Promise<number | null> {
     const { clock, tuning, baseEveryMs, onError } = this.#options;
     if ((await this.#missingPart()) === null) return null;
-    await sleep(clock, tuning.doubtMs);
+    await sleep(clock, tuning.recheckMs);
     const damage = await this.#missingPart();
     if (damage === null) return null;
     onError(damage);

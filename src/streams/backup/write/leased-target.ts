@@ -30,7 +30,7 @@ export interface LeaseOptions {
   /** The lease is neither taken nor renewed during a hold, so no file is written or removed. */
   readonly jobHold?: JobHold;
   readonly clock: Clock;
-  readonly tuning: Pick<BackupTuning, 'beatMs' | 'stillMs'>;
+  readonly tuning: Pick<BackupTuning, 'leaseRenewalMs' | 'leaseTimeoutMs'>;
 }
 
 const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
@@ -51,7 +51,7 @@ export class LeasedTarget implements BackupTarget {
   #before: Lease | null = null;
   /** The target had a lease when this process last looked or wrote. */
   #isThere = false;
-  #renewedBehind: Revision = 0;
+  #renewedAfter: Revision = 0;
   #renewing: Promise<void> | null = null;
 
   constructor(options: LeaseOptions) {
@@ -61,7 +61,7 @@ export class LeasedTarget implements BackupTarget {
 
   /** Whether this process was the last writer a moment ago. */
   get isHeld(): boolean {
-    return !this.isLost && this.#options.clock.monotonicMs() - this.#heldMs < this.#options.tuning.stillMs;
+    return !this.isLost && this.#options.clock.monotonicMs() - this.#heldMs < this.#options.tuning.leaseTimeoutMs;
   }
 
   list(prefix: string): Promise<readonly BackupFile[]> {
@@ -73,7 +73,7 @@ export class LeasedTarget implements BackupTarget {
   }
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
-    await this.#renewBehind(highestRevisionIn(name));
+    await this.#renewAfter(highestRevisionIn(name));
     this.#refuseIfStopped();
     await this.#options.target.write(name, bytes);
   }
@@ -100,7 +100,7 @@ export class LeasedTarget implements BackupTarget {
     const { writer, next, heard, jobHold, clock, tuning } = this.#options;
     if (jobHold?.isPossible === true) await jobHold.pass(true);
     const found = await readLease(this);
-    this.#before = found === null ? null : await this.#still(found, isOver);
+    this.#before = found === null ? null : await this.#awaitExpiry(found, isOver);
     this.isLost = false;
     this.#isThere = this.#before !== null;
     this.#own = await next(this.#before);
@@ -113,14 +113,14 @@ export class LeasedTarget implements BackupTarget {
     }
     if (found === null || found.writer === writer || found.writer === heard()) return;
     // Two copies may have waited at the same time. The last one to write has the lease.
-    await sleep(clock, tuning.beatMs);
+    await sleep(clock, tuning.leaseRenewalMs);
     await this.#check();
   }
 
   /** Renews the lease if that is due. It must be called often, and rejects if the lease is lost. */
   keep(): Promise<void> {
     const { clock, tuning } = this.#options;
-    if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.beatMs) return Promise.resolve();
+    if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.leaseRenewalMs) return Promise.resolve();
     return this.#sharedRenewal();
   }
 
@@ -128,11 +128,11 @@ export class LeasedTarget implements BackupTarget {
    * Makes sure that a count was stored after the data of this revision was read. So a snapshot of a running
    * node that lacks this data also lacks the count (rule readers-notice-a-rewind).
    */
-  async #renewBehind(revision: Revision): Promise<void> {
-    if (revision <= this.#renewedBehind) return await this.keep();
+  async #renewAfter(revision: Revision): Promise<void> {
+    if (revision <= this.#renewedAfter) return await this.keep();
     await this.#renewing;
     await this.#sharedRenewal();
-    this.#renewedBehind = Math.max(this.#renewedBehind, revision);
+    this.#renewedAfter = Math.max(this.#renewedAfter, revision);
   }
 
   #sharedRenewal(): Promise<void> {
@@ -189,7 +189,7 @@ export class LeasedTarget implements BackupTarget {
    * Resolves with the last lease when nobody else writes any more. A copy that was made a moment
    * ago has the lease of the original, which must get the time to renew it.
    */
-  async #still(found: Lease, isOver: () => boolean): Promise<Lease | null> {
+  async #awaitExpiry(found: Lease, isOver: () => boolean): Promise<Lease | null> {
     const { target, writer, isOurs, heard, clock, tuning } = this.#options;
     let sameSinceMs = clock.monotonicMs();
     let askedMs = sameSinceMs;
@@ -197,8 +197,8 @@ export class LeasedTarget implements BackupTarget {
       if (!(await isOurs(last))) throw isCopy(target);
       if (last.writer === writer || last.writer === heard()) return last;
       // Measure up to the start of the last read: the lease may have been renewed while it ran.
-      if (askedMs - sameSinceMs >= tuning.stillMs) return last;
-      await sleep(clock, tuning.beatMs / 10);
+      if (askedMs - sameSinceMs >= tuning.leaseTimeoutMs) return last;
+      await sleep(clock, tuning.leaseRenewalMs / 10);
       if (isOver())
         throw new CairnError('unavailable', `${target.address}: the backup was stopped while it waited for the lease`);
       askedMs = clock.monotonicMs();

@@ -7,7 +7,7 @@ import type { CopierOptions } from './change-copier.js';
 import type { BackupTuning } from './tuning.js';
 
 export interface MergeOptions extends Pick<CopierOptions, 'target' | 'compressor' | 'clock'> {
-  readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'doubtMs'>;
+  readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'recheckMs'>;
 }
 
 /** The main thread copies a merged file at once, which must take a few milliseconds only. */
@@ -34,7 +34,7 @@ export async function mergeChanges(options: MergeOptions, now: number, mustEnd: 
     if (damage !== null) found.push(damage);
     if (mustEnd()) return null;
   }
-  if (found.length > 0) await sleep(clock, tuning.doubtMs);
+  if (found.length > 0) await sleep(clock, tuning.recheckMs);
   for (const { file } of found.reverse()) {
     const again = await read(file, options);
     if ('error' in again) return again;

@@ -13,27 +13,27 @@ export interface BackupTuning extends HoldLimits {
   /** The main thread reads so many keys at once for a full backup. */
   readonly pageItems: number;
   /** A full backup that follows a complete one pauses for so long. Old versions stay meanwhile. */
-  readonly gentleMs: number;
+  readonly throttleMs: number;
   /** A failed write to the target is retried after this pause. */
   readonly pauseMs: number;
   /** A backup that has not read further for so long is failing. */
   readonly stalledMs: number;
   /** A failed attempt, and the search for a better job owner, are repeated after this pause. */
-  readonly againMs: number;
-  /** A bad file counts as lost if it is still bad after this time. It must exceed `beatMs`. */
-  readonly doubtMs: number;
+  readonly restartMs: number;
+  /** A bad file counts as lost if it is still bad after this time. It must exceed `leaseRenewalMs`. */
+  readonly recheckMs: number;
   /** Retention, merging and the integrity check run so often. */
-  readonly tidyMs: number;
+  readonly maintenanceMs: number;
   /** The marker and the settings file are checked so often, and written again if they are gone. */
-  readonly onceMs: number;
+  readonly markerCheckMs: number;
   /** The incremental files of so much time are merged when they are older than that. */
   readonly mergeMs: number;
   /** A merged file has at most this size, compressed. */
   readonly mergedBytes: number;
   /** The writer renews its lease at least so often. */
-  readonly beatMs: number;
+  readonly leaseRenewalMs: number;
   /** A lease that has not been renewed for so long has expired. */
-  readonly stillMs: number;
+  readonly leaseTimeoutMs: number;
 }
 
 export const DEFAULT_TUNING: BackupTuning = {
@@ -42,17 +42,17 @@ export const DEFAULT_TUNING: BackupTuning = {
   fileBytes: 32 << 20,
   partBytes: 8 << 20,
   pageItems: 1000,
-  gentleMs: 3_600_000,
+  throttleMs: 3_600_000,
   ...DEFAULT_HOLD_LIMITS,
   historyPollMs: 10_000,
   pauseMs: 1000,
   stalledMs: 30_000,
-  againMs: 5000,
-  doubtMs: 30_000,
-  tidyMs: 3_600_000,
-  onceMs: 60_000,
+  restartMs: 5000,
+  recheckMs: 30_000,
+  maintenanceMs: 3_600_000,
+  markerCheckMs: 60_000,
   mergeMs: 3_600_000,
   mergedBytes: 4 << 20,
-  beatMs: 2000,
-  stillMs: 5000,
+  leaseRenewalMs: 2000,
+  leaseTimeoutMs: 5000,
 };

@@ -60,7 +60,7 @@ export function answerWith(
 }
 
 /** No endpoint belongs to a cluster that has the history. */
-export function isHistoryOver(answers: readonly (FenceAnswer | CairnError)[]): boolean {
+export function isLineageOver(answers: readonly (FenceAnswer | CairnError)[]): boolean {
   return answers.every((each) => answerWith([each], 'superseded', 'unrelated') !== null);
 }
 

@@ -17,14 +17,14 @@ import type { Partitions } from '../partitions.js';
 import type { Role } from '../role.js';
 import type { MirrorState } from '../state.js';
 import { FENCE_OUTCOMES, type FenceOutcome } from './fence-calls.js';
-import type { RollCall } from './roll-call.js';
+import type { LivenessCheck } from './liveness-check.js';
 import type { Fence } from './stages.js';
 import type { StandbyList } from './standby-list.js';
 
 export interface FencesOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
   readonly role: Role;
   readonly partitions: Partitions;
-  readonly rollCall: RollCall;
+  readonly liveness: LivenessCheck;
   readonly standbys: StandbyList;
   readonly timestamps: Pick<ReadTimestamps, 'latestClock'>;
   readonly mirrorFrom?: MirrorFrom | undefined;
@@ -94,8 +94,8 @@ export class Fences {
   }
 
   async #lastRevision(isForced: boolean): Promise<Revision> {
-    const { rollCall, timestamps, host } = this.#options;
-    const { clock, silent } = await rollCall.run();
+    const { liveness, timestamps, host } = this.#options;
+    const { clock, silent } = await liveness.run();
     if (!isForced) mustBeNone(silent, 'unavailable');
     // A read that began before the roll call may have moved a leader's clock after that had answered.
     return Math.max(clock, await timestamps.latestClock(host.groups.map(({ partition }) => partition)));
@@ -103,8 +103,8 @@ export class Fences {
 
   /** Rejects with `mirror_refused` if a planned fence could not be completed now. */
   async #check(successor: string): Promise<MirrorAnswer> {
-    const { rollCall, timestamps, host, standbys, mirrorFrom } = this.#options;
-    mustBeNone((await rollCall.run()).silent, 'mirror_refused');
+    const { liveness, timestamps, host, standbys, mirrorFrom } = this.#options;
+    mustBeNone((await liveness.run()).silent, 'mirror_refused');
     await timestamps.latestClock(host.groups.map(({ partition }) => partition)).catch((error: unknown) => {
       throw new CairnError('mirror_refused', errorOrThrow(error).message);
     });

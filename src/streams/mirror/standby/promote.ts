@@ -18,7 +18,7 @@ import { isSourceRewound } from '../succession.js';
 import { answerWith, callFence, reasonsOf } from './fence-calls.js';
 import { forced } from './fence.js';
 import { sealing } from './promoter.js';
-import type { RollCall } from './roll-call.js';
+import type { LivenessCheck } from './liveness-check.js';
 import { isSealing, type Promoted } from './stages.js';
 import type { ListedStandby } from './standby-list.js';
 
@@ -27,7 +27,7 @@ export interface PromoteOptions extends Pick<ClusterContext, 'host' | 'clock' | 
   readonly link: SourceLink | null;
   readonly partitions: Partitions;
   readonly mirrorView: MirrorView;
-  readonly rollCall: RollCall;
+  readonly liveness: LivenessCheck;
   /** Why the last step on this node has failed, or null. */
   readonly failure: () => string | null;
 }
@@ -46,7 +46,7 @@ const WAY_BACK =
 
 /** Rejects with `mirror_refused` if nothing was changed. After `unavailable` the promotion may go on. */
 export async function promote(options: PromoteOptions, isForced: boolean): Promise<PromotionJson> {
-  const { role, rollCall } = options;
+  const { role, liveness } = options;
   if (isForced && (await role.latest()).fence) await completeFence(options);
   const state = await role.latest();
   if (state.promotion?.stage !== 'done') {
@@ -56,7 +56,7 @@ export async function promote(options: PromoteOptions, isForced: boolean): Promi
   const promoted = await untilPromoted(options);
   const { lastRevision: revision, firstRevision, inexactPartitions } = promoted;
   // The answer means that writes work through any node that runs.
-  await rollCall.run();
+  await liveness.run();
   const time = isoTime(revisionToMs(revision));
   return {
     role: 'source',

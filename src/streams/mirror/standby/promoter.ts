@@ -22,7 +22,7 @@ export interface PromoterOptions extends Pick<ClusterContext, 'host' | 'logger' 
   readonly standbys: StandbyList;
   readonly undo: Undo;
   /** Has the follower on this node send its next beat at once. */
-  readonly beatNow: () => void;
+  readonly sendHeartbeat: () => void;
 }
 
 /** Each beat carries the ancestors. A mirror that has missed more promotions has to start empty. */
@@ -37,11 +37,11 @@ export class Promoter {
 
   /** Has the source fenced. The follower then stores its last revision. */
   async fence(fencing: Fencing): Promise<void> {
-    const { link, requestTimeoutMs, beatNow } = this.#options;
+    const { link, requestTimeoutMs, sendHeartbeat } = this.#options;
     if (link === null)
       throw new CairnError('unavailable', 'the leader of this standby was started without --mirror-from');
     const answers = await callFence(link, fencing.parentId, { successorId: fencing.id }, requestTimeoutMs);
-    if (answerWith(answers, 'fenced') !== null) return beatNow();
+    if (answerWith(answers, 'fenced') !== null) return sendHeartbeat();
     const winner = answerWith(answers, 'taken', 'superseded');
     if (winner === null)
       throw new CairnError('unavailable', `the source has not confirmed the fence: ${reasonsOf(answers)}`);

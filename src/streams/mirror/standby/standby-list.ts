@@ -1,6 +1,6 @@
 // A standby that was away for longer than the history window would have to copy everything again, and
 // a source that is lost meanwhile would take all those changes with it. So a source lists its standbys
-// in a setting, with the mark of their last beat, and each node holds the history from there on, within
+// in a setting, with the mark of their last heartbeat, and each node holds the history from there on, within
 // the limits of feeds (rule consumers-keep-their-history).
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
@@ -102,27 +102,27 @@ export class StandbyList {
   }
 
   /**
-   * Notes the mark of a beat. It waits only for a standby that is not listed yet, and rejects with
+   * Notes the mark of a heartbeat. It waits only for a standby that is not listed yet, and rejects with
    * `mirror_refused` if the list is full. The held revision never falls, so one that the source has not
-   * reached is `invalid_request`. `takeInstant` takes a read timestamp of all partitions.
+   * reached is `invalid_request`. `takeTimestamp` takes a read timestamp of all partitions.
    */
-  async heard(claimed: ListedStandby, takeInstant: () => Promise<Revision>): Promise<void> {
+  async heard(claimed: ListedStandby, takeTimestamp: () => Promise<Revision>): Promise<void> {
     const { host, clock, logger } = this.#options;
     const highest = Math.max(claimed.revision, claimed.heldFrom);
     const isAhead = (now: Revision): boolean => !(highest <= now + MAX_AHEAD_MS * REVISIONS_PER_MS);
     if (isAhead(host.now())) {
-      const instant = await takeInstant();
+      const instant = await takeTimestamp();
       const text = `expected a standby at a revision that this source has reached (${instant}), found ${highest}`;
       if (isAhead(instant)) throw new CairnError('invalid_request', text);
     }
-    const beat = this.#notAhead(claimed);
-    const { name } = beat;
+    const heartbeat = this.#notAhead(claimed);
+    const { name } = heartbeat;
     const listed = this.all.find((each) => each.name === name);
-    if (listed === undefined) return this.#store(beat);
+    if (listed === undefined) return this.#store(heartbeat);
     const isDue = clock.monotonicMs() - (this.#storedMs.get(name) ?? -Infinity) >= STORE_MS;
-    if (!isDue || this.#moved(listed, beat) === listed) return;
+    if (!isDue || this.#moved(listed, heartbeat) === listed) return;
     this.#storedMs.set(name, clock.monotonicMs());
-    this.#store(beat).catch((error: unknown) => {
+    this.#store(heartbeat).catch((error: unknown) => {
       logger.debug({ standby: name, reason: errorOrThrow(error).message }, 'the mark of a standby was not stored');
     });
   }
@@ -151,8 +151,8 @@ export class StandbyList {
     return { name, revision: Math.min(revision, now), heldFrom: Math.min(heldFrom, now) };
   }
 
-  #store(beat: ListedStandby): Promise<void> {
-    const { name } = beat;
+  #store(heartbeat: ListedStandby): Promise<void> {
+    const { name } = heartbeat;
     const historyId = this.#options.historyId();
     return this.#setting.update((stored) => {
       if (historyId === null || historyId !== this.#options.historyId()) return null;
@@ -162,7 +162,7 @@ export class StandbyList {
         const found = `the source has ${MAX_STANDBYS} standbys already (${standbys.map((each) => each.name).join(', ')})`;
         throw new CairnError('mirror_refused', `${found}; remove one there with \`cairn mirror forget\``);
       }
-      const moved = this.#moved(listed ?? { name, revision: 0, heldFrom: 0 }, beat);
+      const moved = this.#moved(listed ?? { name, revision: 0, heldFrom: 0 }, heartbeat);
       if (moved === listed) return null;
       const others = standbys.filter((each) => each !== listed);
       return { historyId, standbys: [...others, moved].sort((a, b) => (a.name < b.name ? -1 : 1)) };
@@ -170,11 +170,11 @@ export class StandbyList {
   }
 
   /** A standby that is new or beyond the limit is about to copy, and needs the history from now on. */
-  #moved(listed: ListedStandby, beat: ListedStandby): ListedStandby {
-    const wanted = Math.max(listed.heldFrom, beat.heldFrom);
+  #moved(listed: ListedStandby, heartbeat: ListedStandby): ListedStandby {
+    const wanted = Math.max(listed.heldFrom, heartbeat.heldFrom);
     const heldFrom = wanted > 0 && this.#isWithinLimit(wanted) ? wanted : this.#options.host.now();
     // The mark falls if the standby was emptied, or put back to an older copy.
-    const { revision } = beat;
+    const { revision } = heartbeat;
     if (heldFrom === listed.heldFrom && revision === listed.revision) return listed;
     const markedAtMs = this.#options.clock.wallMs() - this.#ageMs(revision || heldFrom);
     return { ...listed, revision, heldFrom, markedAtMs };

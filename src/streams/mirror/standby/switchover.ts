@@ -6,16 +6,16 @@ import type { MirrorState } from '../state.js';
 import { Fences, type FencesOptions } from './fence.js';
 import { promote, type PromoteOptions } from './promote.js';
 import { Promoter, type PromoterOptions } from './promoter.js';
-import { RollCall, type RollCallOptions } from './roll-call.js';
+import { LivenessCheck, type LivenessCheckOptions } from './liveness-check.js';
 import { isSealing, type FormerSource } from './stages.js';
 import { TaskRunner, type Task } from './task-runner.js';
 import { Undo, type UndoOptions } from './undo.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { answerWith, callFence, isHistoryOver, reasonsOf } from './fence-calls.js';
+import { answerWith, callFence, isLineageOver, reasonsOf } from './fence-calls.js';
 
 export type SwitchoverOptions = Omit<
-  FencesOptions & PromoteOptions & PromoterOptions & RollCallOptions & UndoOptions,
-  'rollCall' | 'undo' | 'failure'
+  FencesOptions & PromoteOptions & PromoterOptions & LivenessCheckOptions & UndoOptions,
+  'liveness' | 'undo' | 'failure'
 >;
 
 const RETRY_MS = 200;
@@ -26,23 +26,23 @@ export class Switchover {
   readonly formerSources: FormerSources;
   readonly #options: SwitchoverOptions;
   readonly #promoter: Promoter;
-  readonly #rollCall: RollCall;
+  readonly #liveness: LivenessCheck;
   readonly #steps: TaskRunner;
   /** It has a runner of its own, as it goes on during later fences and promotions. */
   readonly #fencing: TaskRunner;
 
   constructor(options: SwitchoverOptions) {
     this.#options = options;
-    this.#rollCall = new RollCall(options);
+    this.#liveness = new LivenessCheck(options);
     this.#promoter = new Promoter({ ...options, undo: new Undo(options) });
-    this.fences = new Fences({ ...options, rollCall: this.#rollCall });
+    this.fences = new Fences({ ...options, liveness: this.#liveness });
     this.formerSources = new FormerSources(options);
     this.#steps = new TaskRunner(options, () => this.#taskOf(options.role.state));
     this.#fencing = new TaskRunner(options, () => this.#fencingOf(options.role.state));
   }
 
   promote(isForced: boolean): Promise<PromotionJson> {
-    return promote({ ...this.#options, rollCall: this.#rollCall, failure: () => this.#steps.failure }, isForced);
+    return promote({ ...this.#options, liveness: this.#liveness, failure: () => this.#steps.failure }, isForced);
   }
 
   /** Call it after each change of the state, and when the node starts or stops. */
@@ -119,7 +119,7 @@ class FormerSources {
     const fence = { successorId: former.successorId, isForced: true };
     const answers = await callFence(link, former.historyId, fence, requestTimeoutMs);
     const confirmed = answerWith(answers, 'fenced', 'taken');
-    if (confirmed === null && !isHistoryOver(answers)) throw new CairnError('unavailable', reasonsOf(answers));
+    if (confirmed === null && !isLineageOver(answers)) throw new CairnError('unavailable', reasonsOf(answers));
     await this.#drop(former);
     if (confirmed?.outcome === 'fenced') logger.info({ endpoint: confirmed.endpoint }, 'the former source is fenced');
     else

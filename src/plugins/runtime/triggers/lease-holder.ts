@@ -9,7 +9,7 @@ import { pause, pauseAfter, type TriggerContext } from './context.js';
 import { Delivery, presentRevision } from './delivery.js';
 import type { HandlerCalls } from './handler-calls.js';
 
-export interface TenureListener {
+export interface LeaseListener {
   /** Whether this process has ever seen a checkpoint. Then an absent one was deleted. */
   hasSeenCheckpoint(): boolean;
   /** The delivery begins at this position. */
@@ -17,11 +17,11 @@ export interface TenureListener {
   advanced(position: Position): void;
 }
 
-export class Tenure {
+export class LeaseHolder {
   readonly #context: TriggerContext;
   readonly #calls: HandlerCalls;
   readonly #lock: HeldLock;
-  readonly #listener: TenureListener;
+  readonly #listener: LeaseListener;
   readonly #key: CheckpointKey;
   /** The position that the key does not have yet. */
   #unsaved: Position | null = null;
@@ -29,7 +29,7 @@ export class Tenure {
   #hasHandled = false;
   #savedMs = 0;
 
-  constructor(context: TriggerContext, calls: HandlerCalls, lock: HeldLock, listener: TenureListener) {
+  constructor(context: TriggerContext, calls: HandlerCalls, lock: HeldLock, listener: LeaseListener) {
     this.#context = context;
     this.#calls = calls;
     this.#lock = lock;

@@ -8,14 +8,14 @@ import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import type { Role } from '../role.js';
 
-export interface RollCallOptions extends ClusterContext {
+export interface LivenessCheckOptions extends ClusterContext {
   readonly role: Role;
 }
 
-type RollRequest = { readonly kind: 'role' };
-type RollResponse = { readonly clock: Revision };
+type LivenessRequest = { readonly kind: 'role' };
+type LivenessResponse = { readonly clock: Revision };
 
-const MIRROR_ROLL_CALL = jsonRpc<RollRequest, RollResponse>(
+const MIRROR_ROLL_CALL = jsonRpc<LivenessRequest, LivenessResponse>(
   peerWire.Rpc.MIRROR_ROLL_CALL,
   'the role of a cluster',
   { role: () => true },
@@ -25,11 +25,11 @@ const TIMEOUT_MS = 1500;
 /** The call takes one round trip, and the linearizable read of the role two. */
 const ROUND_TRIPS = 3;
 
-export class RollCall {
-  readonly #options: RollCallOptions;
-  readonly #endpoint: RpcEndpoint<RollRequest, RollResponse>;
+export class LivenessCheck {
+  readonly #options: LivenessCheckOptions;
+  readonly #endpoint: RpcEndpoint<LivenessRequest, LivenessResponse>;
 
-  constructor(options: RollCallOptions) {
+  constructor(options: LivenessCheckOptions) {
     this.#options = options;
     this.#endpoint = new RpcEndpoint(options, MIRROR_ROLL_CALL, TIMEOUT_MS, async () => {
       await options.role.latest();
