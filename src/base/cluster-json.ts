@@ -54,9 +54,7 @@ export interface PartitionEntry {
   readonly replicas: readonly string[];
   /** The replicas that vote. It is empty while the members change. */
   readonly voters: readonly string[];
-  /**
-   * This and the next members describe the replica on the node that answers. `none`: it has none.
-   */
+  /** This member and the next ones describe the replica on the responding node. The role is `none` without one. */
   readonly role: string;
   readonly term: number;
   readonly commitIndex: number;

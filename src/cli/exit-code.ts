@@ -17,9 +17,7 @@ import {
 import { NotTextError } from '../platform/disk/user-text.js';
 import { mayComeBack } from './commands/backup/retrying-target.js';
 
-/**
- * Scripts rely on these. `cairn --help` lists them, but `lockLost`, which only `cairn lock` has.
- */
+/** Scripts rely on these codes. `cairn --help` lists all except `lockLost`, which only `cairn lock` uses. */
 export const EXIT_CODES = {
   ok: 0,
   error: 1,
@@ -93,7 +91,7 @@ export function exitCodeOf(error: unknown): number {
   return EXIT_CODES.error;
 }
 
-/** Each place where a value does not fit its schema, on a line of its own. */
+/** Formats each schema violation as a line. */
 export function violationLines(violations: readonly Violation[]): string[] {
   return violations.map(({ path, message }) => `  ${path || 'the value'}: ${message}`);
 }

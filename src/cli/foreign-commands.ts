@@ -1,7 +1,4 @@
-/**
- * What Cairn has for the commands of redis-cli, etcdctl and the shell. They are no aliases, as
- * their arguments differ.
- */
+/** Cairn's equivalents of commands of redis-cli, etcdctl and the shell. They are not aliases: the arguments differ. */
 export const INSTEAD: Readonly<Record<string, string>> = {
   'set create update write add': 'put KEY VALUE',
   'setex psetex': 'put KEY VALUE --ttl SECONDS',
@@ -46,7 +43,7 @@ export const SUBCOMMAND_INSTEAD: ReadonlyMap<string, string> = new Map([
   ['plugin add', 'serve --plugin NAME=MODULE'],
 ]);
 
-/** The words behind `cairn` that do what `word` does elsewhere, or null. */
+/** Returns the `cairn` subcommand that does what `word` does in other tools, or null. */
 export function commandInsteadOf(word: string): string | null {
   return Object.entries(INSTEAD).find(([words]) => words.split(' ').includes(word.toLowerCase()))?.[1] ?? null;
 }

@@ -321,7 +321,7 @@ async function checkVariables(command: string, terminal: Terminal): Promise<void
  * `cairn --endpoints a:9090 get key`.
  */
 function inOrder(commandLine: readonly string[]): string[] {
-  // A context may be named as a command is.
+  // A context may have the same name as a command.
   const at = commandLine.findIndex((word, i) => NAMES.includes(word) && commandLine[i - 1] !== '--context');
   if (at <= 0 || !commandLine[0]!.startsWith('-')) return [...commandLine];
   const [options, rest] = [commandLine.slice(0, at), commandLine.slice(at)];

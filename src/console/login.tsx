@@ -14,7 +14,7 @@ async function goBack(): Promise<void> {
   await loadSession().catch(() => (session.value = null));
 }
 
-/** Shown instead of every view while the node wants to know who asks. */
+/** Replaces every view while the node requires a login. */
 export function Login(): JSX.Element {
   const [user, setUser] = useState('');
   const [password, setPassword] = useState('');

@@ -10,16 +10,14 @@ import type { AccessOptions } from './token-option.js';
 export interface NodePort extends AccessOptions {
   /** host:port. */
   readonly address: string;
-  /** What `address` is for people: a management port, or an HTTP port. */
+  /** How messages name the port: "a management port" or "an HTTP port". */
   readonly port: string;
   readonly timeoutMs: number;
   /** Is appended to the error if the port does not respond. */
   readonly hint?: string;
   /** The body has a password. */
   readonly hasPassword?: true;
-  /**
-   * The request has no secret but the token. Where others could read that, it is sent without it.
-   */
+  /** The token is the only secret in the request, and is omitted if others on the network could read it. */
   readonly mayOmitToken?: true;
 }
 
@@ -59,7 +57,7 @@ export async function callHttp(node: NodePort, { path, ...call }: Call, init: Re
   throw await errorOf(response);
 }
 
-/** Who forgets --tls-ca must not send a secret that the whole network can read. */
+/** Whether others on the network could read the request, because the user has forgotten --tls-ca. */
 function isReadable(address: string, { protocol, host }: URL): boolean {
   return protocol !== 'https:' && !isLoopback(hostName(host)) && !address.startsWith('http://');
 }

@@ -73,7 +73,7 @@ function parse(text: string): Contexts {
   return { current, byName };
 }
 
-/** Only the owner may read the file. It has the old content or the new one. */
+/** Replaces the file atomically. Only its owner may read it. */
 export function writeContexts(terminal: Terminal, { current, byName }: Contexts): void {
   const file = contextsFile(terminal);
   if (file === null) throw new UsageError('expected HOME or XDG_CONFIG_HOME for the file of contexts, found neither');

@@ -15,10 +15,10 @@ export interface TlsOptions {
 /** Stands for the authorities that Node.js trusts. PostgreSQL has the same word for them. */
 export const PUBLIC_AUTHORITIES = 'system';
 
-/** HTTP ports don't see it. */
+/** HTTP ports ignore client certificates. */
 export const NO_CLIENT_CERTIFICATE = 'this command uses HTTP, where a token says who you are, and no certificate can';
 
-/** Where a command finds its nodes (target/take-target.ts), and whom it takes for one. */
+/** Adds the options that locate the nodes (take-target.ts) and verify their certificates. */
 export function addTrustOptions(command: Command): Command {
   const ca = `for nodes with TLS: certificate of the authority that has signed theirs, or "${PUBLIC_AUTHORITIES}" for a public one`;
   const name = 'the name in the certificates of the nodes, if the address has another one';
@@ -46,7 +46,7 @@ export function tlsOptionsOf({ tlsCa, tlsServerName }: TlsOptions): TlsOptions {
   return { ...(tlsCa !== undefined && { tlsCa }), ...(tlsServerName !== undefined && { tlsServerName }) };
 }
 
-/** Returns whom to trust, in the form that the client takes. Throws a UsageError. */
+/** Returns the trusted authority and server name, in the form that the client takes. Throws a UsageError. */
 export function trustOf({ tlsCa, tlsServerName }: TlsOptions): { readonly ca?: string; readonly serverName?: string } {
   const isPublic =
     tlsCa === undefined || (tlsCa === PUBLIC_AUTHORITIES && !statSync(tlsCa, { throwIfNoEntry: false })?.isFile());
@@ -56,7 +56,7 @@ export function trustOf({ tlsCa, tlsServerName }: TlsOptions): { readonly ca?: s
   };
 }
 
-/** Returns whom to trust, in the form that `node:https` takes. Throws a UsageError. */
+/** Returns the trusted authority and server name, in the form that `node:https` takes. Throws a UsageError. */
 export function httpsTrust(options: TlsOptions): { readonly ca?: string; readonly servername?: string } {
   const { serverName, ...authority } = trustOf(options);
   return { ...authority, ...(serverName !== undefined && { servername: serverName }) };
@@ -83,8 +83,8 @@ export function readPem(flag: string, file: string): string {
 }
 
 /**
- * As `fetch`, which can't be told whom to trust. The token goes to the host of the URL only: a
- * redirect is the answer, and is not followed.
+ * Works like `fetch`, but accepts a custom certificate authority. Redirects are not followed, so the token goes only to
+ * the host of the URL.
  */
 export async function fetchNode(
   url: URL,

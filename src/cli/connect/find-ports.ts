@@ -1,10 +1,9 @@
 /**
- * Finds the other ports of a node from the URL of one.
+ * Discovers the other ports of a node from the URL of one port.
  *
- * The node tells the numbers on which it listens. They need not be those that reach it from here:
- * Docker maps ports, and the same number on this host may belong to another cluster. So each port
- * is first asked, without a token, whose it is. The host is always that of the URL. An answer can't
- * send a token elsewhere.
+ * The node reports the port numbers on which it listens. These may not reach the node from here: Docker maps ports, and
+ * the same number on this host may belong to another cluster. So each port is first asked for its identity, without a
+ * token. The host always comes from the URL, so a response can't direct a token to another host.
  */
 import { setTimeout as after } from 'node:timers/promises';
 import type { PortName } from '../../server/api/operations/data-calls.js';
@@ -18,10 +17,7 @@ import { portOf } from './node-urls.js';
 export interface FoundNode {
   /** The address of each wanted port: a URL, or host:port for the client port. */
   readonly addresses: Readonly<Partial<Record<PortName, string>>>;
-  /**
-   * The node listens on other numbers, so the addresses in its cluster map lead elsewhere from
-   * here.
-   */
+  /** The ports are mapped, as by Docker, so the addresses in the cluster map do not reach the nodes from here. */
   readonly isMapped: boolean;
 }
 

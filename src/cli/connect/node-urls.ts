@@ -23,7 +23,7 @@ function parseUrl(text: string, where: string, hasTls: boolean): URL {
   if (url === null || !/^https?:$/.test(url.protocol) || url.pathname !== '/' || !(hasScheme || /:\d+$/.test(text))) {
     throw new UsageError(`${where}: ${EXPECTED}, found ${JSON.stringify(text)}`);
   }
-  // Who forgets --tls-ca must not send a secret that the whole network can read.
+  // A user who forgets --tls-ca must not send a secret in plain text over the network.
   if (!hasScheme && !hasTls && !isLoopback(hostName(url.host))) {
     throw new UsageError(`${where}: expected https://${text}, or http://${text} for a node without TLS`);
   }

@@ -1,8 +1,6 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 
-/**
- * Afterwards the file has the old content or the new one. By default only its owner may read it.
- */
+/** Replaces a file atomically. By default only its owner may read it. */
 export function replaceFile(file: string, text: string, mode = 0o600): void {
   const next = `${file}.${process.pid}.new`;
   // A file that is there already would keep its mode.

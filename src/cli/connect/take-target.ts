@@ -1,11 +1,10 @@
 /**
- * Turns --url, CAIRN_URL or a context into the options that commands read: `endpoints`, `http`,
- * `management`, `token` and those of TLS. An address that the user has named stays as it is, but
- * flags go before variables.
+ * Turns --url, CAIRN_URL or a context into the options that commands read: `endpoints`, `http`, `management`, `token`
+ * and the TLS options. An address that the user has named is kept, and flags take precedence over environment
+ * variables.
  *
- * A token goes only where it was meant to go. That of a context goes to the addresses of this
- * context and to no other. That of a variable goes to no context, unless CAIRN_CONTEXT names it in
- * the same environment.
+ * A token is sent only where it was meant to go. The token of a context goes only to the addresses of that context. A
+ * token from an environment variable goes to a context only if CAIRN_CONTEXT names that context.
  */
 import type { Command } from 'commander';
 import type { PortName } from '../../server/api/operations/data-calls.js';
@@ -59,7 +58,7 @@ function isNamed(command: Command, name: string): boolean {
   return ['cli', 'env'].includes(command.getOptionValueSource(name) ?? '');
 }
 
-/** They may have been set for another cluster than the one that the command line names. */
+/** The variables may have been set for another cluster than the command line names. */
 function forgetAddressVariables(command: Command): void {
   for (const option of command.options) {
     const name = ADDRESS_OPTIONS.find((each) => each === option.attributeName());
@@ -69,16 +68,16 @@ function forgetAddressVariables(command: Command): void {
   }
 }
 
-/** The first one is what the command is about. */
+/** Returns the address options that the command needs, with its main address first. */
 function neededAddresses(command: Command): AddressOption[] {
-  // Its --endpoints is another name of --management.
+  // In `cairn cluster`, --endpoints is an alias of --management.
   if (command.parent?.name() === 'cluster') return [isNamed(command, 'endpoints') ? 'endpoints' : 'management'];
   if (command.name() === 'bench') return [isNamed(command, 'http') ? 'http' : 'endpoints'];
   const lacksUsers = has(command, 'withUsers') && command.getOptionValue('withUsers') !== true;
   return ADDRESS_OPTIONS.filter((name) => has(command, name) && !(name === 'management' && lacksUsers));
 }
 
-/** Null: the command goes by its addresses or their defaults. */
+/** Returns null if the command uses its address options or their defaults. */
 function targetOf(command: Command, terminal: Terminal, needed: readonly AddressOption[]): Target | null {
   const { url, context } = command.opts<{ url?: string; context?: string }>();
   const { CAIRN_URL, CAIRN_CONTEXT } = terminal.environment;
@@ -109,7 +108,7 @@ function urlTarget(url: string, source: 'flag' | 'variable'): Target {
   return { source, where: source === 'flag' ? '--url' : 'CAIRN_URL', context: { url } };
 }
 
-/** Flags go before the context. Variables do so only beside CAIRN_CONTEXT. */
+/** Flags override the context. Environment variables override it only if CAIRN_CONTEXT has chosen it. */
 function takeContext(command: Command, terminal: Terminal, { source, name, context }: Target): void {
   const isOverridden = (option: string): boolean =>
     source === 'variable' ? isNamed(command, option) : command.getOptionValueSource(option) === 'cli';

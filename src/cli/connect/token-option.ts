@@ -6,10 +6,7 @@ import { warn, type Terminal } from '../terminal/output.js';
 
 /** What a command needs to talk to nodes with TLS and authentication. */
 export interface AccessOptions extends TlsOptions {
-  /**
-   * `takeTarget` sets it: the addresses in the cluster map lead elsewhere from here, so no call
-   * goes to them.
-   */
+  /** The addresses in the cluster map do not reach the nodes from here. `takeTarget` sets this option. */
   readonly isMapped?: boolean;
   /** `takeToken` sets it. */
   readonly token?: string;

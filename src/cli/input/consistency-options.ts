@@ -1,7 +1,7 @@
 import { Option, type Command } from 'commander';
 import { wholeNumber } from './numbers.js';
 
-/** `withClient` gives them to the client, so they hold for all reads of a command. */
+/** `withClient` passes these options to the client, so they apply to all reads of a command. */
 export interface ConsistencyFlags {
   readonly consistency?: 'linearizable' | 'stale';
   readonly minRevision?: number;

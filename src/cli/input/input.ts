@@ -9,7 +9,7 @@ const LINE_FEED = 0x0a;
 /** Each read of a file is a round trip to another thread. */
 const CHUNK_BYTES = 512 << 10;
 const GZIP_MAGIC = Buffer.of(0x1f, 0x8b);
-/** The largest value that a node takes, 16 MiB, in base64, and its key. */
+/** Fits the largest value that a node accepts, 16 MiB, in base64 and with its key. */
 const MAX_LINE_BYTES = 24 << 20;
 
 const REASONS: Readonly<Record<string, string>> = {

@@ -26,9 +26,9 @@ export function pastMoment(text: string): Moment {
 }
 
 /**
- * The `at` of a read. A time before the store began shows it empty, and the user is told. A
- * revision from then is one of another store, so the read refuses it. `probe` makes a small read
- * that the user has the right to.
+ * Returns the `at` of a read. For a time before the store was created, the read sees an empty store and the user is
+ * told so. A revision from that time belongs to another store, so the read rejects it. `probe` makes a small read that
+ * the user has the right to.
  */
 export async function readAt(
   terminal: Terminal,

@@ -52,7 +52,7 @@ export function milliseconds(text: string): number {
 /** A parser for commander: a duration, in days. */
 export const days = duration('d', (value) => value >= 1 / 1440 && value <= 36_500, 'a duration from 1m to 36500d');
 
-/** The result has `unit`, and so has a bare number. That may have any notation, such as .5. */
+/** Makes a parser of durations in `unit`. A bare number has that unit too, and may be written like .5. */
 function duration(
   unit: DurationUnit,
   isAllowed: (value: number) => boolean,

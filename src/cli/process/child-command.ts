@@ -16,10 +16,7 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/**
- * A command that runs for this one, with all its processes. It has the same standard input, output
- * and error.
- */
+/** A child command with all its processes. It inherits standard input, output and error. */
 export class ChildCommand {
   /** The exit code of its first process. Rejects if the command can't be run. */
   readonly ended: Promise<number>;
@@ -67,10 +64,7 @@ export class ChildCommand {
     else if (signal !== 'SIGINT') this.#child.kill(signal);
   }
 
-  /**
-   * Waits until no process is left, but not longer than `limitMs`. Resolves with the ids of those
-   * that are.
-   */
+  /** Waits at most `limitMs` for all processes to exit. Resolves with the ids of the remaining processes. */
   async remainingAfter(limitMs: number): Promise<readonly number[]> {
     const endMs = performance.now() + limitMs;
     for (;;) {
@@ -82,13 +76,13 @@ export class ChildCommand {
   }
 
   /**
-   * Sends SIGTERM to all processes, and SIGKILL when the time is over. Another call can shorten the
-   * time. Resolves when none is left. Those of other users take no signal, and are waited for.
+   * Sends SIGTERM to all processes, and SIGKILL when the time is over. Another call can shorten the time. Resolves when
+   * none is left. Processes of other users can't be signalled, so the call waits for them.
    */
   async stop(graceMs: number): Promise<void> {
     const isFirst = this.#killAtMs === Infinity;
     this.#killAtMs = Math.min(this.#killAtMs, performance.now() + graceMs);
-    // A suspended process takes SIGTERM only when it goes on.
+    // A suspended process handles SIGTERM only after SIGCONT.
     if (isFirst) this.#tree.send('SIGTERM', 'SIGCONT');
     while ((await this.remainingAfter(0)).length > 0) {
       const leftMs = this.#killAtMs - performance.now();

@@ -40,7 +40,7 @@ export function beforeEndBySignal(before: () => Promise<void> | void): () => voi
     (signal) => {
       end = () => {
         forget();
-        // If something else listens too, that takes the signal now, and decides about the end.
+        // If another listener exists, it receives the signal now and decides whether the process ends.
         process.kill(process.pid, signal);
       };
       const waiting = before();

@@ -4,9 +4,9 @@ import { say, warn, type Terminal } from '../terminal/output.js';
 const TIMEOUT_MS = 4000;
 const POLL_INTERVAL_MS = 1000;
 
-/** Says on stderr when a watch gets no further, and when it goes on. */
+/** Reports on stderr when a watch stalls, and when it continues. */
 export class Standstill {
-  /** The output takes its time, as a pager does. That is no standstill. */
+  /** Slow output, as into a pager, is not a stall. */
   isPrinting = false;
   readonly #terminal: Terminal;
   readonly #timer: NodeJS.Timeout;

@@ -56,8 +56,8 @@ export function readCurrentPassword(terminal: Terminal, file: string | undefined
 }
 
 /**
- * Makes a call that needs the password. If it is wrong, an earlier release may have set it from the
- * same file.
+ * Makes a call that needs the password. If the call is rejected, it is repeated with the byte order mark of the file,
+ * which an earlier release may have stored as part of the password.
  */
 export async function tryPassword<T>(
   terminal: Terminal,

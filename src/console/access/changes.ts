@@ -10,9 +10,8 @@ export function sayChanged(text: string, { pending = [] }: AccessChange): void {
 }
 
 /**
- * Rejects unless the user or role is as the page has shown it; `shown` null: there was none. The
- * API has no conditions for these writes, so a change in the moment between this read and the write
- * is not noticed.
+ * Rejects unless the user or role still equals `shown`, which is null for a new name. The API has no conditional writes
+ * for users and roles, so a change between this read and the write goes unnoticed.
  */
 export async function mustBeUnchanged(kind: 'users' | 'roles', name: string, shown: User | Role | null): Promise<void> {
   const found = await send(calls.getAccess(kind, name)).catch((error: unknown) => {

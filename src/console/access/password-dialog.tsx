@@ -10,7 +10,7 @@ import { sayChanged } from './changes.js';
 
 interface PasswordDialogProps {
   readonly name: string;
-  /** Then the node wants the current password too. */
+  /** Changing one's own password requires the current password. */
   readonly isOwn: boolean;
   readonly onSaved?: () => void;
   readonly onClose: () => void;

@@ -10,7 +10,7 @@ import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
 import { mustBeUnchanged, sayChanged } from './changes.js';
 
 interface RoleDialogProps {
-  /** Null: a new one. */
+  /** Null for a new role. */
   readonly role: Role | null;
   readonly blocked: string | null;
   readonly onSaved: () => void;
@@ -39,7 +39,7 @@ const CLUSTER_RIGHTS: readonly (readonly [ClusterRight, string])[] = [
 ];
 
 export function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.Element {
-  // The list behind the dialog goes on changing.
+  // Keeps the role as it was when the dialog opened, because the list is still polled.
   const [base] = useState(role);
   const [name, setName] = useState(base?.name ?? '');
   const [rows, setRows] = useState(() => base?.allow.flatMap(rowsOf) ?? [NEW_ROW]);

@@ -12,7 +12,7 @@ import { mustBeUnchanged, sayChanged } from './changes.js';
 import { roleText } from './rules.js';
 
 interface UserDialogProps {
-  /** Null: a new one. */
+  /** Null for a new user. */
   readonly user: User | null;
   readonly blocked: string | null;
   readonly onSaved: () => void;
@@ -27,7 +27,7 @@ export function isForeign(name: string): boolean {
 }
 
 export function UserDialog({ user, blocked, onSaved, onClose }: UserDialogProps): JSX.Element {
-  // The list behind the dialog goes on changing.
+  // Keeps the user as it was when the dialog opened, because the list is still polled.
   const [base] = useState(user);
   const [name, setName] = useState(base?.name ?? '');
   const [password, setPassword] = useState('');

@@ -17,8 +17,8 @@ export function revisionAt(timeMs: number): number {
 const aheadMs = signal(0);
 
 /**
- * `revision`: one that the cluster has named as the present. The progress of a watch is none: while
- * it brings the history, it can be half a minute old.
+ * Estimates the cluster's clock from a current revision. The progress of a watch is not suitable, because it can be
+ * half a minute old while the watch replays history.
  */
 export function notePresent(revision: number): void {
   aheadMs.value = timeOf(revision) - Date.now();

@@ -56,7 +56,7 @@ export interface PutOptions {
 
 export type WatchTarget = { readonly key: string } | { readonly prefix: string };
 
-/** A multiple of 4, which is 3 bytes. */
+/** A multiple of 4, because 4 characters of base64 encode 3 whole bytes. */
 const SHOWN_BASE64 = 400;
 const KEYS = '/api/v1/kv/';
 
@@ -72,7 +72,7 @@ function isDots(key: string): boolean {
   return key === '.' || key === '..';
 }
 
-/** The query of a read of keys. It is a stale read where no other would be answered. */
+/** Returns the query string of a read. It requests a stale read if the node can serve no other kind. */
 export function readQuery(parameters: Parameters<typeof query>[0]): string {
   return query({ ...parameters, consistency: consistency() });
 }
@@ -114,7 +114,7 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
     body: typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value,
   });
   notePresent(revision);
-  // Raw bytes have no place for a ttl in their request.
+  // A PUT of raw bytes can't carry a ttl.
   return isJson || ttlSeconds === null ? revision : setExpiry(key, ttlSeconds, revision);
 }
 
@@ -142,13 +142,13 @@ function condition(ifRevision: number | undefined): Record<string, string> {
 export interface HistoryBegin {
   /** The first revision that can be read. */
   readonly revision: number;
-  /** The store began there, so it is the same on all nodes. */
+  /** True if the store was created at this revision, which is then the same on all nodes. */
   readonly isOfStore: boolean;
 }
 
 /**
- * A read before the begin is refused, and the error names it. Revision 1 is not: it stands for the
- * empty store.
+ * Finds the oldest readable revision in the error of a read at revision 2. A read at revision 1 would succeed, because
+ * that revision stands for the empty store.
  */
 export async function historyBegin(target: WatchTarget, signal: AbortSignal): Promise<HistoryBegin> {
   const range = 'key' in target ? { startKey: target.key, endKey: `${target.key}\0` } : target;
@@ -181,7 +181,7 @@ export async function readRange(options: RangeOptions, signal?: AbortSignal): Pr
   };
 }
 
-/** `text`: as items of ranges and events of watches have it. Null for a key that is not UTF-8. */
+/** Parses an item of a range or an event of a watch. Returns null for a key that is not UTF-8. */
 export function listedKey(text: string): ListedKey | null {
   const item = members(text);
   const key = item.get('key');

@@ -28,7 +28,7 @@ function isCutOff(status: MirrorStatusJson | null): boolean {
   return status?.state !== undefined && status.state !== 'following';
 }
 
-/** A mirror without its source answers only stale reads. So does one that copies, as its mark stands still. */
+/** A mirror serves only stale reads while it is offline or copying, because its watermark does not advance. */
 export function consistency(): 'stale' | undefined {
   return isCutOff(currentMirror.peek()) ? 'stale' : undefined;
 }

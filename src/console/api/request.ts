@@ -11,14 +11,11 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined;
   /** A POST that changes nothing. */
   readonly isRead?: boolean;
-  /** If the node wants a user, the request fails and the page stays. */
+  /** If the node requires a login, the request fails without showing the login form. */
   readonly isLoginOptional?: boolean;
 }
 
-/**
- * Why the node, or this page, has refused a request. `code` is one of docs/reference/http-api.md,
- * or:
- */
+/** Why the node, or the console itself, has rejected a request. */
 export class ApiError extends Error {
   /** 0: there was no answer. */
   readonly status: number;
@@ -38,7 +35,7 @@ export class ApiError extends Error {
   }
 }
 
-/** The node wants to know who asks. */
+/** True while the node requires a login. */
 export const isLoginNeeded = signal(false);
 
 /** Rejects with an `ApiError`, or with an `AbortError` after `signal`. */

@@ -12,7 +12,7 @@ export type WatchState = 'connecting' | 'live' | 'forbidden' | 'elsewhere';
 
 export interface Watcher {
   readonly onChange: (change: Change) => void;
-  /** All changes up to this revision have come. At least once a second. */
+  /** Is called at least once a second. All changes up to the revision have been delivered. */
   readonly onProgress?: (revision: number) => void;
   readonly onState?: (state: WatchState) => void;
   /** Changes are missing: they are not in the history any more. */
@@ -30,15 +30,10 @@ const SILENCE_MS = 5_000;
 const RETRY_MS = 1_500;
 /** An administrator may add the right. */
 const FORBIDDEN_RETRY_MS = 15_000;
-/**
- * A browser has six connections to a node for all its tabs, so hidden ones must give theirs back.
- */
+/** All tabs of a browser share six connections to a node, so a hidden tab closes its watches after this time. */
 const HIDDEN_MS = 10_000;
 
-/**
- * Follows changes until the returned function is called. Goes on behind the last one after a
- * disconnect.
- */
+/** Follows changes until the returned function is called. After a disconnect it resumes from the last change. */
 export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: Watcher): () => void {
   let source: EventSource | null = null;
   let since = options.since;
@@ -87,7 +82,7 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
       since = revision;
       watcher.onProgress?.(revision);
     });
-    // Also an event of the node: it could not go on.
+    // The node also sends an `error` event when it can't continue the watch.
     opened.onerror = () => {
       if (opened.readyState !== EventSource.CLOSED) reopenIn(RETRY_MS);
       else void refusalOf(path).then((status) => source === opened && refused(status));
@@ -120,10 +115,7 @@ export function watchKeys(target: WatchTarget, options: WatchOptions, watcher: W
   };
 }
 
-/**
- * An EventSource does not tell why it was refused, so this asks again. Null: the node takes the
- * watch this time.
- */
+/** Repeats the request, because an EventSource hides the HTTP status. Returns null if the node now accepts it. */
 async function refusalOf(path: string): Promise<number | null> {
   try {
     const response = await request('GET', path, { signal: AbortSignal.timeout(SILENCE_MS) });

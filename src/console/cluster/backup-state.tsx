@@ -6,7 +6,7 @@ import { usePolledCall } from '../state/poll.js';
 
 const EVERY_MS = 5_000;
 
-/** Nothing for users who may not see it. */
+/** Renders nothing if the user may not see the backup. */
 export function BackupState(): JSX.Element | null {
   const { value } = usePolledCall(calls.getBackup, EVERY_MS);
   if (value === null) return null;

@@ -7,7 +7,7 @@ import { poller } from '../state/poll.js';
 import { clusterState, healthOf, type ClusterState } from './health.js';
 
 const EVERY_MS = 1_500;
-/** Other views show only the sentence. */
+/** Other views show only the health summary, and poll less often. */
 const ELSEWHERE_MS = 5_000;
 
 async function read(signal: AbortSignal): Promise<ClusterState> {

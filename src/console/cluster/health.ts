@@ -1,10 +1,10 @@
 import type { EncryptionProgress, MemberEntry, NodeMoves, NodeStatuses, ZoneStatus } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 
-/** The cluster version of release 21ecdda, whose nodes report none. */
+/** The cluster version of release 0.1.1, whose nodes report none. */
 const UNREPORTED_VERSION = 5;
 
-/** A node as all others together know it. */
+/** The state of a node, combined from the responses of all nodes. */
 export interface NodeState {
   readonly id: string;
   readonly zone: string | null;
@@ -110,7 +110,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
   };
 }
 
-/** The state in one sentence, the worst first. */
+/** Summarizes the health in one sentence, which names the worst problem. */
 export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterState): Health {
   const silent = nodes.filter(({ state }) => state === 'no answer').map(({ id }) => id);
   const leaderless = partitions.filter(({ leader }) => leader === null).length;

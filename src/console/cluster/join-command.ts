@@ -8,14 +8,14 @@ export interface Joining {
   readonly command: string;
 }
 
-/** A node that listens on all addresses and has met no other names itself so. */
+/** A node reports such a host if it listens on all addresses and has not met another node yet. */
 const ANY_HOST = /^(?:0\.0\.0\.0|\[?::\]?)$/;
 const LOOPBACK = /^(?:(?:.+\.)?localhost\.?|\[?(?:::1|(?:::ffff:)?127(?:\.\d+){3})\]?)$/i;
 const DEFAULT_PORTS = { http: 8080, management: 8081, client: 9090, peer: 9091 };
-/** Between the ports of two nodes on one machine, as in `cairn playground`. */
+/** The distance between the ports of two nodes on one machine, as in `cairn playground`. */
 const PORT_STEP = 100;
 
-/** `page` is where the browser has the console from. `zone` is null in a cluster without zones. */
+/** `page` is the address from which the browser loaded the console. `zone` is null in a cluster without zones. */
 export function joining(
   nodes: readonly (Pick<NodeState, 'id' | 'state' | 'member'> & Partial<Pick<NodeState, 'encryption'>>)[],
   page: { readonly protocol: string; readonly hostname: string },

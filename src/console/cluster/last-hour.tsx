@@ -17,7 +17,7 @@ const ALL = '*';
 const TOGETHER_MS = 30_000;
 
 interface Shown {
-  /** Null: the node has not told them. */
+  /** Null if the node has not sent its samples. */
   readonly samples: readonly Sample[] | null;
   /** What the plots lack. */
   readonly notes: readonly string[];

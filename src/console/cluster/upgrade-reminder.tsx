@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { upgradeAdvice, type ClusterState } from './health.js';
 
-/** Nothing unless an upgrade is under way. */
+/** Renders nothing unless an upgrade is in progress. */
 export function UpgradeReminder({ state }: { readonly state: ClusterState }): JSX.Element | null {
   const advice = upgradeAdvice(state);
   if (advice === null) return null;

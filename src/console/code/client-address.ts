@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
 import { requestJson } from '../api/request.js';
 
-/** The default, until the node has told its own. */
+/** The default client port, until the node has reported its own. */
 const port = signal(9090);
 
 requestJson<{ ports: { client?: number } }>('GET', '/api/v1/ports').then(

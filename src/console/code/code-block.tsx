@@ -8,7 +8,7 @@ import type { Snippets } from './snippets.js';
 const LANGUAGES = { curl: 'curl', typescript: 'TypeScript', cli: 'Command line' };
 const COPIED_MS = 1_500;
 
-/** The choice counts for all code on the page, and for the next visit. */
+/** The choice applies to all code on the page, and is remembered for the next visit. */
 export function LanguageSwitch(): JSX.Element {
   const choose = (language: Language): void => void (settings.language.value = language);
   return (

@@ -6,7 +6,7 @@ import type { Language } from '../state/settings.js';
 import { clientAddress } from './client-address.js';
 import { shell } from './shell-argument.js';
 
-/** One action as people would do it elsewhere. */
+/** One action as code in each language. */
 export type Snippets = Readonly<Record<Language, string>>;
 
 /** The code reads a longer value from a file. */

@@ -19,7 +19,7 @@ export interface Activity {
    */
   readonly gap: ReadonlySignal<Gap | null>;
   readonly state: ReadonlySignal<WatchState>;
-  /** Whether changes come at once now. */
+  /** Whether changes currently arrive in real time. */
   readonly isLive: ReadonlySignal<boolean>;
   readonly stop: () => void;
 }
@@ -29,7 +29,7 @@ const KEPT_MARKS = 10_000;
 /** The history of another node may begin a little later. */
 const MARGIN_MS = 2_000;
 const DRAW_MS = 100;
-/** The history forgets while the page is open. */
+/** How often the start of the history is read again, because the nodes keep discarding old versions. */
 const BEGIN_MS = 60_000;
 
 export function followActivity(target: WatchTarget): Activity {
@@ -58,7 +58,7 @@ export function followActivity(target: WatchTarget): Activity {
           timer ||= setTimeout(draw, DRAW_MS);
           if (found.length <= MAX_MARKS) return;
           if (item.revision < startedAt) {
-            // Too much has happened to look at all of it: go on with what happens now.
+            // The history has too many changes, so the watch skips to the present.
             found = found.slice(0, KEPT_MARKS);
             gap.value = { from: found.at(-1)!.revision, to: startedAt };
             stopWatch();
@@ -78,7 +78,7 @@ export function followActivity(target: WatchTarget): Activity {
     try {
       begin.value = (await historyBegin(target, stopped.signal)).revision;
     } catch {
-      // The next time is soon enough.
+      // The next poll tries again.
     }
   };
   const beginTimer = setInterval(() => void readBegin(), BEGIN_MS);

@@ -2,7 +2,7 @@ import { clusterNow } from '../api/instants.js';
 import { readKey, readRange } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 
-/** A key of a group that is not as it was. Revision 0: there is, or was, no such key. */
+/** A key of a group that differs from its past state. Revision 0 means that the key is or was absent. */
 export interface Difference {
   readonly key: string;
   readonly before: number;

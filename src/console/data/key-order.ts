@@ -8,7 +8,7 @@ export function compareKeys(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Halves of code points above U+FFFF come after all other units. */
+/** Surrogates encode the code points above U+FFFF, so they sort after all other code units. */
 function rank(unit: number): number {
   return unit >= 0xd800 && unit < 0xe000 ? unit + 0x10000 : unit;
 }

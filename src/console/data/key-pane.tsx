@@ -40,7 +40,7 @@ interface KeyPaneProps {
 
 export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Element {
   const next = useMemo(() => new OpenKey(name, wantedAt), [name, wantedAt]);
-  // What was shown before stays until the next moment has come, so that sliding does not flicker.
+  // The previous version stays visible until the next one has loaded, so that the slider causes no flicker.
   const [open, setOpen] = useState(next);
   const { at } = open;
   const [isExpiryOpen, setExpiryOpen] = useState(false);

@@ -6,10 +6,10 @@ const SEPARATORS = ['/', ':'] as const;
 const PAGE_ENTRIES = 200;
 
 /**
- * One page of the keys and groups directly below `prefix`. A range can group by one separator only,
- * so this asks once for each. Each answer alone tells all entries up to its end: what it has
- * grouped or listed may only have to be cut at the other separator. The one that reaches further is
- * taken, so a million keys `user:1` below `user:` don't hide what comes behind them.
+ * Reads one page of the keys and groups directly below `prefix`. A range can group by only one separator, so this
+ * function sends a request for each separator. Either response is complete up to its last entry, once its entries are
+ * cut at the other separator. The response that reaches further is used, so that a million keys below `user:` do not
+ * hide the groups after them.
  */
 export async function readLevel(
   prefix: string,

@@ -32,13 +32,11 @@ const NEW_TEXT = '{\n  \n}';
 export interface Replacement {
   /** Null: there was no such key. */
   readonly replaced: Stored | null;
-  /** What is there since. 0: no key. */
+  /** The revision of the key after the change, or 0 if the key is absent. */
   readonly revision: number;
 }
 
-/**
- * A key in the editor: what is stored, what the user has made of it, and what others do meanwhile.
- */
+/** A key in the editor: its stored value, the user's draft, and concurrent changes by other clients. */
 export class OpenKey {
   readonly key: string;
   readonly at: number | undefined;
@@ -48,11 +46,11 @@ export class OpenKey {
   readonly error = signal<unknown>(null);
   readonly isSaving = signal(false);
   readonly saveError = signal<unknown>(null);
-  /** Rises when another one's change was shown, so that the page can say so. */
+  /** Counts the changes by other clients that were shown, so that the page can announce them. */
   readonly updates = signal(0);
   readonly #stopped = new AbortController();
   #reads = 0;
-  /** Answers to this read and to earlier ones come too late. */
+  /** Responses to this read and to earlier reads are outdated. */
   #lastRead = 0;
 
   constructor(key: string, at: number | undefined) {
@@ -121,9 +119,7 @@ export class OpenKey {
     });
   }
 
-  /**
-   * Goes on with the user's text on top of what others have stored. The next save replaces that.
-   */
+  /** Rebases the user's draft onto the stored value, which the next save then overwrites. */
   keepMine(): void {
     const draft = this.draft.peek();
     if (draft !== undefined) this.#setDraft({ ...draft, base: this.stored.peek() });
@@ -167,10 +163,7 @@ export class OpenKey {
     }
   }
 
-  /**
-   * Drops a new key that nobody has typed in yet, and goes on when others have changed only the
-   * expiry.
-   */
+  /** Drops the untouched draft of a new key. Rebases a draft if another client has changed only the expiry. */
   #rebaseDraft(stored: Stored | null): void {
     const draft = this.draft.peek();
     if (draft === undefined || stored === null) return;

@@ -24,7 +24,7 @@ interface Shown {
   readonly preview: string;
 }
 
-/** A part of a text keeps all of it in memory, which can be a megabyte for each row. */
+/** Copies a substring. Otherwise it would keep its source string in memory, up to a megabyte for each row. */
 function copied(text: string): string {
   return JSON.parse(JSON.stringify(text)) as string;
 }

@@ -98,10 +98,7 @@ export function TimeBar({
   );
 }
 
-/**
- * A cluster that has forgotten nothing yet has no begin: then the first change is close to the left
- * end.
- */
+/** If the cluster has discarded no history yet, the time line starts shortly before the first change. */
 function beginOf(begin: number | null, marks: readonly Mark[], now: number): number {
   if (begin !== null && begin > 1) return timeOf(begin);
   const first = marks[0] === undefined ? now - EMPTY_MS : timeOf(marks[0].revision);

@@ -20,7 +20,7 @@ export type Row =
       readonly depth: number;
       readonly isOpen: boolean;
     }
-  /** A part of a level that is not there yet. It is loaded when it comes into sight. */
+  /** A part of a level that is not loaded yet. It is loaded when it scrolls into view. */
   | { readonly kind: 'missing'; readonly prefix: string; readonly from: string; readonly depth: number }
   | { readonly kind: 'failed'; readonly prefix: string; readonly error: unknown; readonly depth: number };
 
@@ -31,7 +31,7 @@ const levels = signal<ReadonlyMap<string, Level>>(new Map());
 const opened = signal<ReadonlySet<string>>(new Set());
 const counts = signal<ReadonlyMap<string, number>>(new Map());
 const user = computed(() => session.value?.user ?? null);
-/** Changes with each moment that is shown, so that late answers of another one are dropped. */
+/** Is replaced whenever another point in time is shown, so that late responses for the previous one are dropped. */
 let moment = new AbortController();
 /** Rises with each moment: what is missing has to be read again. */
 export const momentNumber = signal(0);
@@ -56,7 +56,7 @@ effect(() => {
   levels.value = new Map();
 });
 
-/** The groups around what is open are open too. */
+/** The groups that contain the selection are expanded. */
 const selection = computed(() => route.value.key ?? route.value.prefix ?? '');
 effect(() => {
   const around = groupsOf(selection.value);
@@ -65,8 +65,7 @@ effect(() => {
 
 export const rows = computed(() => rowsOf(root.value, 0));
 
-// The tree of another moment takes the place of this one level by level, so that sliding does not
-// flicker.
+// The tree of another point in time replaces this tree level by level, so that the slider causes no flicker.
 effect(() => {
   void at.value;
   untracked(() => {
@@ -124,10 +123,7 @@ export async function loadLevel(prefix: string, from: string): Promise<void> {
   }
 }
 
-/**
- * The beginning of the tree for those who may read only parts of it, and on an edge. Null: the node
- * lists this level.
- */
+/** Returns the top entries for a user with limited rights, or on an edge. Null if the node can list this level. */
 function partsBelow(prefix: string): Entry[] | null {
   const parts = readable.peek();
   if (parts === null || (prefix !== '' && untracked(() => isMirrored(prefix)))) return null;
@@ -176,11 +172,11 @@ export function countOf(prefix: string): number | undefined {
   return counts.value.get(prefix);
 }
 
-/** To count these again takes the nodes some time. */
+/** Recounting a group of this size is expensive for the nodes. */
 export const MANY_KEYS = 10_000;
 let lastCount: Promise<void> = Promise.resolve();
 
-/** Counts pass over all keys, so there is one at a time, and only for groups that stay in sight. */
+/** A count scans all keys of a group. So one count runs at a time, and only for groups that stay visible. */
 export function wantCount(prefix: string): () => void {
   const isWanted = new AbortController();
   lastCount = lastCount.then(async () => {

@@ -9,7 +9,7 @@ const TEXTS = {
   elsewhere: 'Not on this edge',
 };
 
-/** Whether changes come at once. */
+/** Shows whether changes arrive in real time. */
 export function WatchLabel({ state }: { readonly state: WatchState | 'paused' }): JSX.Element {
   return <span class={`live-dot ${state}`}>{TEXTS[state]}</span>;
 }

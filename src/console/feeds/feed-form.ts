@@ -64,7 +64,7 @@ export function isFiles(kind: SinkKind | null): boolean {
   return kind === 's3' || kind === 'folder';
 }
 
-/** Files take neither a first state nor another content, so the dialog hides these choices. */
+/** A file sink supports neither the initial state nor a choice of content, so the dialog hides these fields. */
 export function asShown(form: FeedForm): FeedForm {
   if (!isFiles(kindOf(form.to))) return form;
   return { ...form, content: 'values', start: form.start === 'initial' ? 'now' : form.start };

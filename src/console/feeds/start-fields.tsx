@@ -4,7 +4,7 @@ import type { StartForm } from './feed-form.js';
 
 interface StartFieldsProps {
   readonly form: StartForm;
-  /** A sink of files takes no first state. */
+  /** A file sink does not support the initial state. */
   readonly isFiles: boolean;
   readonly onChange: (change: Partial<StartForm>) => void;
 }

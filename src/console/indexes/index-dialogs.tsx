@@ -12,7 +12,7 @@ import { currentIndexes, readIndexesAgain } from './current-indexes.js';
 import { proposedName } from './index-name.js';
 
 interface NewIndexDialogProps {
-  /** What the fields begin with. */
+  /** The initial values of the fields. */
   readonly proposal?: IndexDefinitionJson;
   readonly onClose: () => void;
 }

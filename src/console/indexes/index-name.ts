@@ -1,6 +1,6 @@
 import type { IndexDefinitionJson } from '../../base/query-json.js';
 
-/** Leaves room for a number behind it. */
+/** Leaves room for a numeric suffix. */
 const MAX_PROPOSED_CHARACTERS = 56;
 
 /** A name such as `order-by-status-total`, which is none of `taken`. */

@@ -100,10 +100,7 @@ const COLORS = HighlightStyle.define([
   { tag: [tags.separator, tags.squareBracket, tags.brace], color: 'var(--muted)' },
 ]);
 
-/**
- * To put together the text of a larger value takes longer than people notice, so it waits for a
- * pause.
- */
+/** Building the text of a larger value causes noticeable lag, so the editor waits for a pause in typing. */
 const LARGE_CHARACTERS = 200_000;
 const REPORT_MS = 250;
 /** Wrapping a line of a megabyte would take seconds. */
@@ -118,7 +115,7 @@ function hasLongLine(text: string): boolean {
   }
 }
 
-/** CodeMirror makes each line end `\n`. The text that it reports gets back those that it had. */
+/** CodeMirror normalizes line ends to `\n`. The editor restores the original line ends in the text it reports. */
 function lineEndOf(text: string): string {
   return text.includes('\r\n') ? '\r\n' : '\n';
 }

@@ -26,7 +26,7 @@ export function syntaxProblem(text: string): SyntaxProblem | null {
   return last.problem;
 }
 
-/** The editor and the button to save ask for the same text, which may have a megabyte. */
+/** Caches the last result, because the editor and the save button check the same text of up to a megabyte. */
 let last: { readonly text: string; readonly problem: SyntaxProblem | null } = { text: 'null', problem: null };
 
 function isJson(text: string): boolean {

@@ -6,7 +6,7 @@ interface ButtonProps {
   readonly icon?: IconName;
   /** Default: `quiet` for an icon alone, else `plain`. */
   readonly kind?: 'plain' | 'primary' | 'danger' | 'quiet';
-  /** Why nobody can press it now. It stays focusable, so that everybody can learn the reason. */
+  /** Why the button is disabled. It stays focusable, so that keyboard users can read the reason too. */
   readonly blocked?: string | null;
   readonly isBusy?: boolean;
   readonly title?: string;

@@ -19,7 +19,7 @@ interface ConfirmProps {
   readonly onClose: () => void;
 }
 
-/** Says what will happen, and does it only then. Stays open with the reason if it fails. */
+/** Asks for confirmation before an action. If the action fails, the dialog stays open and shows the error. */
 export function Confirm(props: ConfirmProps): JSX.Element {
   const { title, children, action, isDangerous = false, blocked = null, snippets, onConfirm, onClose } = props;
   const { isBusy, error, onSubmit } = useSubmit(() => onConfirm().then(onClose));

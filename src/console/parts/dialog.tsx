@@ -9,7 +9,7 @@ interface DialogProps {
   readonly isWide?: boolean;
 }
 
-/** Keeps the focus inside, and gives it back at the end. Esc and a click beside it close it. */
+/** A modal dialog that traps the focus and restores it on closing. Esc or a click outside closes the dialog. */
 export function Dialog({ title, onClose, children, isWide = false }: DialogProps): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();

@@ -10,7 +10,7 @@ interface FieldProps {
   readonly placeholder?: string;
   readonly isFirst?: boolean;
   readonly isInvalid?: boolean;
-  /** By default a browser fills in nothing: the administrator's own password is not meant. */
+  /** Autofill is off by default, so that the browser does not insert the administrator's own password. */
   readonly autocomplete?: 'username' | 'current-password';
   /** The field must be filled in, and has this name for password managers. */
   readonly requiredAs?: string;

@@ -3,9 +3,8 @@ type Keys = Readonly<Record<string, (event: KeyboardEvent) => void>>;
 const stack: Keys[] = [];
 
 /**
- * Keys that work anywhere on the page, such as `/` or `mod+s` (Ctrl, or Command on a Mac). Keys
- * without `mod` don't count in fields. What was added last counts first. Returns how to remove
- * them.
+ * Keys that work anywhere on the page, such as `/` or `mod+s` (Ctrl, or Command on a Mac). Keys without `mod` are
+ * ignored in input fields. The most recently added shortcut wins. Returns a function that removes the shortcuts.
  */
 export function shortcuts(keys: Keys): () => void {
   stack.push(keys);

@@ -12,7 +12,7 @@ interface Toast {
 
 const toasts = signal<readonly Toast[]>([]);
 const SHOWN_MS = 6_000;
-/** Time enough to notice that it was the wrong key. */
+/** Gives the user time to notice a mistake and undo it. */
 const WITH_ACTION_MS = 20_000;
 let lastId = 0;
 

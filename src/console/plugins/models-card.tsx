@@ -7,8 +7,8 @@ import { TableHead } from '../parts/table-head.js';
 import { bytes, visible } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 
-/** The list reads every version of every model, and these change seldom. */
 const LIST_MODELS: calls.Call<ModelListJson> = { method: 'GET', path: `${calls.listPlugins.path}/models/v2/models` };
+/** The list reads every version of every model, and these change seldom. */
 const EVERY_MS = 10_000;
 
 export function ModelsCard(): JSX.Element {

@@ -38,8 +38,8 @@ export function fieldsOf(value: string): Map<string, string> {
 }
 
 /**
- * The paths that get a column, in the order in which they first appear. Of too many, those stay
- * that most rows have, and `kept` in any case.
+ * Returns the paths that get a column, in order of first appearance. If there are too many, the most frequent paths are
+ * chosen. `kept` is always included.
  */
 export function columnsOf(
   rows: readonly ReadonlyMap<string, string>[],

@@ -9,7 +9,7 @@ import type { Column } from './result-table.js';
 
 interface GroupChartProps {
   readonly columns: readonly Column[];
-  /** So many columns name the group. The count follows them. */
+  /** The number of columns that name the group. The count follows them. */
   readonly labelColumns: number;
   /** The JSON of each cell. */
   readonly rows: readonly (readonly string[])[];

@@ -64,7 +64,7 @@ export function QueryBar({ draft, asked, problem: askedProblem, run, onAsk }: Qu
   };
   const cancel = (): void => {
     run.cancel();
-    // The button goes, and would take the focus with it.
+    // The button is about to be removed, which would lose the focus.
     bar.current?.querySelector<HTMLElement>('[type=submit]')?.focus();
   };
   useLayoutEffect(() => setUnsent(null), [asked]);

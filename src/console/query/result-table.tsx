@@ -17,7 +17,7 @@ interface ResultTableProps<T> {
   readonly label: string;
   readonly columns: readonly Column[];
   readonly rows: readonly T[];
-  /** When it changes, the table shows its first rows again. */
+  /** The table scrolls to the top when this value changes. */
   readonly order: unknown;
   readonly renderCells: (row: T) => JSX.Element;
   /** A click anywhere in a row. The keyboard needs a link in its cells. */
@@ -42,7 +42,7 @@ export function ResultTable<T>({ label, columns, rows, order, renderCells, onOpe
   );
   const open = (event: MouseEvent, row: T): void => {
     const isOnLink = event.target instanceof Element && event.target.closest('a') !== null;
-    // Whoever selects text wants to copy it.
+    // A click that selects text does not open the row.
     if (!isOnLink && getSelection()?.isCollapsed !== false) onOpen?.(row);
   };
   return (

@@ -5,13 +5,13 @@ import { requestOf, type QueryForm } from './query-form.js';
 export type Answer = (ItemPage | Groups) & {
   /** What was asked. */
   readonly form: QueryForm;
-  /** Of all its pages, as the browser saw it. */
+  /** The time for all pages, as measured in the browser. */
   readonly tookMs: number;
 };
 
 interface RunState {
   readonly status: 'idle' | 'running' | 'cancelled';
-  /** It stays while the same query runs again or in another order, so the table keeps the focus. */
+  /** Is kept while the same query runs again or is sorted differently, so that the table keeps the focus. */
   readonly answer: Answer | null;
   readonly error: unknown;
 }

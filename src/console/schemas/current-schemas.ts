@@ -12,7 +12,7 @@ export const {
   refresh: readSchemasAgain,
 } = poller(readSchemas, () => EVERY_MS);
 
-/** The schema that counts for a key or a group: that of its longest prefix. */
+/** Returns the schema that applies to a key or a group: the schema with the longest matching prefix. */
 export function schemaOf(name: string): PrefixSchema | undefined {
   return currentSchemas.value?.findLast(({ prefix }) => name.startsWith(prefix));
 }

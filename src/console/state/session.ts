@@ -12,16 +12,13 @@ const READ_ONLY = 'The console is in read-only mode';
 
 export const session = signal<Session | null>(null);
 
-/** Rejects when the node can't say who asks. */
+/** Rejects if the node can't identify the user. */
 export async function loadSession(): Promise<void> {
   const found = await send(calls.getSession);
   session.value = found.initialized && !found.required ? { ...found, user: await voluntaryUser() } : found;
 }
 
-/**
- * Who has logged in although authentication is off. The node looks at that only in calls about
- * access.
- */
+/** Returns the user who has logged in while authentication is off. Only calls about access reveal that user. */
 async function voluntaryUser(): Promise<string | null> {
   try {
     return (await send(calls.checkRight({ right: 'admin' }), { isLoginOptional: true })).user;

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 
-/** Runs the action of a form. After a success the form stays busy, because it is about to go. */
+/** Runs the action of a form. After a success the form stays busy, because it is about to close. */
 export function useSubmit(action: () => Promise<void>) {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>(null);

@@ -21,7 +21,7 @@ interface Item {
   readonly members: Members;
 }
 
-/** No line has more members. */
+/** A line of an export has at most this many members. */
 const DECIDING_MEMBERS = 8;
 
 /**

@@ -9,7 +9,7 @@ export class FileError extends Error {
   }
 }
 
-/** Unpacked. The page sends all of it through one tab, so larger files are for `cairn import`. */
+/** The limit after decompression. All data passes through one tab, so larger files need `cairn import`. */
 export const MAX_FILE_BYTES = 256 << 20;
 
 /**

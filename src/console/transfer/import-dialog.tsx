@@ -14,7 +14,7 @@ import { ImportWriter } from './import-writer.js';
 interface ImportDialogProps {
   readonly prefix: string;
   readonly onClose: () => void;
-  /** Some keys were written, also if the import has not reached its end. */
+  /** Is called if any key was written, even if the import did not finish. */
   readonly onWritten: () => void;
 }
 
@@ -108,7 +108,7 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
 
 /** Null without a file. */
 function useCheck(file: File | null, prefix: string, isPrepended: boolean): Check | null {
-  // A result counts only for what it was made of, so that no old plan is shown for a new file.
+  // A result is tied to its inputs, so that the plan of an earlier file is never shown for a new file.
   const stopped = useMemo(() => new AbortController(), [file, prefix, isPrepended]);
   const [last, setLast] = useState<{ of: AbortController; check: Check } | null>(null);
   useEffect(() => {

@@ -40,8 +40,7 @@ export class ImportWriter {
     for await (const found of fileEntries(fileText(file, () => {}))) {
       const entry = placed(found, destination);
       if (entry === null) continue;
-      // The keys of a chunk are written in any order, but of two lines with one key the later one
-      // counts.
+      // The keys of a chunk are written in any order. A repeated key starts a new chunk, so that its last line wins.
       if (chunk.has(entry.key) || chunk.size === CHUNK_KEYS || length + entry.value.length > CHUNK_LENGTH) {
         await this.#writeChunk([...chunk.values()]);
         chunk.clear();
@@ -81,7 +80,7 @@ export class ImportWriter {
         if (problem !== undefined) throw new ApiError(problem.status, problem.code, problem.detail, problem);
       });
     } catch (error) {
-      // A value such as 1e400 has the node refuse the whole batch. Its halves tell which one it is.
+      // A value such as 1e400 makes the node reject the whole batch. Bisecting the batch finds that value.
       if (!(error instanceof ApiError) || error.code !== 'invalid_json' || left.length === 1) throw at(left[0]!, error);
       await this.#writeBatch(left.slice(0, left.length >> 1));
       await this.#writeBatch(left.slice(left.length >> 1));

@@ -15,18 +15,18 @@ export const BACKSLASH = 0x5c;
 const CLOSE_BRACKET = 0x5d;
 const CLOSE_BRACE = 0x7d;
 
-/** The largest value that a node takes, 16 MiB, in base64, and its key. */
+/** Fits the largest value that a node accepts, 16 MiB, in base64 and with its key. */
 export const MAX_PIECE_BYTES = 24 << 20;
 export const CUT_OFF = 'it may have been cut off';
 
-/** The text of one value. Nobody has checked it yet. */
+/** The text of one value, which is not validated yet. */
 export interface Piece<Bytes = Uint8Array> {
   readonly text: Bytes;
-  /** The line in which it begins. */
+  /** The line in which the value begins. */
   readonly number: number;
   readonly ordinal?: number;
   readonly hasLineEnds: boolean;
-  /** The input ends within it. */
+  /** The input ends within the value. */
   readonly isCut: boolean;
 }
 
@@ -39,10 +39,10 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
   #at = 0;
   /** The last byte of the chunk before. */
   #byteBefore = 0;
-  /** The next of each line end in the chunk, or its length. Outdated when below `#at`. */
+  /** The offsets of the next \n and \r in the chunk, or the chunk's length. An offset below `#at` is outdated. */
   #lineFeedAt = -1;
   #returnAt = -1;
-  /** Where the search for the end of a value stands between two chunks. */
+  /** The state of the search for the end of a value, which is carried from chunk to chunk. */
   #depth = 0;
   #isInString = false;
   #isEscaped = false;
@@ -153,9 +153,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
     return this.error(this.line, `expected ${expected}, found ${found}`);
   }
 
-  /**
-   * The bytes that `pass` passes, which returns false at the end of a chunk. Stops above the limit.
-   */
+  /** Collects the bytes that `pass` skips, up to the size limit. `pass` returns false at the end of a chunk. */
   async #take(pass: () => boolean): Promise<{ text: Bytes; isCut: boolean }> {
     const parts: Bytes[] = [];
     for (let bytes = 0; ;) {
@@ -179,7 +177,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
     return false;
   }
 
-  /** A number, a literal, or a mistake. */
+  /** Skips a number, a literal or an invalid word. */
   #passWord(): boolean {
     return this.#passUntil((byte) => byte <= SPACE || !beginsValue(byte));
   }
@@ -190,10 +188,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
     return this.#at < chunk.length;
   }
 
-  /**
-   * A string, an array or an object. Every byte of a file passes this loop, so its state is in
-   * locals.
-   */
+  /** Skips a string, an array or an object. Every byte of a file passes this loop, so its state is in locals. */
   #passNested(): boolean {
     const chunk = this.#chunk;
     let at = this.#at;
@@ -205,7 +200,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
       const byte = chunk[at++]!;
       if (byte < SPACE) {
         this.#countLineEnd(at - 1);
-        // No string has this byte. If its closing quote is missing, the mistake is in this line.
+        // A string can't contain a control character. Stopping here reports a missing quote in the right line.
         isWhole = isInString;
       } else if (isEscaped) isEscaped = false;
       else if (byte === QUOTE) {

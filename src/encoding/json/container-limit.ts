@@ -2,7 +2,7 @@
 // bytes of a text does not protect the process that parses it. A limit on its containers, the
 // objects and arrays, is checked first.
 
-/** So many empty objects fill three quarters of a MiB. */
+/** This many empty objects fill three quarters of a MiB. */
 export const MAX_CONTAINERS_PER_HEAP_MB = 12_000;
 
 /** Whether the text has more than `limit` objects and arrays. The text need not be valid JSON. */

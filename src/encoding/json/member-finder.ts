@@ -68,7 +68,7 @@ export class MemberFinder {
     return this.#repeated?.has(position) === true ? REPEATED : position;
   }
 
-  /** Takes all names. False when only a map can find them. */
+  /** Indexes all names. Returns false if the fallback to a map is needed. */
   #take(): boolean {
     const text = this.#text;
     for (let position = 0; position < this.#names.length; position++) {

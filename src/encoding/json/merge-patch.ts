@@ -29,8 +29,8 @@ export class MergePatch {
   }
 
   /**
-   * Returns the new text of a JSON value, or of an absent key (null). Members that the patch does
-   * not name keep place and text; new ones come last. Throws `patch_failed` or `too_large`.
+   * Returns the new text of a JSON value, or of an absent key (null). Members that the patch does not name keep their
+   * position and text; new ones come last. Throws `patch_failed` or `too_large`.
    */
   apply(target: Uint8Array | null, maxValueBytes: number): Uint8Array {
     const result = new TextWriter(maxValueBytes);

@@ -6,9 +6,7 @@ import { readFileSync } from 'node:fs';
 import { ChunkDecoder } from '../../encoding/import/text-decoder.js';
 import { encodingOf } from '../../encoding/import/text-encoding.js';
 
-/**
- * The bytes are no text that Cairn reads. The message names the source, the line and the remedy.
- */
+/** The bytes are not text in a supported encoding. The message names the source, the line and the remedy. */
 export class NotTextError extends Error {
   override readonly name = 'NotTextError';
 }
@@ -19,8 +17,8 @@ export function readTextFile(path: string): string {
 }
 
 /**
- * As `decodeText`, for formats in which only ASCII counts, such as PEM. Bytes that are not UTF-8
- * can stand only in comments there, so they pass, as U+FFFD.
+ * Works like `decodeText`, for ASCII formats such as PEM. Invalid UTF-8 can occur only in the comments of such a file,
+ * so it is replaced by U+FFFD and not rejected.
  */
 export function decodeAsciiFormat(bytes: Uint8Array, name: string): string {
   return decodeText(encodingOf(bytes).encoding === 'UTF-8' ? Buffer.from(bufferOf(bytes).toString()) : bytes, name);

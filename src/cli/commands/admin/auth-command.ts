@@ -33,7 +33,7 @@ type LoginOptions = OutputOptions &
     readonly timeoutMs: number;
     readonly passwordFile?: string;
     readonly save?: true;
-    /** `takeTarget` sets it: the context whose address `http` is. */
+    /** The context that `http` was taken from. `takeTarget` sets this option. */
     readonly usedContext?: string;
   };
 type CanIOptions = ManagementOptions & { readonly as?: string; readonly prefix?: string };

@@ -18,7 +18,7 @@ interface Options {
 /** Names by which a node is called on its own machine. */
 const LOCAL_HOSTS = ['localhost', '127.0.0.1', '::1'];
 const HOST_NAME = /^(?:\*\.)?[A-Za-z0-9_-]+(?:\.[A-Za-z0-9_-]+)*$/;
-/** Users of another issuer have its tokens. */
+/** Matches only local users. Users of an external issuer log in with that issuer's tokens. */
 const USER = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;
 const CA = 'ca';
 
@@ -140,7 +140,7 @@ function read(dir: string, name: string, hint: string): KeyAndCertificate {
   return { cert: cert!, key: key! };
 }
 
-/** Only the owner may read the key. Each file has the old content or the new one. */
+/** Only the owner may read the key. Each file is replaced atomically. */
 function save(terminal: Terminal, dir: string, name: string, { key, cert }: KeyAndCertificate): void {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
   const [keyFile, certFile] = [join(dir, `${name}.key`), join(dir, `${name}.crt`)];

@@ -10,7 +10,7 @@ import { parseUrls } from '../../connect/node-urls.js';
 import { readToken } from '../../connect/token-option.js';
 
 const NAME = /^[A-Za-z0-9][\w.@-]{0,62}$/;
-/** They go before the current context. */
+/** These variables take precedence over the current context. */
 const VARIABLES = ['CAIRN_ENDPOINTS', 'CAIRN_HTTP', 'CAIRN_MANAGEMENT', 'CAIRN_URL', 'CAIRN_CONTEXT'];
 
 export function defineContext(context: Command, terminal: Terminal): void {

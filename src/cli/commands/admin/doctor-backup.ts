@@ -21,7 +21,7 @@ export async function backupFindings(call: ManagementPort): Promise<Finding[]> {
     if (encrypted === undefined) return [];
     return [{ check, status: 'warn', detail: plainByDefault(encrypted.id, encrypted.encryption!.key) }];
   } catch (error) {
-    // The check of the cluster version reports a node that is old, is silent or wants a token.
+    // The check of the cluster version reports a node that is old, is unreachable or requires a token.
     if ([NotFoundError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
     return [{ check, status: 'warn', detail: messageOf(error) }];
   }

@@ -153,7 +153,7 @@ function descriptors(): Finding {
 /** Measures synced writes in a temporary file, on the disk of the data directory. */
 function disk(dataDir: string, syncs: number): Finding[] {
   const system = new NodeSyncDisk();
-  // Doctor creates no directory. The nearest parent that exists is on the disk that a new one gets.
+  // Doctor creates no directory. It measures the nearest existing parent, which is on the same disk.
   let directory = path.resolve(dataDir);
   while (!system.exists(directory)) directory = path.dirname(directory);
   const probe = path.join(directory, `.cairn-doctor-${process.pid}`);

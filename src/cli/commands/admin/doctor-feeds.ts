@@ -7,7 +7,7 @@ import type { Finding } from './doctor-cluster.js';
 
 /** The alert CairnFeedBehind has the same limit. */
 const FAR_BEHIND_SECONDS = 300;
-/** A pause is somebody's wish, until the history that it holds begins to cost space. */
+/** A pause is deliberate, so it gets a warning only when the retained history begins to cost space. */
 const LONG_PAUSE_SECONDS = 3600;
 
 /** A warning for each feed that is lost, failing or far behind. A cluster without feeds has no finding. */
@@ -17,7 +17,7 @@ export async function feedFindings(call: ManagementPort): Promise<Finding[]> {
   } catch (error) {
     if (error instanceof AuthError && error.code === 'forbidden')
       return [{ check: 'feeds', status: 'ok', detail: 'not checked: this user lacks the right feeds' }];
-    // The check of the cluster version reports a node that is old, is silent or wants a token.
+    // The check of the cluster version reports a node that is old, is unreachable or requires a token.
     if ([UnsupportedError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
     return [{ check: 'feeds', status: 'warn', detail: messageOf(error) }];
   }

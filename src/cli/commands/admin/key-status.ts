@@ -89,7 +89,7 @@ async function ask(options: Options): Promise<KeyStatus> {
   return { state: progress.state, isFinished: false, message, nodes };
 }
 
-/** The last status if the time is over. The node that is asked may restart meanwhile. */
+/** Polls until the work is finished, or returns the last status at the timeout. The node may restart meanwhile. */
 async function whenFinished(terminal: Terminal, options: Options): Promise<KeyStatus> {
   const endMs = performance.now() + (options.wait === true ? Infinity : options.wait! * 1000);
   let said = '';

@@ -1,4 +1,4 @@
-// The next module needs it, and imports run in their order.
+// The next module needs this polyfill, so the order of the imports matters.
 import 'reflect-metadata';
 import {
   AuthorityKeyIdentifierExtension,
@@ -18,7 +18,7 @@ import { randomBytes, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import { nodeUri, userUri } from '../../../platform/network/certificates.js';
 
-/** Both as text (PEM). */
+/** Both members are PEM text. */
 export interface KeyAndCertificate {
   readonly key: string;
   readonly cert: string;
@@ -44,7 +44,7 @@ async function keyText(key: webcrypto.CryptoKey): Promise<string> {
 function common(days: number) {
   const nowMs = Date.now();
   return {
-    // Positive, as it has to be.
+    // The leading 0 keeps the serial number positive, as X.509 requires.
     serialNumber: `0${randomBytes(16).toString('hex').slice(1)}`,
     notBefore: new Date(nowMs - EARLIER_MS),
     notAfter: new Date(nowMs + days * DAY_MS),

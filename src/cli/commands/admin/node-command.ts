@@ -111,7 +111,7 @@ async function othersThan(
 
 async function show(terminal: Terminal, { output }: Options, nodes: readonly MemberEntry[]): Promise<void> {
   const hasZones = nodes.some(({ zone }) => zone !== undefined);
-  // The zone comes last, so that scripts find the other columns in their places.
+  // The zone comes last, so that the other columns keep their positions for scripts.
   const rows = nodes.map(({ id, state, weight, address, zone = '-' }) => [
     ...[id, state, String(weight), address],
     ...(hasZones ? [zone] : []),

@@ -67,7 +67,7 @@ function appended(text: string, before: readonly string[] = []): string[] {
   return [...before, text];
 }
 
-/** An empty variable must not allow all keys. */
+/** Rejects an empty prefix, so that an unset shell variable does not allow all keys. */
 function prefix(text: string, before: readonly string[] = []): string[] {
   if (text !== '') return appended(text, before);
   const all = `--allow '[{"prefix":"","rights":["read"]}]'`;
@@ -108,7 +108,7 @@ function ruleCells(rule: Rule): string[] {
   return [rule.rights.join(','), place];
 }
 
-/** Without the name, so that the output can be edited and set again. */
+/** Prints the role without its name, so that the output can be edited and set again. */
 async function get(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
   const { name: _, ...role } = await callManagement(options, calls.getAccess('roles', name));
   await write(terminal, `${JSON.stringify(role, null, options.output === 'table' ? 2 : 0)}\n`);
@@ -151,7 +151,7 @@ function rulesOf(options: SetOptions): readonly Rule[] {
 }
 
 async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  // The node takes the deletion of an unknown role for done. Here the name may be mistyped.
+  // Deleting an unknown role succeeds, so this read is what reports a mistyped name.
   await callManagement(options, calls.getAccess('roles', name));
   const answer = await changeAccess(terminal, options, calls.deleteAccess('roles', name));
   await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);

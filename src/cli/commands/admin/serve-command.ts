@@ -129,7 +129,7 @@ async function runServe(
   };
   process.on('uncaughtException', end);
   process.on('unhandledRejection', end);
-  // Before the start, because a signal during a long recovery must not kill the node.
+  // The handler is installed before the start, so that a signal during a long recovery does not kill the node.
   const signal = untilSignal(logger, terminal.environment[STOP_WITH_PARENT] !== undefined, endAtOnce);
   let isAuditLogRenamed = false;
   if (config.auditLog !== '') {

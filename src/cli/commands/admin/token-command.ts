@@ -58,7 +58,7 @@ async function list(terminal: Terminal, options: ManagementOptions): Promise<voi
 
 async function revoke(terminal: Terminal, id: string, options: ManagementOptions): Promise<void> {
   if (id.startsWith(LISTED)) {
-    // The node takes an unknown token for revoked. Here the id may be mistyped.
+    // Revoking an unknown token succeeds, so this read is what reports a mistyped id.
     const { items } = await callManagement(options, calls.listAccess('tokens'));
     if (!items.some((token) => token.id === id)) throw new NotFoundError(`there is no token ${JSON.stringify(id)}`);
   }

@@ -15,7 +15,7 @@ type SetOptions = ManagementOptions & { readonly roles?: readonly string[]; read
 type PasswordOptions = ManagementOptions & { readonly passwordFile?: string; readonly currentPasswordFile?: string };
 
 const HEADER = ['USER', 'ROLES', 'PASSWORD'];
-/** Between the name of another issuer and that of its user. */
+/** Separates the name of an external issuer from the name of its user. */
 const FOREIGN = '#';
 
 export function defineUser(user: Command, terminal: Terminal): void {
@@ -109,7 +109,7 @@ async function password(terminal: Terminal, given: string | undefined, options: 
 }
 
 async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  // The node takes the deletion of an unknown user for done. Here the name may be mistyped.
+  // Deleting an unknown user succeeds, so this read is what reports a mistyped name.
   await callManagement(options, calls.getAccess('users', name));
   const answer = await changeAccess(terminal, options, calls.deleteAccess('users', name));
   await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);

@@ -81,8 +81,8 @@ export async function openBackup(terminal: Terminal, address: string, options: O
 }
 
 /**
- * What the nodes are told of the store. If this shell names one, its region and addressing go with
- * it. What is missing comes from the environment of each node. Throws a UsageError.
+ * Returns the S3 settings to send to the nodes. If this shell names an endpoint, its region and addressing style are
+ * sent too. Each node takes missing settings from its own environment. Throws a UsageError.
  */
 export function locationForNodes({ environment }: Terminal, address: string, options: BackupTargetOptions): S3Location {
   const given = givenLocation(options);

@@ -2,10 +2,10 @@ import { compareBytes } from '../../../base/bytes.js';
 import { ClientError, ConflictError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
 
-/** So many keys are named in the output. The others are only counted. */
+/** The most keys that the output names. Further keys are only counted. */
 const MAX_NAMES = 5;
 
-/** How many keys, and the first of them in their order. */
+/** Counts keys, and remembers the first few in key order. */
 export class KeyCount {
   count = 0;
   readonly first: Buffer[] = [];
@@ -25,7 +25,7 @@ type Kind = 'written' | 'deleted' | 'same' | 'changed';
 export type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
 
 export interface CarefulOptions {
-  /** What has a higher revision was written by others since the restore began. */
+  /** The revision at which the restore began. A key with a higher revision was written by another client. */
   readonly beganAt: number;
   /** A dry run only counts. */
   readonly isDry: boolean;
@@ -39,7 +39,7 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
   readonly deleted = new KeyCount();
   /** These keys have the value already. */
   readonly same = new KeyCount();
-  /** Others have changed them meanwhile, so they stay as they are. */
+  /** Other clients have changed these keys during the restore, so they are left alone. */
   readonly changed = new KeyCount();
   readonly #client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>;
   readonly #options: CarefulOptions;

@@ -32,7 +32,7 @@ type StartOptions = ManagementOptions &
 
 /** The start has this long to reach a distant store, retries included. */
 const START_MS = 30_000;
-/** What a node without keys says; the second text is that of release 0.1.1. */
+/** The error of a node without S3 credentials. The second text is that of release 0.1.1. */
 const NO_KEYS = /expected credentials for S3|credentials.* found no access key id/;
 
 /** Commands about the backup that the cluster itself keeps up to date. */
@@ -69,7 +69,7 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
 async function start(terminal: Terminal, target: string, options: StartOptions): Promise<void> {
   const { keep, baseEvery, key, accessKeyId, secretKeyFile } = options;
   if (key !== undefined && parseKeyName(key) === null) {
-    // It is neither quoted nor sent, as it may be the key itself.
+    // The value is neither printed nor sent, because it may be the encryption key itself.
     const expected = 'the id of a key (8 hex digits, see `cairn key status`) or plain';
     throw new UsageError(`--key: expected ${expected}, found other text`);
   }
@@ -86,7 +86,7 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
   say(terminal, `the backup to ${where} has begun; \`cairn backup status\` says how far it is`);
 }
 
-/** The words of a node about its variables and files read as if they were about this shell. */
+/** Explains that the nodes lack credentials. The node's own error reads as if it were about the user's shell. */
 function blameNodes(error: unknown): never {
   if (!(error instanceof Error) || !NO_KEYS.test(error.message)) throw error;
   error.message = [
@@ -97,10 +97,7 @@ function blameNodes(error: unknown): never {
   throw error;
 }
 
-/**
- * Cluster version 5 has no addressing style. There the profile's is left out, so that the command
- * is not refused.
- */
+/** Cluster version 5 rejects an addressing style, so the style of the AWS profile is not sent to it. */
 async function styleOfProfile(
   terminal: Terminal,
   call: ManagementOptions,

@@ -42,7 +42,7 @@ export async function decryptBackup(terminal: Terminal, name: string, to: string
   for (let i = 0; i < files.length; i += FILES_AT_ONCE) {
     await Promise.all(files.slice(i, i + FILES_AT_ONCE).map((file) => copy(file.name)));
   }
-  // Without the marker, no command takes an interrupted copy for a backup.
+  // The marker is written last, so that no command mistakes an interrupted copy for a backup.
   await folder.write(MARKER, markerOf({ clusterId, id }));
   await write(terminal, `${JSON.stringify(result)}\n`);
   if (result.damaged > 0) throw new Error(`${result.damaged} of ${files.length} files are damaged, and were left out`);

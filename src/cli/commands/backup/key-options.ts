@@ -17,7 +17,7 @@ export function addKeyOptions(command: Command): Command {
     .option('--key-command <command>', 'of an encrypted backup: a shell command that prints such a file');
 }
 
-/** Undefined without both options. Rejects with `configuration`. */
+/** Returns undefined if neither option is given. Rejects with `configuration`. */
 export function givenKeys(terminal: Terminal, { keyFile, keyCommand }: KeyOptions): Promise<KeyList | undefined> {
   const flags = { file: '--key-file', command: '--key-command' };
   return readKeys({ file: keyFile, command: keyCommand }, flags, (text) => warn(terminal, text));

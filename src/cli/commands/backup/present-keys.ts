@@ -23,7 +23,7 @@ export async function* presentKeys(
   }
 }
 
-/** Everything that is written from now on has a higher revision. `key`: one that may be read. */
+/** Returns a revision below those of all future writes. `key` is any key that the user may read. */
 export async function revisionNow(client: CairnClient, key: Uint8Array): Promise<number> {
   const { revision } = await client.count({ startKey: key, endKey: Buffer.from([...key, 0]) });
   return revision;

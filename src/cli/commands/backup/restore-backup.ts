@@ -48,7 +48,7 @@ export type RestoreBackupOptions = OpenOptions &
     /** This is false with --no-indexes. */
     readonly indexes: boolean;
     readonly withUsers?: true;
-    /** The ports left at their default beside --endpoints. They could belong to another cluster. */
+    /** The ports that the user left at their default while giving --endpoints. They could belong to another cluster. */
     readonly unnamed: readonly ('http' | 'management')[];
   };
 
@@ -121,7 +121,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       if (others.length > 0 && !isDry) await setOtherSettings(settings, options);
       if (withUsers && !isDry) await setUsers(settings, options);
     } catch (error) {
-      // Clients go on, and must not write what fits no schema.
+      // Clients keep writing, so the schemas must be enforced again.
       await gate.close().catch(() => sayRelaxed(terminal, gate));
       if (hasSchemas && !isDry) await setSchemas(settings, options).catch(() => undefined);
       if (!(error instanceof NotServingError) && !mayComeBack(error)) throw error;

@@ -1,6 +1,6 @@
-// A backup has the definitions of indexes, and not their rows. A restore creates them after the
-// keys, as one build costs less than rows with each write. It deletes no index: an index changes
-// no answer, and a program may demand it by name.
+// A backup has the definitions of indexes, but not their rows. A restore creates the indexes after the keys, because
+// one build costs less than updating them with each write. A restore deletes no index: an index changes no result, and
+// a program may request it by name.
 
 import * as calls from '../../../client/management/calls.js';
 import type { PastIndex } from '../../../streams/backup/restore/past-settings.js';
@@ -12,10 +12,7 @@ import { callIndexes, UnsupportedError, UPGRADE_REMEDY, type HttpPort } from '..
 
 const WITHOUT = 'Nothing was written; --no-indexes restores without the indexes';
 
-/**
- * Returns the indexes that the cluster lacks. Rejects if it would refuse one of them: better before
- * the restore than after it.
- */
+/** Returns the indexes that the cluster lacks. Rejects before anything is written if one can't be created. */
 export async function missingIndexes(past: readonly PastIndex[], port: HttpPort): Promise<PastIndex[]> {
   const { items, needsUpgrade } = await callIndexes(port, calls.listIndexes).catch((error: unknown) => {
     throw error instanceof UnsupportedError ? new UnsupportedError(`${error.message}. ${WITHOUT}`) : error;
@@ -23,7 +20,7 @@ export async function missingIndexes(past: readonly PastIndex[], port: HttpPort)
   if (needsUpgrade === true) {
     throw new UnsupportedError(`the backup has indexes, which need cluster version 8: ${UPGRADE_REMEDY}. ${WITHOUT}`);
   }
-  // The nodes decide by the same function. It does not look at ids.
+  // The nodes validate with the same function, which ignores ids.
   let all: readonly IndexDefinition[] = items.map((index) => ({ ...index, id: 0 }));
   return past.filter(({ name, prefix, fields }) => {
     try {

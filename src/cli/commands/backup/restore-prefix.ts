@@ -1,9 +1,9 @@
 /**
- * Makes the keys with a prefix what they were, from the history of the nodes.
+ * Restores the keys with a prefix to a past state, from the MVCC history of the nodes.
  *
- * The history moves on while the command runs, and the moment may drop out of it. So all old values
- * that are needed are copied before the first write: a restore either finds the whole past or
- * changes nothing. Each write has the condition that the key is as it was seen then.
+ * The nodes discard old versions while the command runs. So the command copies all values that it needs before its
+ * first write, and either finds the whole past state or changes nothing. Each write is conditional on the key being
+ * unchanged since the comparison.
  */
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
 import type { PastItem } from '../../../streams/backup/restore/past-state.js';
@@ -27,7 +27,7 @@ import { SchemaGate } from './schema-gate.js';
 import { WriteProbe } from './write-probe.js';
 
 export type RestorePrefixOptions = SettingsOptions & {
-  /** The ports left at their default beside --endpoints. They could belong to another cluster. */
+  /** The ports that the user left at their default while giving --endpoints. They could belong to another cluster. */
   readonly unnamed: readonly string[];
   readonly prefix: string;
   readonly at: number;
@@ -59,14 +59,14 @@ export async function restorePrefix(terminal: Terminal, options: RestorePrefixOp
 }
 
 class PrefixRestore {
-  /** What has a higher revision was written by others since, and stays. */
+  /** The revision at which the restore began. A key with a higher revision is left alone. */
   readonly beganAt: number;
   /** Why the restore would not begin. A dry run first shows what differs. */
   obstacle: Error | null = null;
   readonly #terminal: Terminal;
   readonly #client: CairnClient;
   readonly #options: RestorePrefixOptions;
-  /** The keys whose revision is not that of the past. */
+  /** The keys whose current revision differs from their revision in the past state. */
   readonly #differences = new Spool<Difference>();
   #differing = 0;
   #untouched = 0;
@@ -117,7 +117,7 @@ class PrefixRestore {
 
   async write(isDry: boolean): Promise<Written> {
     const tell = (text: string): void => say(this.#terminal, text);
-    // A time such as 5m is another moment by then.
+    // The advice has the revision, because a relative time such as 5m means something else in a later run.
     const again = `Run the command again with --at ${this.#options.at}: it goes on with the rest`;
     const progress = startProgress(this.#terminal, isDry ? 'checking' : 'restore', this.#differing);
     const forgetSignals = beforeEndBySignal(() => {

@@ -5,8 +5,8 @@ import type { KeyCount } from './careful-writes.js';
 import type { Written } from './write-past.js';
 
 /**
- * Prints the counts of a restore to `revision`. Throws if keys have failed, or were left because of
- * others. A dry run also reports its `obstacle`: the error with which the restore would not begin.
+ * Prints the counts of a restore to `revision`. Throws if keys have failed, or were skipped because other clients
+ * changed them. A dry run also reports its `obstacle`: the error with which the restore would not begin.
  */
 export async function report(
   terminal: Terminal,

@@ -14,8 +14,8 @@ export interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameClus
 }
 
 /**
- * Throws if a step of the restore would be refused for its user. The span may be wider than what
- * the user may write, as long as nothing differs out there.
+ * Throws if the user lacks the right for a step of the restore. The key range may include keys that the user may not
+ * write, as long as these keys need no change.
  */
 export async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Promise<void> {
   const { write, isAdmin } = await client.rights();

@@ -24,10 +24,7 @@ interface Named {
   readonly name: string;
 }
 
-/**
- * Rejects if the HTTP port that sets schemas does not answer: better before the restore than after
- * it.
- */
+/** Rejects before anything is written if the HTTP port, which sets the schemas, does not respond. */
 export async function checkSchemaPort(options: SettingsOptions): Promise<void> {
   const hint = '; --http names the HTTP port of a node, --no-schemas leaves them out';
   await callHttpPort({ ...options, hint }, calls.listSchemas);
@@ -58,8 +55,8 @@ export async function checkIsSource(options: SettingsOptions, what: string): Pro
 }
 
 /**
- * Lets today's schemas that were not the same then accept every value, as they could refuse values
- * of the past. They are still there if the restore is interrupted.
+ * Switches each current schema that differs from the backup to the mode `warn`, because it could reject restored
+ * values. The schemas are not deleted, so an interrupted restore does not lose them.
  */
 export async function relaxOtherSchemas(
   { schemas }: PastSettings,
@@ -79,7 +76,7 @@ export async function setSchemas({ schemas }: PastSettings, options: SettingsOpt
   for (const schema of schemas) await setSchema(schema, options);
 }
 
-/** Removes the schemas that did not exist then, and tells the user which ones. */
+/** Removes the schemas that the backup does not have, and reports each removal. */
 export async function removeLaterSchemas(
   { schemas }: PastSettings,
   options: SettingsOptions,
@@ -96,7 +93,7 @@ export async function schemasOfToday(options: SettingsOptions): Promise<readonly
   return (await callHttpPort(options, calls.listSchemas)).items;
 }
 
-/** As it was set: numbers may have more digits than JavaScript keeps. */
+/** Returns the exact text of a schema, whose numbers may have more digits than JavaScript keeps. */
 export async function schemaText(prefix: string, options: SettingsOptions): Promise<string> {
   const answer = await fetchAnswer(httpPort(options), calls.getSchema(prefix));
   return membersOf(Buffer.from(answer.text)).get('schema')!.toString();
@@ -109,7 +106,7 @@ export async function setSchema(
   await callHttpPort(options, calls.setSchema(prefix, schema, mode));
 }
 
-/** Rejects if users can't be made: better before the restore than after it. */
+/** Rejects before anything is written if users can't be created. */
 export async function checkUsersPort({ users, roles }: PastSettings, options: SettingsOptions): Promise<void> {
   const { items } = await callManagement(options, calls.listAccess('users'));
   if (items.length === 0) {

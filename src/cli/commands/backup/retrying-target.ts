@@ -12,7 +12,7 @@ export function mayComeBack(error: unknown): error is CairnError {
   return error instanceof CairnError && error.extra?.['mayPass'] === true;
 }
 
-/** Returns a reader that waits while the target is away. It is for a restore that has begun. */
+/** Returns a reader that retries while the backup target is unavailable, so that a running restore survives. */
 export function retryingTarget(
   target: BackupTarget,
   clock: Clock,

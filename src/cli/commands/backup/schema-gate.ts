@@ -50,7 +50,7 @@ export class SchemaGate {
     return [...this.#relaxed.keys()];
   }
 
-  /** Writes again what a schema has refused, when that schema only warns. */
+  /** Wraps a writer. If a schema rejects a write and may be relaxed, the write is repeated. */
   before(writer: Writer): Writer {
     const send = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
       const results = await writer.batch(operations);
@@ -85,8 +85,8 @@ export class SchemaGate {
   }
 
   /**
-   * Names the schemas around a prefix that enforced then and only warn now, as after a restore that
-   * was killed.
+   * Reports the schemas around a prefix that were enforced in the past state and only warn now. A restore that was
+   * killed leaves such schemas behind.
    */
   async sayWhichWarn(keys: string): Promise<void> {
     const { past, http, say } = this.#options;
@@ -146,7 +146,7 @@ export class SchemaGate {
     if (!isSame && !isReplaced) return 'it is not the schema of that time';
     if (isDry) return checkSchemaChange(http!).then(() => null);
     if (this.#interruption !== null) return 'the restore stops';
-    // A request that gets no answer may still have taken target.
+    // A request that gets no response may still have taken effect.
     this.#relaxed.set(prefix, schema);
     await setSchema({ prefix, mode: 'warn', schema }, http!).catch((error: unknown) => {
       if (error instanceof AuthError) this.#relaxed.delete(prefix);

@@ -89,8 +89,7 @@ async function withTemporaryNode(
   const environment = Object.entries(terminal.environment).filter(([name]) => !name.startsWith('CAIRN_'));
   const playground = new Playground({
     home,
-    // Nobody knows how large the values of the backup may be, so it takes the largest ones that a
-    // node can have.
+    // The sizes of the values in the backup are unknown, so the node gets the highest limit.
     serveFlags: ['--slow-request-ms', '0', '--max-value-mb', '16', ...keyFlags],
     input: isEncrypted ? `${keyLine(masterKey(randomBytes(KEY_BYTES)))}\n` : undefined,
     environment: Object.fromEntries(environment),

@@ -17,8 +17,8 @@ const KEY_BYTES = 100;
 
 export interface WriteOptions {
   /**
-   * What has a higher revision was written by others since the restore began. Null: the cluster is
-   * new. It has no keys and nobody else writes, so no write needs a condition.
+   * The revision at which the restore began. A key with a higher revision was written by another client. Null for a new
+   * cluster: it has no keys and no other clients, so no write needs a condition.
    */
   readonly beganAt: number | null;
   /** The revisions of the backup are those of this cluster. */
@@ -38,10 +38,7 @@ export interface Past extends Pick<PastState, 'changed' | 'span' | 'unchanged' |
 
 export type Written = Pick<CarefulWrites, 'written' | 'deleted' | 'same' | 'changed'> & { readonly failed: number };
 
-/**
- * Makes the keys of a cluster what they were. Rejects with a NotServingError when the cluster can't
- * serve.
- */
+/** Writes a past state into a cluster. Rejects with a NotServingError when the cluster is unavailable. */
 export function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
   return writeDifferences(client, allDifferences(client, first, options.beganAt), options);
 }

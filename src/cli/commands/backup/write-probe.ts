@@ -10,7 +10,7 @@ const IMPOSSIBLE_REVISION = Number.MAX_SAFE_INTEGER;
 
 export class WriteProbe {
   readonly #client: Pick<CairnClient, 'putRaw'>;
-  /** The answer to the first value of each size, in whole MiB as the limits are. */
+  /** The outcome for the first value of each size. Sizes are in whole MiB, like the limits. */
   readonly #answers = new Map<number, Promise<ClientError | null>>();
 
   constructor(client: Pick<CairnClient, 'putRaw'>) {

@@ -15,7 +15,7 @@ type Options = WriteOptions & { readonly wholeExport?: true; readonly atomic?: t
 
 /** The most operations that a node takes in one request. */
 const MAX_BATCH_SIZE = 10_000;
-/** The most that it takes in one transaction. */
+/** The most operations that a node accepts in one transaction. */
 const MAX_ATOMIC_LINES = 1_000;
 const ONE_PER_LINE = 'one JSON object per line';
 
@@ -91,7 +91,7 @@ async function runAtomicBatch(terminal: Terminal, file: string, options: Options
   }
   if (lines.length > 0) {
     const success = lines.map(({ operation }) => operation);
-    // Not `batch`: a key may be in several lines, of which the last one counts.
+    // Uses `txn` instead of `batch`, because a key may occur in several lines, and the last line must win.
     await withClient(options, (client) => client.txn({ success })).catch((error: unknown) => {
       throw withNameOf(error, (position) => `line ${lines[position]!.number}`);
     });

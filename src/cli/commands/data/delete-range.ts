@@ -5,7 +5,7 @@ import { withClient } from '../../connect/connection.js';
 import { keyCell, say, writeRecord, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
-/** Deletes the keys with a prefix that are there when it counts them, after a question. */
+/** Counts the keys with a prefix, asks for confirmation, and deletes the counted keys. */
 export async function deleteRange(
   terminal: Terminal,
   prefix: Uint8Array,

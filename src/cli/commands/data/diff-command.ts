@@ -89,7 +89,7 @@ async function lastChange(client: CairnClient, key: Uint8Array, text: string): P
   ];
 }
 
-/** Without a moment: now. */
+/** Reads the current state if no point in time is given. */
 async function stateAt(
   terminal: Terminal,
   client: CairnClient,

@@ -36,7 +36,7 @@ export function foldedDiff(before: readonly string[], after: readonly string[]):
 
 function showContext(lines: readonly Line[]): void {
   const changed = [...lines.flatMap(({ isShown }, i) => (isShown ? i : [])), Infinity];
-  /** The last line with each indent: those with less than a line has are around it. */
+  /** The last line at each indentation. Those with less indentation than a line enclose that line. */
   const around: { readonly indent: number; readonly line: Line }[] = [];
   let next = 0;
   for (const [i, line] of lines.entries()) {

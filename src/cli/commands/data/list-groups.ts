@@ -5,7 +5,7 @@ import { textOf } from '../../terminal/output.js';
 
 export interface ListOptions {
   readonly prefix: string;
-  /** The first of them that ends in a key ends the name of its group. */
+  /** The name of a key's group ends with the delimiter that ends first in the key. */
   readonly delimiters: readonly string[];
   readonly reverse: boolean;
   readonly limit: number;

@@ -11,15 +11,15 @@ import { colour, say, warn, type Terminal } from '../../terminal/output.js';
 
 type Options = ConnectionOptions & {
   readonly ttl: number;
-  /** Seconds; false: not at all. */
+  /** How long to wait for the lock, in seconds. False with --no-wait. */
   readonly wait?: number | false;
   readonly stopLeftovers?: true;
 };
 
 const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'] as const;
 /**
- * The share of the ttl that a command has to end after the lock was lost. Then it has ended when
- * others may get the lock: the client gives it up when a fifth of the ttl is left.
+ * The fraction of the ttl that the child has to exit after the lock is lost. The client reports the loss when a fifth
+ * of the ttl is left, so the child is gone before another client can acquire the lock.
  */
 const GRACE_SHARE = 0.15;
 /**
@@ -27,7 +27,7 @@ const GRACE_SHARE = 0.15;
  * does.
  */
 const LINGER_MS = 1000;
-/** Between their SIGTERM and SIGKILL. */
+/** The time between SIGTERM and SIGKILL for such leftover processes. */
 const LEFTOVER_GRACE_MS = 5000;
 
 export function defineLock(lock: Command, terminal: Terminal): void {
@@ -97,7 +97,7 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
         {
           ttlSeconds: options.ttl,
           signal: interrupted.signal,
-          // Without its arguments, which may be secret.
+          // The holder's name omits the arguments of the command, which may be secret.
           holder: `${basename(words[0]!)}, process ${process.pid} on ${hostname()}`,
           onWait: (holder) => {
             const reason = holder === null ? 'others are next' : `it is held by ${holder}`;

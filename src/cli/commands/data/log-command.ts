@@ -10,7 +10,7 @@ import { rawValue } from '../../terminal/raw-lines.js';
 
 type Options = PrintedKeyOptions & { readonly limit?: number };
 
-/** The history begins here while nothing is gone. */
+/** The first revision of the history, as long as no version has been discarded. */
 const NO_FLOOR = 1;
 const HEADER = ['TIME', 'REVISION', 'EXPIRES', 'VALUE'];
 

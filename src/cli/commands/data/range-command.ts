@@ -25,7 +25,7 @@ import {
 import { printLines, printTable } from '../../terminal/streamed-output.js';
 import { rawKey, rawValue } from '../../terminal/raw-lines.js';
 
-/** Which keys, and when. */
+/** Selects the keys and the read timestamp. */
 export type KeysOptions = ConnectionOptions & {
   readonly startKey?: string;
   readonly endKey?: string;

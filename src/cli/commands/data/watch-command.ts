@@ -139,7 +139,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
   }
 }
 
-/** Begins where the history does if that does not reach back to a time. */
+/** If the requested time is older than the history, the watch starts at the oldest available revision. */
 async function* watchSince(
   client: CairnClient,
   request: FilteredWatchOptions,

@@ -213,7 +213,7 @@ async function skip(terminal: Terminal, name: string, options: SkipOptions): Pro
   await report(terminal, options, answer, `the feed ${name} has skipped the batch ${batchText(failedBatch)}`);
 }
 
-/** A time goes as a time, because one from before the store began is valid, and its revision is not. */
+/** Sends a time as a time. A time before the creation of the store is valid, but its revision would be rejected. */
 function startOf({ since, initial }: StartOptions): object {
   return { since: since && (since.isExact ? since.revision : timeOf(since.revision)), initial };
 }

@@ -77,9 +77,9 @@ export function changesSink(options: SinkOptions): boolean {
 }
 
 /**
- * The sink that the options describe. What they leave out is taken from `stored`, whose secrets the
- * node keeps. Variables count only beside `--to`: one that is left in a shell must not replace the
- * secret of a feed. Throws a UsageError.
+ * The sink that the options describe. What they leave out is taken from `stored`, whose secrets the node keeps.
+ * Environment variables apply only together with `--to`, because a forgotten variable must not replace the secret of a
+ * feed. Throws a UsageError.
  */
 export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownSinkJson): SinkJson {
   const named = namedAddress(terminal, options);

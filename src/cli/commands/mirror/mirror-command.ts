@@ -77,7 +77,7 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
 
 async function promote(terminal: Terminal, options: PromoteOptions): Promise<void> {
   const { role, state, revision, error: cause } = await readStatus(options);
-  // Any other cluster refuses, or repeats the answer of its promotion, so there is nothing to ask.
+  // A cluster that is not a standby rejects the call or repeats its earlier response, so no confirmation is needed.
   const force = options.force === true && role === 'standby';
   if (force && cause?.startsWith(REWOUND) === true) {
     say(terminal, `The source was put back to an older copy. This standby keeps its data up to ${timeOf(revision)}.`);

@@ -34,7 +34,7 @@ function routeRows({ name, routes }: PluginJson): string[][] {
   return routes.map((route) => [name, route]);
 }
 
-/** A node knows only whether it holds the lock itself: another one may, or none. */
+/** A node knows only whether it holds the trigger's lock itself, and not whether another node does. */
 function triggerRows(plugin: PluginJson): string[][] {
   return plugin.triggers.map(({ name, runsHere, lagSeconds }) => [
     plugin.name,

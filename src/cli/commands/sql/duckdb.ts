@@ -10,12 +10,12 @@ const MIN_VERSION = 'v1.5.1';
 export interface ColumnType {
   /** `JSON` is another name of VARCHAR. */
   readonly alias?: string;
-  /** Of a struct. */
+  /** Present for a struct. */
   readonly entryNames?: readonly string[];
   readonly entryTypes?: readonly ColumnType[];
-  /** Of a map. */
+  /** Present for a map. */
   readonly keyType?: ColumnType;
-  /** Of a map, a list or an array. */
+  /** Present for a map, a list or an array. */
   readonly valueType?: ColumnType;
   toString(): string;
 }

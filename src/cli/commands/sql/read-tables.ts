@@ -21,8 +21,8 @@ export interface TableFile extends Table {
 }
 
 /**
- * Writes each table to a file in `folder`, all as they are at one instant. They are read at the
- * same time, since a node keeps an instant beyond its history window only for reads that have begun.
+ * Writes each table to a file in `folder`, all at one read timestamp. The tables are read concurrently, because a node
+ * retains versions beyond its history window only for reads that have already begun.
  */
 export async function readTables(
   terminal: Terminal,

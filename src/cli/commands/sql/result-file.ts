@@ -57,7 +57,7 @@ async function copy(start: string, draft: string, target: Terminal): Promise<voi
   for await (const chunk of createReadStream(draft)) await write(target, chunk as Buffer);
 }
 
-/** The cells are those of `cairn export --format csv`, and NULL is an empty one. Returns what goes in front. */
+/** Writes cells as `cairn export --format csv` does, with an empty cell for NULL. Returns the start of the file. */
 async function writeCsv({ columns, rows }: Rows, draft: string): Promise<string> {
   let piece = `${csvLine(columns.map(cellOfText))}\n`;
   let start = '';

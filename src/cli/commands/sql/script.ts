@@ -6,7 +6,7 @@ import { sqlName, sqlString, statementsOf, typeSql } from './sql-text.js';
 
 /** DuckDB's `ResultReturnType` of a statement that has rows, not only a count of changes. */
 const QUERY_RESULT = 3;
-/** The script is wrong, whatever the data is. */
+/** Matches the errors that the script causes, whatever the data is. */
 const MISTAKE =
   /^(?:Parser|Syntax|Binder|Catalog|Permission|Invalid Configuration) Error|configuration has been locked/;
 /** What DuckDB writes for doubles that JSON does not have. The first choice skips strings. */

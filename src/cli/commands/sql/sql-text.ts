@@ -9,7 +9,7 @@ export function sqlString(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }
 
-/** A place within the column `value`. */
+/** A position within the column `value`. */
 export interface Member {
   /** The name in the nearest struct, or null below a map, whose names are data. */
   readonly name: string | null;

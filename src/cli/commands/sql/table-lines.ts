@@ -23,9 +23,9 @@ export class TableLines {
   /** Values with half of a surrogate pair, which DuckDB has no way to keep. */
   halfCharacters = 0;
   longestBytes = 0;
-  /** A number with a fraction or an exponent that no double has. DuckDB rounds it in every type. */
+  /** A number with a fraction or an exponent that a double can't represent. DuckDB rounds it in every type. */
   roundedFraction: string | null = null;
-  /** For each `nameKey` of a member, a whole number there that no double has. */
+  /** For each `nameKey` of a member, one of its integers that a double can't represent. */
   readonly largeIntegers = new Map<string, string>();
 
   /** Takes whole lines, and returns what to write instead. */

@@ -13,18 +13,18 @@ const SYNC_BYTES = 16 << 20;
 const SYNC_CHECK_MS = 50;
 
 /**
- * A file that gets its name when it is whole, so that an export that fails leaves the last one.
- * Only the owner may read it, unless it replaces a file that others could read.
+ * Writes a temporary file and renames it when it is complete, so that a failed export keeps the previous file. Only the
+ * owner may read the file, unless it replaces a file that others could read.
  */
 export class FileTarget {
   readonly stream: WriteStream;
   /** Rejects when the file can't be written. */
   readonly failed: Promise<never>;
   readonly #file: string;
-  /** The file itself if it is a pipe or a device. */
+  /** The path of the temporary file, or of the target itself if that is a pipe or a device. */
   readonly #part: string;
   #syncTimer: NodeJS.Timeout | undefined;
-  /** The sync that is under way, or the one that has failed: a later one would not tell of that. */
+  /** The running sync. A failed sync is kept here, because a later sync would not report the failure. */
   #earlySync: Promise<void> | null = null;
   #syncedBytes = 0;
 
@@ -72,9 +72,7 @@ export class FileTarget {
     if (this.#part !== this.#file) await rm(this.#part, { force: true });
   }
 
-  /**
-   * Removes the part when the process ends. No later export would replace it, as each has its own.
-   */
+  /** Removes the temporary file when the process ends. Its name is unique, so no later export would replace it. */
   removeAtOnce(): void {
     if (this.#part !== this.#file) rmSync(this.#part, { force: true });
   }
@@ -98,10 +96,7 @@ async function syncData(file: string): Promise<void> {
   }
 }
 
-/**
- * The mode means the same only with the same group. If either can't be set, the file stays its
- * owner's.
- */
+/** Copies owner, group and mode. A mode is safe only with the same group, so on a failure the file stays private. */
 async function copyAccess({ uid, gid, mode }: Stats, file: FileHandle): Promise<void> {
   try {
     await file.chown(process.geteuid?.() === 0 ? uid : -1, gid);

@@ -1,6 +1,6 @@
 /**
  * Lines for `cairn batch` come from people and from other programs, so they may have more than the
- * format of a backup allows (backup/FORMAT.md). This file drops what has no effect, and leaves the
+ * format of a backup allows (streams/backup/FORMAT.md). This file drops what has no effect, and leaves the
  * rest to the strict reader.
  */
 import {
@@ -73,7 +73,7 @@ function refuseConditions(members: ReadonlyMap<string, string>): void {
   }
 }
 
-/** The members that count. None if the line lacks a key, or has a key and no value. */
+/** Returns the members that have an effect. Returns none if the line lacks a key, or has a key and no value. */
 function usedNames(members: ReadonlyMap<string, string>): string[] {
   const first = (...names: string[]): string[] => names.filter((name) => members.has(name)).slice(0, 1);
   const deleted = first('deleteBase64', 'delete');

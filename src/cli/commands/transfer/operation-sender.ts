@@ -25,7 +25,7 @@ export interface SenderOptions {
   readonly mayRegroup?: boolean;
   /** Names the lines that have failed with the same error. By default by their numbers. */
   readonly name?: (lines: readonly Line[]) => string;
-  /** How long nodes may take no writes because they have too much to do. Default: 10 minutes. */
+  /** How long to retry while overloaded nodes accept no write. The default is 10 minutes. */
   readonly patienceMs?: number;
 }
 
@@ -34,35 +34,30 @@ const RETRYABLE = new Set(['overloaded', 'rate_limited']);
 const TIMEOUT_MS = 600_000;
 const PAUSE_MS = 500;
 const LARGE_VALUE_REMEDY = "; raise --max-value-mb on all nodes, also on those of a mirror's source";
-/** So many requests of 500 lines give each of 64 partitions an entry of about 60 rows. */
+/** This many requests of 500 lines give each of 64 partitions an entry of about 60 rows. */
 const MAX_REGROUPED_REQUESTS = 8;
 
 /**
- * Sends operations in parallel requests. A line waits until the one before it with the same key is
- * answered, so that the last line of a key counts. Reports failures through `say`.
+ * Sends operations in parallel requests. A line waits for the response to an earlier line with the same key, so that
+ * the last line of a key wins. Reports failures through `say`.
  */
 export class OperationSender {
   written = 0;
   failed = 0;
   /** True after a request that no node could serve. Nothing more is sent then. */
   isStopped = false;
-  /**
-   * The first line that was refused or not sent because of that. Those before it need not be sent
-   * again.
-   */
+  /** The first line that was rejected or not sent because of the stop. Earlier lines need not be sent again. */
   firstLeft = Infinity;
   readonly #client: BatchWriter;
   readonly #options: SenderOptions;
   readonly #say: (text: string) => void;
   readonly #queue: RequestQueue;
   readonly #running = new Map<Promise<void>, Request>();
-  /** Of the keys that are queued or under way. Two keys with one hash only wait for each other. */
+  /** The hashes of the keys that are queued or in flight. A collision only makes one key wait for the other. */
   readonly #keyHashes = new Set<number>();
   /** What a request has thrown, other than an error of the client. */
   #failure: Error | null = null;
-  /**
-   * When a node has last taken something, or the first request began after a pause of the input.
-   */
+  /** When a node last accepted a write, or when the first request after a pause of the input began. */
   #servedMs = performance.now();
   #hasSaidThatItWaits = false;
 
@@ -79,10 +74,7 @@ export class OperationSender {
     return Math.min(this.firstLeft, this.#queue.firstNumber, firstNumberOf(this.#running.values()));
   }
 
-  /**
-   * The caller must wait for the result before it adds more. That is mostly null, which saves a
-   * promise for each line.
-   */
+  /** The caller must await the result before it adds more. The result is usually null, which saves a promise. */
   add(line: Line): Promise<void> | null {
     if (line instanceof PlainLine) return this.#add(line, line.key, line.keyStart, line.keyLength);
     const key = keyBytesOf(line.operation);
@@ -146,7 +138,7 @@ export class OperationSender {
     this.#forgetKeys(request);
   }
 
-  /** Its answer starts the next request, as the input may pause while full ones wait. */
+  /** The response starts the next request, because the input may pause while full requests are queued. */
   #start(request: Request): void {
     const answered: Promise<void> = this.#send(request.map(({ line }) => line))
       .catch((error: Error) => void (this.#failure ??= error))
@@ -197,7 +189,7 @@ export class OperationSender {
     return results;
   }
 
-  /** Returns the lines that the nodes refused because they have too much to do. */
+  /** Returns the lines that overloaded nodes have rejected. */
   async #try(lines: readonly Line[]): Promise<readonly Line[]> {
     const results = await this.#writeFitting(lines);
     const { name = byNumber, patienceMs = TIMEOUT_MS } = this.#options;

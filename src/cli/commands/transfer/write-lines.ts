@@ -26,11 +26,11 @@ export type WriteOptions = ConnectionOptions & {
 export interface LineInput {
   /** `-` for stdin. */
   readonly file: string;
-  /** `isAhead`: only to check the rights. The lines are read once more then. */
+  /** `isAhead` is true for a first pass that only checks the rights. */
   read(isAhead: boolean): AsyncIterable<readonly Line[]>;
   /** What messages call a line. */
   positionOf(this: void, line: Line): string;
-  /** Otherwise they leave their keys absent. */
+  /** Whether expired lines are skipped. Otherwise an expired line leaves its key absent. */
   readonly skipsExpired: boolean;
   /** The progress is told the number of each line. */
   startProgress(): Progress;
@@ -54,7 +54,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
     const forgetSignals = beforeEndBySignal(() => {
       progress.stop();
       const line = Math.min(number, sender.firstUnanswered);
-      // Nobody can go on with lines that were typed.
+      // Typed input can't be resumed.
       if (!isTyped(terminal, input.file)) say(terminal, `stopped before the end. Go on with ${goOn(line)}`);
     });
     const add = async (lines: readonly Line[]): Promise<void> => {
@@ -110,8 +110,8 @@ function nameOf(lines: readonly Line[], positionOf: (line: Line) => string): str
 }
 
 /**
- * Throws if the user may not write a key of the file. Only the file of a user with limited rights
- * is read twice for this. A pipe can't be, so there each request is refused by itself.
+ * Throws if the user may not write a key of the file. The file is read twice for this check only if the user has
+ * limited rights. A pipe can't be read twice, so the nodes reject its requests one by one.
  */
 async function checkRights(client: CairnClient, input: LineInput): Promise<void> {
   const { file } = input;

@@ -11,14 +11,14 @@ import { StringSearch } from './string-search.js';
 import { compareStrings } from './strings.js';
 import { compareValues, kindAt, Rank, rankAt } from './values.js';
 
-/** The limit for all patterns of a filter in one value. A value above 1 MiB has so many for each MiB. */
+/** The limit for all patterns of a filter in one value. A value above 1 MiB gets this limit for each MiB. */
 export const MAX_REGEX_STEPS = 1_500_000;
 /**
- * The limit for one value, as nothing interrupts a match: 100 conditions on an array of half a
- * million numbers would block the thread for seconds. A value above 1 MiB has so many for each MiB.
+ * The limit for one value, as nothing interrupts a match: 100 conditions on an array of half a million numbers would
+ * block the thread for seconds. A value above 1 MiB gets this limit for each MiB.
  */
 export const MAX_COMPARISONS = 5_000_000;
-/** So many bytes that a condition may have to read count as a comparison. */
+/** A condition is charged one comparison for this many bytes that it may have to read. */
 const BYTES_PER_COMPARISON = 32;
 
 const FOUND = new NumberParts();
@@ -34,18 +34,18 @@ type ValueCondition = Extract<Condition, { op: Comparison | '$in' | '$regex' }>;
 
 /** A filter, compiled to functions that look at the spans which a `PathReader` finds. */
 export class Matcher {
-  /** Of all compiled patterns. */
+  /** The total size of all compiled patterns. */
   instructions = 0;
   readonly #reader: PathReader;
-  /** Each `$elemMatch` has its own. */
+  /** Each `$elemMatch` has its own reader. */
   readonly #elementReaders: PathReader[] = [];
   readonly #test: Test;
-  /** A string that each match has. Most values of a scan lack it, and need no walk. */
+  /** A string that every matching value contains. Most values of a scan lack it, and are skipped without a walk. */
   readonly #required: StringSearch | null;
   #regexStepsLeft = 0;
   #comparisonsLeft = 0;
 
-  /** Give it the reader of the request's other paths, and one pass serves them all. */
+  /** Pass the reader of the request's other paths, so that one pass over a value serves all paths. */
   constructor(filter: FilterNode, reader = new PathReader()) {
     this.#reader = reader;
     this.#required = requiredString(filter);
@@ -62,13 +62,13 @@ export class Matcher {
     return this.#test();
   }
 
-  /** Lets go of the last value. For a matcher that will be idle. */
+  /** Drops the reference to the last value. Call this before the matcher becomes idle. */
   release(): void {
     this.#reader.release();
     for (const reader of this.#elementReaders) reader.release();
   }
 
-  /** Counts what a condition may cost, before it begins. */
+  /** Charges the worst-case cost of a condition before it is evaluated. */
   #spend(values: PathValues, comparisonsEach: number): void {
     const { count } = values;
     const bytes = count === 0 ? 0 : values.end(count - 1) - values.start(0);

@@ -3,7 +3,7 @@ const POINT = 0x2e;
 const ZERO = 0x30;
 const NINE = 0x39;
 
-/** A larger exponent counts as this one, so that a magnitude is always exact as a double. */
+/** A larger exponent is clamped to this value, so that a magnitude is always exact as a double. */
 export const MAX_EXPONENT = 1e15;
 
 /**
@@ -64,7 +64,7 @@ export class NumberParts {
     return this.sign === 1 ? order : 0 - order;
   }
 
-  /** The one JSON text of this value, laid out as JavaScript prints numbers: `1200`, `1.5e+30`. */
+  /** The canonical JSON text of this value, laid out as JavaScript prints numbers: `1200`, `1.5e+30`. */
   toString(): string {
     if (this.sign === 0) return '0';
     let digits = '';

@@ -11,7 +11,7 @@ import { Rank, rankAt } from './values.js';
 
 /** How many bytes of a string, or digits of a number, a key holds. */
 export const MAX_ORDERED_LENGTH = 256;
-/** The room that a writer needs. */
+/** The buffer space that writing one key may need. */
 export const MAX_ORDER_KEY_BYTES = MAX_ORDERED_LENGTH + 2;
 
 const NULL = 0x10;
@@ -83,8 +83,8 @@ export function orderKeyEnd(key: Uint8Array, at: number): number {
 }
 
 /**
- * Whether a string or number fills its ascending key, so that others may have the same one. A range
- * must then include the key even for `$gt` and `$lt`.
+ * Whether a string or number fills its ascending key, so that different values may share the key. A range must then
+ * include the key even for `$gt` and `$lt`.
  */
 export function isCut(key: Uint8Array, at = 0): boolean {
   const tag = key[at];

@@ -219,7 +219,7 @@ class FilterParser {
     if (this.#conditions > MAX_CONDITIONS) throw tooManyConditions(where);
   }
 
-  /** Each condition has its path, also on its way to other nodes. `$all` could make megabytes of one. */
+  /** Each condition carries a copy of its path to other nodes, so `$all` could expand one path to megabytes. */
   #countPath({ text }: Path, where: string, conditions = 1): void {
     this.#pathBytes += conditions * Buffer.byteLength(text);
     if (this.#pathBytes <= MAX_QUERY_BYTES) return;

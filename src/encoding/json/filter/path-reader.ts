@@ -19,9 +19,9 @@ const OPEN_BRACE = 0x7b;
 class Step {
   readonly name: Uint8Array;
   readonly children: Step[] = [];
-  /** Of the path that ends here, if there is one. */
+  /** The values of the path that ends at this step, if there is such a path. */
   values: PathValues | null = null;
-  /** Of the paths that go on from here. */
+  /** The values of the paths that continue beyond this step. */
   readonly further: PathValues[] = [];
   /** Whether the object that is being read had this member already. */
   isSeen = false;
@@ -49,7 +49,7 @@ export class PathReader {
   /** Room for a name without its escapes, if it is no longer than the longest step. */
   #name = new Uint8Array(4);
 
-  /** Each `read` fills the result anew. Equal paths share one. */
+  /** Each `read` refills the returned object. Equal paths share one object. */
   add(path: Path): PathValues {
     const way: Step[] = [];
     let step = this.#root;
@@ -73,7 +73,7 @@ export class PathReader {
     this.#value(this.#root, bytes, words ?? wordsOf(bytes), skipSpace(bytes, start, end), end);
   }
 
-  /** Lets go of the last value and of the room that it needed. For a reader that will be idle. */
+  /** Drops the last value and the buffers that grew for it. Call this before the reader becomes idle. */
   release(): void {
     for (const values of this.#all) values.release();
   }
@@ -147,7 +147,7 @@ export class PathReader {
   }
 }
 
-/** Of repeated names the last one counts. */
+/** If an object repeats a name, the last member wins. */
 function forget(step: Step, objectStart: number): void {
   step.values?.forgetFrom(objectStart);
   for (const values of step.further) values.forgetFrom(objectStart);

@@ -62,7 +62,7 @@ export class PathValues {
     return this.#arrays[array * ARRAY_FIELDS + 2]!;
   }
 
-  // Only the reader calls the rest.
+  // Only PathReader calls the methods below.
 
   release(): void {
     if (this.#spans.length > MAX_KEPT_NUMBERS) this.#spans = new Int32Array(MAX_KEPT_NUMBERS);

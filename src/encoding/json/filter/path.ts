@@ -5,7 +5,7 @@ import { invalidQuery } from './refusal.js';
 
 /** Names of members, from the whole value inwards. A step of digits is a name, not a position. */
 export interface Path {
-  /** As the request has it. */
+  /** The path as written in the request. */
   readonly text: string;
   readonly steps: readonly string[];
   /** The JSON pointer, which `a.b` and `/a/b` have in common. */

@@ -6,7 +6,7 @@ export function invalidQuery(where: string, message: string): CairnError {
   return new CairnError('invalid_query', located(where, message), { extra: { path: where } });
 }
 
-/** The part of the request at `where` passes a limit. */
+/** The part of the request at `where` exceeds a limit. */
 export function queryTooLarge(where: string, message: string): CairnError {
   return new CairnError('too_large', located(where, message), { extra: { path: where } });
 }

@@ -12,7 +12,7 @@ const BACKSLASHES = BACKSLASH * ONES;
  * at once.
  */
 export class StringSearch {
-  /** With its quotes. */
+  /** The string with its quotes. */
   readonly #text: Uint8Array;
   readonly #firsts: number;
   readonly #lasts: number;

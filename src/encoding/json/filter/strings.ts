@@ -56,7 +56,7 @@ export function compareStrings(
     let x = a[i]!;
     let y = b[j]!;
     if (x === BACKSLASH || y === BACKSLASH) {
-      // All before is equal, so both are at the beginning of a character.
+      // All earlier bytes are equal, so both offsets are at the beginning of a character.
       x = codePointAt(a, i);
       y = codePointAt(b, j);
       i += widthAt(a, i, x);

@@ -1,7 +1,7 @@
-// An aggregate is computed in pieces: on each node, in workers, and step by step. Which piece gets
-// which value depends on the plan and on failures, but the answer must not. So all that a group
-// keeps is exact and merges in any order: counts, decimal sums, extremes and counts of buckets.
-// Numbers and strings get one spelling, and averages are divided only at the end.
+// An aggregate is computed in pieces: on each node, in workers, and step by step. Which piece gets which value depends
+// on the plan and on failures, but the answer must not. So all that a group keeps is exact and merges in any order:
+// counts, decimal sums, extremes and counts of buckets. Numbers and strings get a canonical spelling, and averages are
+// divided only at the end.
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
@@ -21,7 +21,7 @@ export const MAX_GROUPS_BYTES = 16 << 20;
 const GROUP_BYTES = 48;
 const PARTIAL = 'a partial result of an aggregate';
 
-/** The groups of one aggregate. After it has thrown an error, it is of no more use. */
+/** The groups of one aggregate. An accumulator must not be used after it has thrown. */
 export class Accumulator {
   readonly #parts: readonly KeyPart[];
   readonly #results: Results;
@@ -98,7 +98,7 @@ export class Accumulator {
     return reader.at;
   }
 
-  /** The elements of the answer's `groups`, one by one, as all together may take long. Null is only a pause. */
+  /** Yields the elements of the response's `groups` one by one. A null only lets the caller pause. */
   *groupTexts(): Generator<string | null> {
     // Without `groupBy` there is one group, even if no value has matched.
     if (this.#parts.length === 0) this.#groupOf(new Uint8Array(0), 0, 0);

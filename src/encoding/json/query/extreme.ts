@@ -12,10 +12,10 @@ const SHORT_BYTES = 32;
 
 /** The least or greatest number or string, for `$min` and `$max`. Numbers come before strings. */
 export class Extreme implements Measure {
-  /** The longest value counts, since in some order of the values it is the best for a while. */
+  /** The size is that of the longest value seen, so that it does not depend on the order of the values. */
   bytes = MEASURE_BYTES;
   readonly #direction: 1 | -1;
-  /** The stored text of the best value. It gets its one spelling at the end. */
+  /** The stored text of the best value so far. It is made canonical at the end. */
   #best = new Uint8Array(SHORT_BYTES);
   #length = 0;
 

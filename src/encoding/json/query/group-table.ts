@@ -11,7 +11,7 @@ export interface Group {
 
 const MIN_SLOTS = 64;
 const SLOTS_PER_GROUP = 4;
-/** More slots in a row are taken only by chance, or by values that were chosen for their hash. */
+/** A longer run of occupied slots occurs only by chance, or with values that were chosen to collide. */
 const MAX_PROBES = 8;
 
 /**
@@ -22,7 +22,7 @@ export class GroupTable {
   readonly groups: Group[] = [];
   /** A position in `groups`, plus 1; 0 is an empty slot. */
   #slots = new Uint32Array(MIN_SLOTS);
-  /** Of each group, so that growing reads no key again. Keys may have 16 MiB in all. */
+  /** The hash of each group, so that growing the table reads no key again. Keys may total 16 MiB. */
   readonly #hashes: number[] = [];
   readonly #crowded = new Map<string, Group>();
 

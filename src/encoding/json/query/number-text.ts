@@ -7,7 +7,7 @@ const MAX_PADDING = 20;
 /** Exponents are computed in doubles, which count exactly only so far. */
 export const MAX_EXPONENT = 1e12;
 
-/** The one spelling of a number in an aggregate: `1.0` and `10e-1` are both `1`. */
+/** The canonical spelling of a number in an aggregate: `1.0` and `10e-1` are both `1`. */
 export function numberText({ isNegative, digits, exponent }: Decimal): string {
   if (digits === '') return '0';
   const sign = isNegative ? '-' : '';

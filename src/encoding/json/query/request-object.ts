@@ -1,4 +1,4 @@
-// Reads the JSON of a request. Each value knows its place, so that each error can point to it.
+// Reads the JSON of a request. Each value knows its JSON pointer, so that each error can point to it.
 import { nameKey } from '../../../base/chosen-names.js';
 import { CairnError } from '../../../base/errors.js';
 import { validateJson } from '../../codec/json-scan.js';
@@ -73,7 +73,7 @@ export class Member {
 
   prefix(): string {
     const prefix = this.string('the start of the keys as a string, or "" for all keys');
-    // UTF-8 would have another character instead, and other keys might begin with that.
+    // UTF-8 would replace a lone surrogate with U+FFFD, and the prefix could then match other keys.
     if (!prefix.isWellFormed()) throw this.refusal('expected Unicode text, found half of a surrogate pair');
     const bytes = Buffer.byteLength(prefix);
     if (bytes > MAX_PREFIX_BYTES) throw this.refusal(`expected at most ${MAX_PREFIX_BYTES} bytes, found ${bytes}`);
@@ -148,7 +148,7 @@ export class Member {
 export class Members {
   readonly #object: Member;
   readonly #names: readonly string[];
-  /** For each name. */
+  /** The member for each name, by position. */
   readonly #members: readonly (Member | undefined)[];
 
   constructor(object: Member, names: readonly string[], members: readonly (Member | undefined)[]) {

@@ -12,11 +12,11 @@ export type Check = (run: CheckRun, value: number, mark: number) => boolean;
 export class Subschema {
   readonly resource: Resource;
   readonly checks: Check[] = [];
-  /** They need to know what the others have evaluated, and run only if those hold. */
+  /** These checks need to know what the other checks have evaluated, and run only if those pass. */
   readonly lastChecks: Check[] = [];
   /** The schemas that apply to the same value. */
   readonly inPlace: Subschema[] = [];
-  /** It is `false`. */
+  /** True for the schema `false`. */
   readonly allowsNothing: boolean;
 
   constructor(resource: Resource, allowsNothing: boolean) {
@@ -142,8 +142,8 @@ export class CheckRun {
   }
 
   /**
-   * Notes why none of the alternatives fits. One that is meant for values of this type says more
-   * than a list of alternatives, and one whose constants fit says most.
+   * Records why no alternative matches. The most useful violations are those of an alternative whose constants match,
+   * then those of an alternative for the value's type. A list of the alternatives is the last resort.
    */
   failAlternatives(alternatives: readonly Subschema[], expected: string, value: number): false {
     const { length } = this.violations;
@@ -183,7 +183,7 @@ export class CheckRun {
     return fits;
   }
 
-  /** Forgets what was noted of the child's own children, behind `length`. */
+  /** Discards the entries after `length`, which belong to the child's own children. */
   #isEvaluated(child: number, length: number): void {
     this.evaluated.length = length;
     this.evaluated.push(child);

@@ -41,17 +41,17 @@ export function compileSchema(text: Uint8Array): Schema {
 
 let metaSchema: Schema | null = null;
 
-/** Checks a part of a document against the schema of schemas. */
+/** Checks a part of a document against the meta-schema. */
 function refuseInvalid(text: JsonText, value: number): void {
   metaSchema ??= new Compiler().compile(new JsonText(Buffer.from(JSON.stringify({ $ref: DIALECT }))));
   const { violations } = metaSchema.check(text, META_STEPS, value);
   if (violations === null) throw invalid([], 'a simpler schema');
-  // Parts of the schema of schemas repeat each other.
+  // Parts of the meta-schema repeat each other.
   const unique = [...new Map(violations.map((each) => [each.path + each.message, each])).values()];
   if (unique.length > 0) throw invalidSchema(unique);
 }
 
-/** A text with schemas: the user's, or a part of the schema of schemas. */
+/** A text with schemas: the user's, or a part of the meta-schema. */
 interface Document {
   readonly text: JsonText;
   /** The schemas, by their positions in the text. */
@@ -181,7 +181,7 @@ class Compiler {
     return this.#find(document, value, [`#${value}`], target);
   }
 
-  /** A part of the schema of schemas. */
+  /** A part of the meta-schema. */
   #builtIn(uri: string, position: readonly string[]): readonly [Document, Resource] {
     const source = META_SCHEMAS.get(uri);
     if (source === undefined) {
@@ -209,7 +209,7 @@ function resolve(reference: string, base: string, position: readonly string[]): 
  * and long chains of them, which no stack can hold.
  */
 function refuseEndless(schemas: readonly Subschema[]): void {
-  /** How many schemas follow each other from here; 0 while that is being found out. */
+  /** The length of the longest chain of schemas from each schema. It is 0 while being computed. */
   const lengths = new Map<Subschema, number>();
   for (const first of schemas) {
     if (lengths.has(first)) continue;

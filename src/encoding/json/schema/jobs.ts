@@ -30,7 +30,7 @@ export const schemaJobs: {
   compileSchema: ({ schema }) => ({ unchecked: compiledOnce(schema).unchecked }),
 };
 
-/** The limit for one value, which is up to a second. A job takes no further value after so many. */
+/** The limit for one value, which takes up to a second. After this many steps a job starts no further value. */
 const MAX_STEPS = 10_000_000;
 
 /** The last schemas of this thread, by their text. */

@@ -1,5 +1,5 @@
 /**
- * The schema of schemas, as JSON Schema 2020-12 defines it, in its parts. Titles and default values
+ * The meta-schema, as JSON Schema 2020-12 defines it, in its parts. Titles and default values
  * are left out.
  */
 export const DIALECT = 'https://json-schema.org/draft/2020-12/schema';
@@ -101,7 +101,7 @@ export const META_SCHEMAS: ReadonlyMap<string, object> = new Map([
       $id: DIALECT,
       ...COMMON,
       allOf: Object.keys(PARTS).map((name) => ({ $ref: `meta/${name}` })),
-      // Of earlier drafts, and still in use.
+      // Earlier drafts define this keyword, and schemas still use it.
       properties: { definitions: NAMED_SCHEMAS },
     },
   ],

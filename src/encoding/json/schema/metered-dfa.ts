@@ -34,7 +34,7 @@ const CHARACTERS_PER_STEP = 6;
 const STEPS_PER_TRANSITION = 30;
 const STEPS_PER_NFA_STATE = 2;
 const ALLOCATED_BYTES_PER_STEP = 64;
-/** So many searches for a plain string are not counted as steps. */
+/** This many searches for a plain string are not counted as steps. */
 const MAX_STRING_SEARCHES = 2;
 
 /** The limit for the DFAs of all patterns of a thread. Beyond it, all states are dropped. */

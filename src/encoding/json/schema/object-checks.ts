@@ -62,7 +62,7 @@ class MemberChecks {
   readonly #names: Names;
   /** The schema of each name in `#names`; null for one that is only required. */
   readonly #schemas: readonly (Subschema | null)[];
-  /** So many names at the beginning of the list are required. */
+  /** The number of required names, which come first in the list. */
   readonly #required: number;
   readonly #patterns: readonly (readonly [Pattern, Subschema])[];
   readonly #others: Subschema | null;

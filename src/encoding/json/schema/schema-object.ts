@@ -26,7 +26,7 @@ export class SchemaObject {
     return this.#positions.has(keyword);
   }
 
-  /** Where the argument of the keyword is. It must be there, here and below. */
+  /** Returns the position of a keyword's argument. The schema must have the keyword. */
   position(keyword: string): number {
     return this.#positions.get(keyword)!;
   }

@@ -57,8 +57,8 @@ export async function fetchOverview(
 }
 
 /**
- * The node that reaches the most others is believed. If it runs a release without zones, it still
- * passes on what newer nodes say.
+ * Prefers the response of the node that reaches the most other nodes. A node of a release without zones still passes on
+ * the zones that newer nodes report.
  */
 function zonesOf(responses: readonly NodeStatuses[]): ZoneStatus | undefined {
   const inOrder = responses.toSorted((a, b) => b.items.length - a.items.length);
@@ -69,7 +69,7 @@ async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions)
   const answer = await fetchNode(url, { signal: AbortSignal.timeout(timeoutMs) }, access);
   if (answer.status === 401 || answer.status === 403) throw await errorOf(answer);
   const text = await answer.text();
-  // Release 9a52274 has this route for POST only.
+  // Release 0.1.0 has this route for POST only.
   if (answer.status === 405) {
     throw new Error(
       'expected a management port, found one that answers 405, as release 9a52274 does: ' +

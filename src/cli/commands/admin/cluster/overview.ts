@@ -12,10 +12,7 @@ export interface NodeView extends Omit<NodeEntry, 'storage'> {
   readonly answered: boolean;
   /** Why it did not answer. */
   readonly reason?: string;
-  /**
-   * Replicas that still have to move to this node, and away from it; 0 for a node that is no
-   * member.
-   */
+  /** The replicas that still have to move to this node, and away from it. Both are 0 for a non-member. */
   readonly toCome: number;
   readonly toGo: number;
 }
@@ -51,8 +48,8 @@ export interface Overview {
 }
 
 /**
- * Needs at least one answer. A node's own entry counts before what others say about it, and a later
- * term before an earlier one.
+ * Needs at least one response. A node's own entry takes precedence over what other nodes report about it, and a later
+ * term takes precedence over an earlier term.
  */
 export function overviewOf(
   answers: readonly ClusterStatus[],
@@ -97,7 +94,7 @@ function groupOf(entries: readonly PartitionEntry[]): GroupView {
   };
 }
 
-/** The places of replicas follow from the cluster map, so the answer with the newest map counts. */
+/** The cluster map determines where replicas belong, so the response with the newest map is used. */
 function latestMembers(answers: readonly ClusterStatus[]): MembersStatus | null {
   const known = answers.flatMap(({ members }) => members ?? []);
   return known.length === 0 ? null : known.reduce((best, other) => (other.epoch > best.epoch ? other : best));
@@ -123,7 +120,7 @@ function nodeOf(
     ...(zone === undefined ? {} : { zone }),
     state,
     answered: own !== undefined,
-    // A silent node may come back with other keys.
+    // An unreachable node may restart with other encryption keys.
     ...(own && encryption && { encryption }),
     ...(reason === undefined ? {} : { reason }),
     toCome: member?.toCome ?? 0,
@@ -134,8 +131,8 @@ function nodeOf(
 }
 
 /**
- * A node of release 0.1.1 reports no version. What others remember of a silent node does not
- * count: it may come back with another release.
+ * A node of release 0.1.1 reports no version. The last known version of an unreachable node is dropped, because the
+ * node may restart with another release.
  */
 function withHighestVersion({ highestVersion = LOWEST_VERSION, ...node }: NodeView): NodeView {
   return node.answered ? { ...node, highestVersion } : node;

@@ -5,7 +5,7 @@ import { upgradeState } from './versions.js';
 
 const MEBIBYTE = 1 << 20;
 const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
-/** Without --partitions. */
+/** The most partitions that are listed without --partitions. */
 const MAX_GROUPS = 5;
 
 /**
@@ -46,7 +46,7 @@ function nodeTable({ nodes, zones }: Overview, isMoving: boolean, nowMs: number)
   );
 }
 
-/** The nodes that are silent, and what follows from that; '' if all answer. */
+/** Describes the unreachable nodes and the consequences. Returns '' if all nodes respond. */
 function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
   const lines = [
     ...nodes.flatMap(({ id, reason }) => (reason === undefined ? [] : `no answer from ${id}: ${reason}\n`)),
@@ -119,7 +119,7 @@ function groupRow({ partition, leader, term, commitIndex, followers }: GroupView
   return [String(partition), leader ?? 'none', String(term), String(commitIndex ?? '-'), lags?.join(', ') || '-'];
 }
 
-/** The two largest units. */
+/** Formats a duration with its two largest units, such as `3h 5m`. */
 function duration(milliseconds: number): string {
   const seconds = Math.max(0, Math.floor(milliseconds / 1000));
   const units: [string, number][] = [

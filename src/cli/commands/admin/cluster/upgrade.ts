@@ -52,8 +52,7 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
     `Raise cluster ${overview.clusterId} from version ${overview.clusterVersion} to ${state.version}?`;
   await confirm(terminal, options, question);
   const { version } = await callManagement(options, calls.upgradeCluster);
-  // A node has gone back or joined since the status, or a silent one has started with the old
-  // release.
+  // Since the status was read, a node with the old release has joined or started.
   if (version < state.version) {
     const found = `found ${version}, as a node can run no higher one: see \`cairn cluster status\``;
     throw refusal(`expected cluster version ${state.version} after the upgrade, ${found}`);
@@ -61,10 +60,7 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   await print(version);
 }
 
-/**
- * The status needs only the right `metrics`, so its refusal alone would have the user ask for too
- * little.
- */
+/** Reading the status needs only the right `metrics`. Its error would not say that an upgrade needs `admin`. */
 function askForAdministrator(error: unknown): never {
   if (!(error instanceof AuthError) || error.code !== 'forbidden') throw error;
   const reason = 'an upgrade needs the right "admin", which this token lacks: log in as an administrator';

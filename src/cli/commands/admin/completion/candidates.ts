@@ -24,10 +24,7 @@ export function wordsOf(line: string): string[] {
   return last !== undefined && last.index + last[0].length === line.length ? words : [...words, ''];
 }
 
-/**
- * What the last of `words` can become. They stand behind `cairn`, and `program` has the commands
- * that they name.
- */
+/** Returns the completions of the last word. `words` follow `cairn`, and `program` has the commands they name. */
 export function complete(program: Command, words: readonly string[], contexts: () => readonly Candidate[]): Completion {
   const typed = words.at(-1) ?? '';
   const { command, waiting, position, hasOptions } = read(program, words.slice(0, -1));
@@ -67,7 +64,7 @@ interface Position {
   waiting: Option | undefined;
   /** The index of the next argument. */
   position: number;
-  /** False behind `--`. */
+  /** False after `--`. */
   hasOptions: boolean;
 }
 
@@ -86,7 +83,7 @@ function read(program: Command, words: readonly string[]): Position {
   return at;
 }
 
-/** An option may stand in front of its command, so those of the commands below count too. */
+/** An option may precede its command, so the options of subcommands are searched too. */
 function optionOf(command: Command, flag: string): Option | undefined {
   const own = command.options.find(({ long, short }) => long === flag || short === flag);
   return own ?? command.commands.map((child) => optionOf(child, flag)).find((option) => option !== undefined);

@@ -30,7 +30,7 @@ export async function openNodeLog(level: LogLevel): Promise<NodeLog> {
 async function textFormat(): Promise<(line: string) => string> {
   const { default: pretty } = await import('pino-pretty');
   const format = pretty.prettyFactory({ colorize: !process.env['NO_COLOR'], singleLine: true });
-  // Lines can have what clients have sent. It is cleaned before the colours are added.
+  // Log lines can contain text from clients. Control characters are escaped before the colours are added.
   const clean = (text: string): string => JSON.stringify(harmless(JSON.parse(text) as string));
   return (line) => format(line.replaceAll(JSON_STRING, clean));
 }

@@ -4,7 +4,7 @@ import { defaultSizes, neededBytes, type Machine } from '../../../../server/conf
 
 const megabytes = (bytes: number): number => Math.round(bytes / 2 ** 20);
 
-/** Logs the sizes of a node whose memory is short. The system would end it without a word. */
+/** Logs the memory sizes of a node that is short of memory, because the OOM killer would end it without a message. */
 export function tellSizes(config: Config, machine: Machine, logger: Logger): void {
   const fields = {
     memoryLimitMb: megabytes(machine.memoryBytes),

@@ -12,9 +12,9 @@ const DEFAULT_STEP = 100;
 const HIGHEST_PORT = 65_535;
 
 /**
- * Chooses the ports of `nodes` nodes: consecutive ones from `first`, any free ones when that is 0.
- * Without `first`, the usual ones, and another free one where one is taken. Throws a UsageError
- * that names a requested port that is taken.
+ * Chooses the ports of `nodes` nodes. They are consecutive from `first`, or any free ports if `first` is 0. Without
+ * `first` the default ports are used, and a free port replaces each that is in use. Throws a UsageError if a requested
+ * port is in use.
  */
 export async function choosePorts(nodes: number, first: number | undefined): Promise<Ports[]> {
   const perNode = PORT_NAMES.length;

@@ -20,7 +20,7 @@ export interface HomeOptions {
   readonly defaultNodes: number;
   /** `choosePorts` begins here. A directory of an earlier run keeps its ports. */
   readonly firstPort: number | undefined;
-  /** This applies to a new directory. One of an earlier run stays as it is. */
+  /** Applies only to a new directory. The directory of an earlier run keeps its setting. */
   readonly secure?: boolean;
   /** Undefined: those that the directory has, or none for a new one. */
   readonly zones?: readonly string[] | undefined;
@@ -39,7 +39,7 @@ export interface Home {
   logFile(nodeId: string): string;
   /** Removes a directory that is not to be kept. Returns why that was not possible, or null. */
   remove(): string | null;
-  /** The same on exit, without the check for running nodes. */
+  /** Works like `remove` while the process exits, without the check for running nodes. */
   removeAtOnce(): void;
 }
 

@@ -57,7 +57,7 @@ export class Playground {
     const { home, serveFlags, environment } = options;
     const ids = home.ports.map((_, i) => `n${i + 1}`);
     const members = ids.map((id, i) => `${id}=${HOST}:${home.ports[i]!.peer}`).join(',');
-    // All its ports are on loopback, and it has no certificates but its own.
+    // A playground listens only on loopback, and uses only its own certificates.
     const settings = Object.entries(environment).filter(([name]) => !name.startsWith('CAIRN_TLS_'));
     const inherited = { ...SMALL_NODE, ...Object.fromEntries(settings) };
     this.#processes = home.ports.map(({ http, management, client, peer }, i) => {

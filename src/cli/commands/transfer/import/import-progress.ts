@@ -2,16 +2,13 @@ import { stat } from 'node:fs/promises';
 import type { Terminal } from '../../../terminal/output.js';
 import { startProgress, type Progress } from '../../../terminal/progress.js';
 
-/** It shows with the next key, also after `stop`. So a warning gets a line of its own. */
+/** The display reappears with the next key after `stop`, so a warning can be printed on a line of its own. */
 export interface ImportProgress extends Progress {
   /** Is told how many bytes of the file have been read. */
   readonly onRead: (bytes: number) => void;
 }
 
-/**
- * Counts the bytes of a file, and the keys of a pipe. Lines would not do: all of an array may be in
- * one.
- */
+/** Counts the bytes of a file, or the keys of a pipe. Lines are not counted, since an array may be a single line. */
 export async function importProgress(terminal: Terminal, file: string): Promise<ImportProgress> {
   const stats = file === '-' ? null : await stat(file).catch(() => null);
   const size = stats?.isFile() === true ? stats.size : 0;

@@ -73,10 +73,7 @@ export function itemOf(piece: Piece, operation: BatchOperation): Item {
   return ordinal === undefined ? { number, operation: stored, bytes } : { number, operation: stored, bytes, ordinal };
 }
 
-/**
- * "valueBase64" may claim this content type for any bytes. The node refuses those, so they must
- * stay.
- */
+/** "valueBase64" may claim this content type for invalid JSON. Such bytes stay unchanged, for the node to reject. */
 function isJson({ bytes, contentType }: { readonly bytes: Uint8Array; readonly contentType?: string }): boolean {
   return contentType === 'application/json' && jsonProblem(bytes, 0, bytes.length) === null;
 }

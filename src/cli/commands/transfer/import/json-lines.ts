@@ -110,7 +110,7 @@ function isBlank({ text }: Piece): boolean {
  */
 class ExportCheck {
   isEmpty = true;
-  /** Items since the last end. Null if pretty-printed ones were skipped. */
+  /** The number of items since the end of the previous export. Null if pretty-printed items were skipped. */
   #count: number | null = 0;
   #needsEnd = false;
 

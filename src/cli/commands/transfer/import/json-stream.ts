@@ -55,10 +55,7 @@ export function inPiece<T>(piece: Piece, read: () => T): T {
   }
 }
 
-/**
- * Gives the error of a piece its place in the file. Other errors than those of the input stay as
- * they are.
- */
+/** Adds the position in the file to an input error. Other errors are returned unchanged. */
 export function mistakeIn(piece: Piece, error: unknown, remedy = ''): unknown {
   if (!(error instanceof CairnError) && !(error instanceof UsageError)) return error;
   const offset = offsetOf(error);
@@ -76,10 +73,7 @@ function offsetOf(error: unknown): number {
   return Number(error.extra?.['offset'] ?? offsetOf(error.cause));
 }
 
-/**
- * Valid JSON from a piece. If that has several lines, its white space is the layout of the file,
- * and is dropped.
- */
+/** Removes the white space from valid JSON if its piece spans several lines, as in a pretty-printed file. */
 export function withoutLayout(json: Uint8Array, { hasLineEnds }: Piece): Uint8Array {
   if (!hasLineEnds) return json;
   const compact = Buffer.allocUnsafe(json.length);

@@ -20,7 +20,7 @@ export interface ItemOptions extends ReadOptions {
 }
 
 export interface Reading {
-  /** Says and warns of nothing, as the file is read once more. */
+  /** Suppresses messages and warnings, because the file will be read again. */
   readonly isQuiet?: boolean;
   readonly progress?: ImportProgress;
 }
@@ -71,10 +71,7 @@ export async function* readItems(
   }
 }
 
-/**
- * The beginning of a text, and all of it. An error in the head comes after the bytes before it, as
- * any other.
- */
+/** Returns the first bytes of a text, and a stream of the whole text. The stream throws any deferred read error. */
 async function withHead(text: AsyncGenerator<Buffer>): Promise<{ head: Buffer; chunks: AsyncIterable<Buffer> }> {
   const parts: Buffer[] = [];
   let failure: Error | null = null;

@@ -1,7 +1,4 @@
-/**
- * Tells the format of a file by its first bytes. A file that could mean two things is refused with
- * both remedies.
- */
+/** Detects the format of a file from its first bytes. An ambiguous file is rejected with advice for both cases. */
 import { CairnError } from '../../../../base/errors.js';
 import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
@@ -11,7 +8,7 @@ import type { ReadOptions } from './format.js';
 import type { FormatName } from './formats.js';
 import { severalObjects } from './json-collections.js';
 
-/** A record of the size that a node takes by default fits, with the beginning of the next one. */
+/** Holds a record of the default maximum size, and the beginning of the next record. */
 export const HEAD_BYTES = 2 << 20;
 
 const OPERATION_MEMBERS = ['key', 'keyBase64', 'delete', 'deleteBase64', 'done'];

@@ -23,7 +23,7 @@ export function recordKeys(text: string, { warn }: Source): (record: Buffer) => 
   };
 }
 
-/** A member whose own name has dots comes before a path. */
+/** A member whose name contains dots takes precedence over a nested path. */
 function find(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember): Buffer {
   let value = record.get(name);
   if (value !== undefined) return value;

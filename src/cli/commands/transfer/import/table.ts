@@ -136,7 +136,7 @@ async function checkRows(
   }
   for await (const rows of dataRows(text(), layout, source)) {
     for (const row of rows) {
-      // Lines that are left out count for the types, so an import that goes on reads as it began.
+      // Skipped lines also affect the column types, so that a resumed import gets the same types.
       for (const { column, type } of columns) type.see(row.cells[column] ?? '', row.line);
       if (row.line < options.fromLine) continue;
       warnOfQuotes(row, reader, source);
@@ -173,7 +173,7 @@ function typedColumn(name: string, { names }: Layout, { typed }: RowReader): num
   throw new UsageError(`expected one of ${expected} for --text, found ${JSON.stringify(name)}`);
 }
 
-/** The rows below the header. Files that were joined have it again. */
+/** Yields the rows below the header, without the repeated headers of concatenated files. */
 async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }: Source): AsyncGenerator<Row[]> {
   const { header, headerLine } = layout;
   const isData = ({ line, cells }: Row): boolean => {

@@ -23,9 +23,9 @@ export const EXPORT_COLUMNS = [
   'revision',
 ] as const;
 export type ExportColumn = (typeof EXPORT_COLUMNS)[number];
-/** With it no member can be taken for another column, and no name in the header for a formula. */
+/** This prefix keeps a member from being mistaken for another column, or for a formula. */
 export const MEMBER_PREFIX = 'value.';
-/** Without it Excel takes the text for that of a code page. */
+/** Without this mark Excel assumes a legacy code page. */
 export const BYTE_ORDER_MARK = '\ufeff';
 
 /**
@@ -71,7 +71,7 @@ function escaped(character: string): string {
 /** `cell` is not empty. */
 export function jsonOfCell(cell: string): string {
   if (cell.startsWith("'")) return JSON.stringify(cell.slice(1));
-  // So a spreadsheet saves them.
+  // Spreadsheets save booleans in upper case.
   if (cell === 'TRUE' || cell === 'FALSE') return cell.toLowerCase();
   return /^(?:["[{]|-?\d[\d.eE+-]*$|true$|false$|null$)/.test(cell) && isJson(cell) ? cell : JSON.stringify(cell);
 }

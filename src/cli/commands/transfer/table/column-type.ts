@@ -59,7 +59,7 @@ export function numberOf(cell: string, notation: Notation): string | null {
   return isExact && Number.isFinite(number) && digitsOf(String(number)) === digitsOf(text) ? text : null;
 }
 
-/** The significant ones. */
+/** Returns the significant digits. */
 function digitsOf(number: string): string {
   return number.replaceAll(/e.*|\D/gi, '').replaceAll(/^0+|0+$/g, '');
 }
@@ -71,7 +71,7 @@ export class ColumnType {
   #isAllJson = true;
   /** For each notation, the first cell that is no number in it. */
   readonly #misfits: Partial<Record<Notation, CellAt>> = {};
-  /** The first cell that is a number with either decimal sign, but not the same. */
+  /** The first cell that is a number with either decimal sign, but has a different value with each. */
   #twofold: CellAt | undefined;
 
   constructor(name: string) {
@@ -99,7 +99,7 @@ export class ColumnType {
     if (point !== null && comma !== null && point !== comma) this.#twofold ??= { line, cell };
   }
 
-  /** After the last cell. Throws a UsageError if only the user can know what the numbers mean. */
+  /** Call this after the last cell. Throws a UsageError if the notation of the numbers is ambiguous. */
   decide({ decimal, suspectsComma, takesJson, warn }: TypeOptions): ToJson {
     if (this.isEmpty) return asText;
     if (takesJson && this.#isAllJson) return (cell) => cell.trim() || 'null';

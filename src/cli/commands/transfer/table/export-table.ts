@@ -14,7 +14,7 @@ import {
   type ExportColumn,
 } from './cells.js';
 
-/** The cells of one key that are not empty, each behind the name of its column. */
+/** The non-empty cells of one key, each with the name of its column. */
 type Cells = [column: string, cell: string][];
 
 /** Objects whose names are data, such as ids, would make the table endlessly wide. */
@@ -25,8 +25,8 @@ const PLAIN_NAME = /^[^\p{Cc}\p{Surrogate};]{1,100}(?<!\s)$/u;
 const CELL_BYTES = 50;
 
 /**
- * Prints keys as CSV, with a column for each member of the values that are objects. The header is
- * known only behind the last key, so the rows wait in a spool.
+ * Prints keys as CSV, with a column for each member of the values that are objects. The header is known only after the
+ * last key, so the rows wait in a spool.
  */
 export async function printCsv(terminal: Terminal, items: AsyncIterable<RawRangeItem>): Promise<void> {
   const rows = new Spool<Cells>();

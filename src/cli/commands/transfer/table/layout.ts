@@ -24,7 +24,7 @@ export interface Layout extends Dialect {
   readonly header: readonly string[];
   /** One for each column: not empty, and all different. */
   readonly names: readonly string[];
-  /** The rows behind this line are data. */
+  /** The rows after this line are data. */
   readonly headerLine: number;
   /** The rows above the header, but for Excel's `sep=`. */
   readonly titles: readonly Row[];
@@ -69,8 +69,7 @@ export async function findLayout(head: Buffer, options: LayoutOptions): Promise<
 function withHeader(readings: readonly Reading[], { fits, refusal }: LayoutOptions): Layout {
   const candidates = readings.flatMap(({ dialect, rows }) =>
     rows.flatMap(({ line, cells }, index): Layout[] => {
-      // Blanks behind every delimiter of the header are no data. The padded reading has this row
-      // too.
+      // Spaces after every delimiter of the header are padding. The padded dialect finds this row too.
       if (!dialect.isPadded && cells.length > 1 && cells.slice(1).every((cell) => cell.startsWith(' '))) return [];
       const header = cells.map((cell) => cell.trim());
       const titles = rows.slice(0, index);
@@ -137,7 +136,7 @@ async function firstRows(head: Buffer, dialect: Dialect, afterLine: number): Pro
   return found.slice(0, MAX_HEADER_ROW);
 }
 
-/** Small ones, so that the parser stops soon behind the rows that are needed. */
+/** Yields small chunks, so that the parser stops soon after the rows that are needed. */
 function* piecesOf(head: Buffer): Generator<Buffer> {
   for (let start = 0; start < head.length; start += PIECE_BYTES) yield head.subarray(start, start + PIECE_BYTES);
 }
