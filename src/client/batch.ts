@@ -18,7 +18,7 @@ import { NO_OPTIONS, type Calls } from './calls.js';
 import { mayHaveUser, readRights } from './rights.js';
 import { sendTxn } from './txn.js';
 
-/** A form that the operations of a batch can have. */
+/** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {
   keyOf(operation: Operation): Uint8Array;
   wayTo(calls: Calls, operation: Operation): Channels;
@@ -79,7 +79,7 @@ function send<Operation>(
   return calls.whileUnderWay(sendParts(calls, form, operations, parts, options));
 }
 
-/** Sends each leader its part. `parts`: the positions of their operations. */
+/** Sends each leader its part. `parts` maps each route to the positions of its operations. */
 async function sendParts<Operation>(
   calls: Calls,
   form: Form<Operation>,
@@ -94,7 +94,7 @@ async function sendParts<Operation>(
     const dueMs = clock.monotonicMs() + calls.limitsOf(given).deadlineMs;
     const { write } = await readRights(calls, given, asked);
     options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
-    // One node refuses the whole batch. Of several, the others would write their parts.
+    // If a key is forbidden, a single node must reject the whole batch. Other nodes would write their parts.
     const mayWriteAll = operations.every((each) => covers(write, form.keyOf(each)));
     if (!mayWriteAll) return sendPart(calls, form, operations, options, asked, true);
   }

@@ -10,7 +10,7 @@ import type { CountOptions } from './options.js';
 import { pagesOf } from './range-items.js';
 import type { BatchResult, RawRangeItem } from './results.js';
 
-/** Has either lines or items. A node of a release sends items, and may take over at any page. */
+/** Has either lines or items. Nodes of older releases send items, and such a node may take over at any page. */
 export interface ExportPage {
   /** Whole lines of an export, each with its line feed. */
   readonly lines: Uint8Array;
@@ -25,7 +25,7 @@ export async function* exportPages(client: BinaryClient, keys: CountOptions): As
   }
 }
 
-/** A revision for `at` that shows every write that was answered before. The user must be able to read `prefix`. */
+/** Returns a revision for `at` that includes every acknowledged write. The user must be able to read `prefix`. */
 export async function presentInstant(client: BinaryClient, prefix: string): Promise<number> {
   const pages = pagesOf(CALLS_OF.get(client)!, { prefix, limit: 1 }, { keysOnly: true, everywhere: true });
   let instant = 0;

@@ -13,7 +13,7 @@ import { SessionSlots } from './session-slots.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
-/** A silent node is left after twice this time, as its peers leave it. */
+/** The client disconnects from a silent node after twice this time, as the node's peers do. */
 const DEFAULT_SILENCE_MS = 1500;
 /** The default of every `options`. A call that has it skips their check. */
 export const NO_OPTIONS = {};
@@ -74,8 +74,8 @@ export class Calls {
   }
 
   /**
-   * Nodes fall silent together when their zone is lost. Without a ping to each, a call would go from
-   * one dead connection to the next, and wait at each.
+   * Pings every connected node. Nodes fall silent together when their zone is lost, and without the pings a call would
+   * wait at one dead connection after the other.
    */
   #suspectAll(): void {
     this.pool.suspect();
@@ -108,7 +108,7 @@ export class Calls {
     }
   }
 
-  /** `goesOn`: while the client closes, it still releases locks, and finishes batches. */
+  /** `runsWhileClosing` is for requests that release a lock or finish a batch after `close` was called. */
   async unary<T>(options: CallOptions, way: Channels, request: UnaryRequest<T>, goesOn = false): Promise<T> {
     if (this.isClosed && !(goesOn && !this.pool.isClosed)) throw closedError();
     const isNoted = this.consistency.isStale && !request.isRead;

@@ -62,12 +62,9 @@ export class Channel {
   readonly server: ServerHello;
   /** When the connection was opened, by the monotonic clock. */
   readonly openedMs: number;
-  /**
-   * False once it takes no more calls: it broke, was ended, its token has ended, or the server is
-   * shutting down.
-   */
+  /** False once the channel takes no more calls: it is closing, its token is invalid, or the node shuts down. */
   usable = true;
-  /** The bytes that have arrived, but for the answers to pings. */
+  /** The number of bytes received, without the responses to pings. */
   receivedBytes = 0;
   readonly #stream: Connection;
   readonly #splitter: FrameSplitter;
@@ -162,9 +159,8 @@ export class Channel {
   }
 
   /**
-   * Whether a call that began at `sinceMs` may succeed on a new connection. The node has accepted
-   * the token of this one, but by now it has expired or was revoked, or authentication was turned
-   * on.
+   * Whether a call that began at `sinceMs` may succeed on a new connection. The node accepted this connection's token,
+   * but since then the token has expired or was revoked, or authentication was turned on.
    */
   isOutdated(error: unknown, sinceMs: number): boolean {
     return error instanceof AuthError && error.code === 'unauthenticated' && this.openedMs <= sinceMs;
@@ -239,8 +235,7 @@ export class Channel {
       splitter.push(chunk);
       while (splitter.next()) this.#dispatch(splitter.bytes, splitter.start, splitter.end);
     } catch (error) {
-      // The rest of the stream can't be read. This is no error of a caller: calls only settle
-      // promises.
+      // The rest of the stream can't be read. The error is not the application's, because calls only settle promises.
       this.destroy(error as Error);
     }
   }

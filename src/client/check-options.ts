@@ -27,8 +27,8 @@ import type { AggregateOptions, FilteredWatchOptions, QueryOptions, SelectionOpt
 import type { TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /**
- * What an option takes. A value of another type is a TypeError; one of the right type that no call
- * can use, such as a ttl of 0, is an InvalidRequestError.
+ * The values that an option accepts. A value of the wrong type is a TypeError. A value out of range, such as a ttl of
+ * 0, is an InvalidRequestError.
  */
 interface Rule {
   readonly expected: string;
@@ -298,7 +298,7 @@ export function checkMembers(given: object, rules: RuleSet, where: string): void
   isCorrect(given, rules, where, true);
 }
 
-/** With `mustBe` it throws as `checkMembers` does instead of returning false. */
+/** With `throws`, invalid members cause the errors of `checkMembers` instead of the result false. */
 export function isCorrect(given: object, rules: RuleSet, where: string, mustBe: boolean): boolean {
   if (typeof given !== 'object' || given === null || kindOf(given) !== 'Object') {
     if (mustBe) throw notAnObject(given, where);

@@ -93,12 +93,10 @@ import { parsedEvent, watchEvents } from './watch.js';
 import { watchedRanges } from './watched-ranges.js';
 
 /**
- * A client of the binary protocol. It pipelines calls over one connection to each node, and
- * reconnects by itself. It repeats calls whose answer is lost; a write takes effect once all the
- * same.
+ * A client of the binary protocol. It pipelines calls over one connection to each node, and reconnects automatically.
+ * If a response is lost, the client retries the call. A retried write takes effect only once.
  *
- * Every error rejects the promise of its own call. The public methods are async, so that errors in
- * arguments do so too.
+ * Every error, including an invalid argument, rejects the promise of its own call.
  */
 export class BinaryClient {
   readonly #calls: Calls;
@@ -113,15 +111,18 @@ export class BinaryClient {
   }
 
   /**
-   * The value under the key, or null. JSON is parsed; a value of another content type comes as a
-   * Uint8Array.
+   * Returns the entry of a key, or null if the key does not exist. A JSON value is parsed. A value of another content
+   * type is returned as a Uint8Array.
+   *
+   * @example
+   * const entry = await cairn.get<User>('user:1'); // { value: { name: 'Ada' }, revision: ... }
    */
   async get<T = unknown>(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | null> {
     const raw = await this.#get(key, options);
     return raw === null ? null : parsed<T>(raw);
   }
 
-  /** The stored bytes: JSON text as it was put, with every digit. */
+  /** Works like `get`, but returns the stored bytes. JSON text is not parsed, so numbers keep every digit. */
   async getRaw(key: Key, options: ReadOptions = NO_OPTIONS): Promise<RawEntry | null> {
     return this.#get(key, options);
   }
@@ -150,9 +151,7 @@ export class BinaryClient {
     });
   }
 
-  /**
-   * Reads many keys at one read timestamp. The result has their order, and null for an absent key.
-   */
+  /** Reads many keys from one snapshot. The entries are in the order of `keys`, with null for a missing key. */
   async getMany<T = unknown>(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
     options = this.#calls.tolerated(options, TOLERANCES.read);
     const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#calls.isStrict));
@@ -177,10 +176,13 @@ export class BinaryClient {
   }
 
   /**
-   * Stores a value as JSON; bytes (a Uint8Array or another typed array, an ArrayBuffer) as they
-   * are. Resolves when the write is synced to disk, in a cluster on a majority of its replicas.
-   * Throws ConflictError when a condition does not hold, and a TypeError for what JSON would lose:
-   * NaN, a Map, undefined in an array.
+   * Stores a value as JSON. A typed array or an ArrayBuffer is stored as bytes. The promise resolves when the write is
+   * synced to disk, in a cluster on a majority of the key's replicas.
+   *
+   * @throws ConflictError if a condition such as `ifRevision` does not hold.
+   * @throws TypeError if JSON can't represent the value, for example NaN, a Map, or undefined in an array.
+   * @example
+   * await cairn.put('session:1', { user: 'ada' }, { ttlSeconds: 3600, ifAbsent: true });
    */
   async put(key: Key, value: unknown, options: PutOptions = NO_OPTIONS): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
@@ -199,10 +201,13 @@ export class BinaryClient {
   }
 
   /**
-   * Changes parts of a JSON value. The rest of the value keeps its text. An object is a merge patch
-   * (RFC 7396), which creates an absent key; an array is a JSON patch (RFC 6902). A Uint8Array
-   * holds either as JSON text, which keeps every digit. Without `ttlSeconds` the key keeps its
-   * expiry.
+   * Changes parts of a JSON value, and leaves the text of the other parts unchanged. Without `ttlSeconds` the key keeps
+   * its expiry.
+   *
+   * @param patch An object is a merge patch (RFC 7396), which creates a missing key. An array is a JSON patch (RFC
+   * 6902). A Uint8Array holds either kind as JSON text, in which numbers keep every digit.
+   * @example
+   * await cairn.patch('user:1', { city: 'Oslo', phone: null }); // sets city, removes phone
    */
   async patch(key: Key, patch: object, options: PatchOptions = NO_OPTIONS): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key');
@@ -217,8 +222,8 @@ export class BinaryClient {
   }
 
   /**
-   * Renews the expiry of a key, or removes it with 0. The value stays as it is, but gets a new
-   * revision. Throws a ClientError with the code `key_not_found` if there is no such key.
+   * Sets a new time to live, or removes the expiry with `ttlSeconds: 0`. The value is unchanged, but gets a new
+   * revision. Throws a ClientError with the code `key_not_found` if the key does not exist.
    */
   async touch(key: Key, options: TouchOptions): Promise<{ revision: number }> {
     checkMembers(options, OPTIONS.touch, 'options');
@@ -229,7 +234,7 @@ export class BinaryClient {
     return this.patch(key, [], options);
   }
 
-  /** `deleted` says whether there was a value. */
+  /** Deletes a key. `deleted` is false if the key did not exist. */
   async delete(key: Key, options: WriteOptions = NO_OPTIONS): Promise<{ deleted: boolean; revision: number }> {
     options = this.#calls.tolerated(options, TOLERANCES.delete);
     const fields = { key: bytesOf(key, 'key', this.#calls.isStrict), ...conditionFields(options) };
@@ -244,23 +249,31 @@ export class BinaryClient {
   }
 
   /**
-   * Puts and deletes many keys. The accepted operations on one partition become visible together,
-   * with one revision. A refused key does not stop the others, so check every result. With `atomic`
-   * all take effect together, or none does and the call rejects. So does a call with a key that the
-   * user may not write.
+   * Puts and deletes many keys. A rejected operation does not stop the others, so check every result. The accepted
+   * operations on one partition become visible together, with one revision. If the user may not write one of the keys,
+   * the whole call rejects.
+   *
+   * With `atomic`, either all operations take effect together, or none takes effect and the call rejects.
+   *
+   * @example
+   * const results = await cairn.batch([{ put: 'a', value: 1 }, { delete: 'b' }]);
+   * for (const { error } of results) if (error) throw error;
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchResult[]> {
     return sendBatch(this.#calls, operations, options);
   }
 
   /**
-   * Runs `work`, which reads and writes through its argument. All reads show one snapshot. The
-   * writes take effect together when `work` has ended, if nothing that it has read was changed by
-   * others meanwhile. Otherwise it runs again, so it should do nothing but read, compute and write.
+   * Runs `work` as an optimistic transaction, and resolves with its result. All reads through `tx` show one snapshot.
+   * The writes commit together when `work` returns. If a key that `work` has read was changed meanwhile, `work` runs
+   * again, so it should have no side effects. If `work` throws, nothing is written.
    *
-   * Resolves with what `work` returns. An error that it throws ends the transaction, and nothing is
-   * written. Throws a ConflictError after `maxAttempts`, or when conflicts have lasted until the
-   * deadline.
+   * @throws ConflictError after `maxAttempts`, or if conflicts last until the deadline.
+   * @example
+   * await cairn.transaction(async (tx) => {
+   *   const visits = await tx.get<number>('visits');
+   *   tx.put('visits', (visits?.value ?? 0) + 1);
+   * });
    */
   async transaction<T>(
     work: (tx: Transaction) => Promise<T> | T,
@@ -291,8 +304,11 @@ export class BinaryClient {
   }
 
   /**
-   * Compares keys, then carries out one of two lists of operations in one atomic step.
-   * `transaction` is easier where a program has to compute what it writes.
+   * Evaluates comparisons, and then executes one of two lists of operations, all in one atomic step. Use `transaction`
+   * if your program has to compute the values that it writes.
+   *
+   * @example
+   * const { succeeded } = await cairn.txn({ compare: [{ key: 'a', exists: true }], success: [{ increment: 'b' }] });
    */
   async txn(request: TxnRequest, options: CallOptions = NO_OPTIONS): Promise<TxnAnswer<TxnResult>> {
     return parsedAnswer(await this.txnRaw(request, options));
@@ -305,8 +321,10 @@ export class BinaryClient {
   }
 
   /**
-   * The entries of a range in the order of their keys' bytes, all at one read timestamp. Leaving
-   * the loop ends the range.
+   * Yields the entries of a range from one snapshot, in the byte order of their keys. Leaving the loop ends the scan.
+   *
+   * @example
+   * for await (const { key, value } of cairn.range({ prefix: 'user:', limit: 100 })) console.log(key, value);
    */
   async *range<T = unknown>(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
     for await (const item of rangeItems(this.#calls, options, false)) yield namedItem<T>(item);
@@ -325,16 +343,15 @@ export class BinaryClient {
   }
 
   /**
-   * Keys and groups of keys in their order, as a folder shows files and folders. Keys that are the
-   * same up to the first delimiter behind the prefix are one group. Nodes skip over the rest of a
-   * group.
+   * Lists keys as a directory lists files and subdirectories. Keys that are equal up to the first delimiter after the
+   * prefix appear once, as a group. Nodes skip the other keys of a group.
    */
   async *list(options: ListOptions = NO_OPTIONS): AsyncGenerator<ListEntry, void, undefined> {
     checkOptions(options, OPTIONS.list);
     yield* listEntries(this.#calls, options);
   }
 
-  /** How many keys there are at one read timestamp. The nodes count them, so no key is sent. */
+  /** Counts the keys of a range in one snapshot. The nodes do the counting, so no key is sent to the client. */
   async count(options: CountOptions = NO_OPTIONS): Promise<{ count: number; revision: number; stalenessMs?: number }> {
     checkOptions(options, OPTIONS.count);
     let [count, revision, stalenessMs] = [0, 0, 0];
@@ -348,8 +365,8 @@ export class BinaryClient {
   /** With `keysOnly` the items of a query have no values. */
   query(options: QueryOptions & { readonly keysOnly: true }): AsyncGenerator<KeyItem, void, undefined>;
   /**
-   * The JSON values under a prefix that match a filter, all at one read timestamp. It needs no
-   * index, and takes one if that is faster.
+   * Yields the JSON values under a prefix that match a filter, all from one snapshot. A query works without an index,
+   * and uses an index if that is faster.
    *
    * @example
    * const filter = { status: 'open', total: { $gt: 100 } };
@@ -384,7 +401,7 @@ export class BinaryClient {
     return { ...(parseJson(json) as GroupsJson), ...(stalenessMs > 0 && { stalenessMs }) };
   }
 
-  /** Works like `aggregate`, but returns the answer as JSON text, with every digit. */
+  /** Works like `aggregate`, but returns the result as JSON text, in which numbers keep every digit. */
   async aggregateRaw(options: AggregateOptions): Promise<Uint8Array> {
     return Uint8Array.prototype.slice.call((await aggregateAnswer(this.#calls, options)).json);
   }
@@ -400,27 +417,24 @@ export class BinaryClient {
   }
 
   /**
-   * Deletes the keys of a range that have not changed since it began, or since `revision`. A key
-   * that is written again meanwhile stays. After an error a part is deleted; call it again to go
-   * on. If the user may not write one of the keys, nothing is deleted.
+   * Deletes the keys of a range, except those written after the call began, or after `revision`. The deletion is not
+   * atomic: after an error, call `deleteRange` again to delete the remaining keys. If the user may not write one of the
+   * keys, nothing is deleted.
    */
   async deleteRange(options: DeleteRangeOptions): Promise<{ deleted: number; revision: number }> {
     checkMembers(options, OPTIONS.deleteRange, 'options');
     return deleteRange(this.#calls, options, (key, call) => this.delete(key, call));
   }
 
-  /**
-   * What the user of this client may do now. Nodes of protocol 1.7 and earlier seem to allow
-   * everything.
-   */
+  /** Returns the user's current rights. With nodes of protocol 1.7 or earlier, the result always has all rights. */
   async rights(options: CallOptions = NO_OPTIONS): Promise<Rights> {
     checkOptions(options, OPTIONS.call);
     return readRights(this.#calls, options);
   }
 
   /**
-   * The versions of a key, newest first, as far back as the nodes keep them (`--history-window`).
-   * There are none if the key was absent all the time.
+   * Yields the versions of a key, newest first, as far back as the nodes keep them (`--history-window`). Yields nothing
+   * if the key did not exist during that time.
    */
   async *versions<T = unknown>(
     key: Key,
@@ -449,7 +463,7 @@ export class BinaryClient {
   }
 
   /**
-   * What happens to the values that match a filter. `leave` tells that one no longer does.
+   * Watches the values that match a filter. A `leave` event reports that a value no longer matches.
    *
    * @example
    * for await (const event of cairn.watch({ prefix: 'order:', filter: { status: 'open' } })) show(event);
@@ -460,9 +474,13 @@ export class BinaryClient {
   /** With `keysOnly` no event has a value. */
   watch<T = unknown>(options: FilteredWatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined>;
   /**
-   * What happens to some keys: each change once, in one order over all keys, until the loop is left
-   * or the signal aborts. Goes on by itself after a lost connection. Throws HistoryGoneError if
-   * changes were missed that no node has any more; then begin again, best with `initial`.
+   * Yields each change of the watched keys once, in one order across all keys, until you leave the loop or the signal
+   * aborts. The watch resumes automatically after a lost connection.
+   *
+   * @throws HistoryGoneError if the watch has missed changes that no node keeps any more. In that case start a new
+   * watch, preferably with `initial`.
+   * @example
+   * for await (const { type, key, value } of cairn.watch({ prefix: 'config:', initial: true })) show(type, key, value);
    */
   watch<T = unknown>(
     options: WatchOptions & { readonly keysOnly?: false },
@@ -509,10 +527,13 @@ export class BinaryClient {
   }
 
   /**
-   * Runs `work` while this program holds the lock with this name, and resolves with its result. At
-   * most one program holds it, and those who wait get it in their order. Releases the lock when
-   * `work` has ended, also by an error. `work` must stop when its signal aborts: somebody else may
-   * get the lock soon. Throws a LockHeldError after `waitSeconds`.
+   * Acquires a distributed lock, runs `work`, and resolves with its result. The lock is released when `work` returns or
+   * throws. At most one caller holds the lock, and waiting callers get it in order of arrival. `work` must stop when
+   * `lock.signal` aborts, because another caller may soon get the lock.
+   *
+   * @throws LockHeldError if the lock was not acquired within `waitSeconds`.
+   * @example
+   * await cairn.lock('report', { waitSeconds: 30 }, ({ signal }) => buildReport(signal));
    */
   async lock<T>(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<T> | T): Promise<T> {
     checkMembers(options, OPTIONS.lock, 'options');
@@ -521,9 +542,12 @@ export class BinaryClient {
   }
 
   /**
-   * Stands for election. The loop gets a turn each time this program becomes the leader. It leads
-   * until that turn ends or its signal aborts, then it stands again. Leaving the loop resigns.
-   * Others read `value` with `leader`.
+   * Takes part in a leader election. The loop body runs each time this program becomes the leader. The leadership lasts
+   * until the body ends or its signal aborts, and then the program is a candidate again. Leave the loop to resign.
+   * Other programs read `value` with `leader`.
+   *
+   * @example
+   * for await (const { signal } of cairn.elect('scheduler', { host })) await runScheduler(signal);
    */
   async *elect(
     name: string,
@@ -536,13 +560,13 @@ export class BinaryClient {
     yield* this.#locks.elect(name, value, options);
   }
 
-  /** Who leads in the election with this name, or null. */
+  /** Returns the current leader of an election, or null if there is no leader. */
   async leader<T = unknown>(name: string, options: CallOptions = NO_OPTIONS): Promise<Leader<T> | null> {
     checkOptions(options, OPTIONS.call);
     return this.#locks.leader<T>(name, options);
   }
 
-  /** Who leads now, then each change, until the loop is left or the signal aborts. Null: nobody. */
+  /** Yields the current leader and then each new one, or null for none, until the loop ends or the signal aborts. */
   async *leaders<T = unknown>(
     name: string,
     options: CallOptions = NO_OPTIONS,
@@ -574,8 +598,8 @@ export class BinaryClient {
   }
 
   /**
-   * Connects before the first call. Rejects after one attempt at each endpoint, while a call would
-   * go on until its deadline. Resolves with the id of the cluster.
+   * Connects now, and resolves with the id of the cluster. This is optional, because every call connects on demand.
+   * `connect` rejects after one attempt at each endpoint, whereas other calls retry until their deadline.
    */
   async connect(): Promise<{ clusterId: string }> {
     if (this.#calls.isClosed) throw closedError();
@@ -600,10 +624,9 @@ export class BinaryClient {
   }
 
   /**
-   * Takes no more calls, lets those under way finish, then disconnects. Ranges that are still being
-   * read, and transactions whose function still runs, end with an UnavailableError. So does the
-   * wait for a lock. The signals of held locks abort, and `close` waits up to 2 seconds for their
-   * release.
+   * Rejects new calls, waits for the calls in flight, and then disconnects. Unfinished ranges, running transaction
+   * functions and waits for a lock end with an UnavailableError. The signals of held locks abort, and `close` waits up
+   * to 2 seconds for those locks to be released.
    */
   async close(): Promise<void> {
     this.#disconnected ??= this.#calls.close(() => this.#locks.close(closedError()));

@@ -41,7 +41,7 @@ export class ReadConsistency {
   }
 }
 
-/** An earlier node would ignore `minRevision` and answer with an older value, so it reads linearizably. */
+/** An older node would ignore `minRevision` and could return an outdated value, so it gets a linearizable read. */
 export function understoodBy({ server }: Channel, fields: ConsistencyFields): ConsistencyFields {
   return fields.minRevision > 0 && (server.versionMinor ?? 0) < MINOR_WITH_MIRRORS ? LINEARIZABLE : fields;
 }

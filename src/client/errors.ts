@@ -16,10 +16,10 @@ export type Outcome = 'not_executed' | 'refused' | 'unknown';
 // oxlint-disable-next-line typescript/no-explicit-any
 type Extra = Readonly<Record<string, string | number | boolean>> & { readonly violations?: any };
 
-/** Base of the errors of calls. An aborted call rejects with the signal's reason instead. */
+/** The base class of the errors that calls reject with. An aborted call rejects with the signal's reason instead. */
 export class ClientError extends Error {
   override readonly name: string = 'ClientError';
-  /** Stable; proto/README.md has the list. A newer server may send further codes. */
+  /** A stable error code. proto/README.md lists the codes, and a newer server may send additional codes. */
   readonly code: string;
   readonly outcome: Outcome;
   readonly extra: Extra;
@@ -32,7 +32,7 @@ export class ClientError extends Error {
   }
 }
 
-/** A condition did not hold. */
+/** A condition of a write did not hold, or a transaction gave up after conflicts. */
 export class ConflictError extends ClientError {
   override readonly name = 'ConflictError';
 
@@ -42,12 +42,12 @@ export class ConflictError extends ClientError {
   }
 }
 
-/** No endpoint can be reached, or the one that was reached can't serve now. */
+/** No endpoint is reachable, or the connected node can't serve the call at the moment. */
 export class UnavailableError extends ClientError {
   override readonly name = 'UnavailableError';
 }
 
-/** The deadline passed. A write's outcome is unknown when it had been sent. */
+/** The deadline has passed. If a write was already sent, its outcome is unknown. */
 export class DeadlineError extends ClientError {
   override readonly name = 'DeadlineError';
 }
@@ -62,7 +62,7 @@ export function invalid(code: 'invalid_request' | 'invalid_key' | 'too_large', m
   return new InvalidRequestError(code, message, 'not_executed');
 }
 
-/** The patch does not fit the value: `extra.path` says where. */
+/** The patch can't be applied to the value. `extra.path` is the path at which it failed. */
 export class PatchError extends ClientError {
   override readonly name = 'PatchError';
 }
@@ -71,7 +71,7 @@ export class PatchError extends ClientError {
 export class SchemaError extends ClientError {
   override readonly name = 'SchemaError';
 
-  /** Where it does not fit: at most 100 places. */
+  /** The violations of the schema, at most 100. */
   get violations(): readonly Violation[] {
     const { violations } = this.extra;
     return Array.isArray(violations) ? (violations as readonly Violation[]) : [];
@@ -98,20 +98,20 @@ export class QueryError extends ClientError {
   }
 }
 
-/** The token is missing, wrong, or does not allow this. */
+/** The token is missing or invalid, or its user lacks the right for this call. */
 export class AuthError extends ClientError {
   override readonly name = 'AuthError';
 }
 
 /**
- * The node is a mirror that does not follow these keys (`not_mirrored`), takes no such change
- * (`read_only`), or can't do this in its state (`mirror_refused`). Nothing was changed.
+ * A mirror has rejected the call, and nothing was changed. The mirror does not replicate these keys (`not_mirrored`),
+ * does not accept this kind of change (`read_only`), or is in the wrong state for the call (`mirror_refused`).
  */
 export class MirrorError extends ClientError {
   override readonly name = 'MirrorError';
 }
 
-/** The history that was asked for has been dropped. */
+/** The nodes no longer keep the history at the requested revision. */
 export class HistoryGoneError extends ClientError {
   override readonly name = 'HistoryGoneError';
 
@@ -121,11 +121,11 @@ export class HistoryGoneError extends ClientError {
   }
 }
 
-/** Others have the lock, and the caller does not want to wait, or not any longer. */
+/** The lock was not acquired within `waitSeconds`. */
 export class LockHeldError extends ClientError {
   override readonly name = 'LockHeldError';
 
-  /** Who has the lock. Null if it was free just then, and others were next. */
+  /** The holder of the lock. Null if the lock was free, but other callers were ahead in the queue. */
   get holder(): string | null {
     const { holder } = this.extra;
     return typeof holder === 'string' ? holder : null;
@@ -137,7 +137,7 @@ export function lockHeld(name: string, holder: string | null): LockHeldError {
   return new LockHeldError('lock_held', problem, 'refused', holder === null ? {} : { extra: { holder } });
 }
 
-/** The reason with which the signal of a lock aborts. */
+/** The lock was lost. This error is the reason with which the signal of a held lock aborts. */
 export class LockLostError extends ClientError {
   override readonly name = 'LockLostError';
 }
@@ -192,14 +192,12 @@ export function outcomeOf(code: string): Outcome {
   return NOT_EXECUTED.has(code) ? 'not_executed' : UNKNOWN.has(code) ? 'unknown' : 'refused';
 }
 
-/**
- * Whether another node may serve the call now. The others are as busy, or limit this client too.
- */
+/** Whether another node may serve the call now. Overload and rate limits apply on the other nodes too. */
 export function mayHelpToLeave({ code }: ClientError): boolean {
   return code !== 'overloaded' && code !== 'rate_limited';
 }
 
-/** How long a node wants not to be asked again; 0: it has not said. */
+/** How long the node has asked the client to wait before a retry; 0 if it has not asked. */
 export function retryAfterMs({ code, extra }: ClientError): number {
   const seconds = code === 'rate_limited' ? Number(extra['retryAfter'] ?? 0) : 0;
   return seconds > 0 ? seconds * 1000 : 0;
@@ -218,16 +216,13 @@ export function atCaller(error: unknown): unknown {
   return error instanceof ClientError ? withMessage(error, error.message) : error;
 }
 
-/** The last attempt of a write has failed, and an earlier one may have been executed. */
+/** Changes the outcome of a write's last attempt to `unknown`, because an earlier attempt may have been executed. */
 export function asUncertain<T>(error: T): T | ClientError {
   if (!(error instanceof ClientError) || error.outcome === 'unknown' || isVerdict(error.code)) return error;
   return withMessage(error, `${error.message}; an earlier attempt may have been executed`, 'unknown');
 }
 
-/**
- * A node names an operation by its place in a transaction, `success[3]`. This puts in the name that
- * the caller knows it by.
- */
+/** Replaces the node's name for an operation of a transaction, such as `success[3]`, by the caller's name for it. */
 export function withNameOf(error: unknown, nameOf: (position: number) => string): unknown {
   if (!(error instanceof ClientError)) return error;
   const message = error.message.replace(/^success\[(\d+)\]/, (_, position: string) => nameOf(Number(position)));

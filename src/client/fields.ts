@@ -9,7 +9,7 @@ import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
 import { TOLERANCES, tolerated } from './tolerated-options.js';
 import { warnOnce } from './warnings.js';
 
-// Arguments of calls as fields of the protocol's messages, and the fields of answers as results.
+// Converts the arguments of calls to fields of protocol messages, and the fields of responses to results.
 
 export type WireItem = NonNullable<NonNullable<ResponseFields['rangePage']>['items']>[number];
 
@@ -30,7 +30,7 @@ export function listOf<T>(list: readonly T[], where: string): T[] {
 export function bytesOf(key: Key, where: string, isStrict = true): Uint8Array {
   if (key instanceof Uint8Array) return key;
   if (typeof key !== 'string') {
-    // Bytes of another realm, as in Jest, are no instance of this one's class.
+    // A Uint8Array from another realm, as in Jest, fails `instanceof`.
     if (isUint8Array(key)) return key;
     throw new TypeError(`${where}: expected a string or a Uint8Array, found ${found(key)}`);
   }
@@ -103,7 +103,7 @@ export function expiryFields({
 > {
   if (ttlSeconds !== undefined)
     return ttlSeconds > MAX_TTL_SECONDS ? { ttlSeconds } : { fractionalTtlSeconds: ttlSeconds };
-  // On the wire 0 means "never", so an instant of 1970 or earlier is sent as 1.
+  // On the wire 0 means "never", so a time in 1970 or earlier is sent as 1.
   return expiresAt === undefined ? {} : { expiresAtMs: Math.max(expiresAt.getTime(), 1) };
 }
 
@@ -122,7 +122,7 @@ export function batchFields(given: BatchOperation, where: string, isStrict = tru
   const operation = tolerated(given, tolerance, where, isStrict);
   const key = bytesOf(operation.put, `${where}.put`, isStrict);
   const expiry = expiryFields(operation);
-  // New properties stand before the spread, as V8 takes 1 us for each one behind it.
+  // The spread comes last, because V8 takes 1 us for each property after a spread.
   if ('bytes' in operation) {
     const value = givenBytes(operation.bytes, `${where}.bytes`);
     return { put: { key, value, contentType: wireType(operation.contentType ?? BYTES_TYPE), ...expiry } };

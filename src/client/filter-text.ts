@@ -18,7 +18,7 @@ export function filterText(filter: unknown, where = 'options.filter'): string {
   return Buffer.from(filter.buffer, filter.byteOffset, filter.length).toString('utf8');
 }
 
-/** JSON text that has all of the value. Throws a TypeError that names what it can't hold. */
+/** Encodes a value as JSON text without loss. Throws a TypeError that names any part that JSON can't represent. */
 export function exactJson(value: unknown, where: string, pointer = '', depth = 0): string {
   if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) {
     return JSON.stringify(value);
@@ -38,7 +38,7 @@ export function exactJson(value: unknown, where: string, pointer = '', depth = 0
   return `{${members.join()}}`;
 }
 
-/** `Object.entries` lists all of its members. An object of another realm, as in Jest, counts too. */
+/** Whether `Object.entries` lists all members of the value. It may be an object of another realm, as in Jest. */
 function isPlainObject(value: unknown): value is object {
   if (typeof value !== 'object' || value === null || kindOf(value) !== 'Object') return false;
   const prototype = Object.getPrototypeOf(value) as object | null;

@@ -111,7 +111,7 @@ export class FirstChannel {
   }
 }
 
-/** Reports a refusal before nodes that can't be reached, because it does not go away by itself. */
+/** Combines the errors of all endpoints. A refusal takes priority, because a retry will not make it go away. */
 function asOne(errors: readonly ClientError[]): ClientError {
   const refusal = errors.find(({ outcome }) => outcome === 'refused');
   if (refusal !== undefined || errors.length === 1) return refusal ?? errors[0]!;

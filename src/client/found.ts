@@ -1,4 +1,4 @@
-/** What a value is, for "expected ..., found ...": NaN, "text", a Map, an array, undefined. */
+/** Describes a value for messages of the form "expected ..., found ...": NaN, "text", a Map, an array, undefined. */
 export function found(value: unknown): string {
   switch (typeof value) {
     case 'string':

@@ -1,6 +1,10 @@
 /**
- * The published entry `cairn-kv`, also named `cairn-kv/client`, and the composition root of the
- * client.
+ * The client of a Cairn cluster. Import it from `cairn-kv` or `cairn-kv/client`.
+ *
+ * @example
+ * const cairn = new CairnClient({ endpoints: ['127.0.0.1:9090'] });
+ * await cairn.put('user:1', { name: 'Ada' });
+ * await cairn.close();
  */
 import { NodeClock } from '../platform/node-clock.js';
 import { NodeNetwork, type NodeNetworkOptions } from '../platform/network/node-network.js';
@@ -12,7 +16,7 @@ import type { ClientOptions, TlsFiles, Token } from './options.js';
 import { TOLERANCES, tolerated } from './tolerated-options.js';
 
 export class CairnClient extends BinaryClient {
-  /** Throws a TypeError or an InvalidRequestError when the options can't be right. */
+  /** Throws a TypeError or an InvalidRequestError if the options are invalid. */
   constructor(given: ClientOptions<Token>) {
     const options = tolerated(given, TOLERANCES.client, 'options', given?.strict === true);
     super(options, {

@@ -41,8 +41,8 @@ interface KeyvEntry {
 
 export interface KeyvCairnOptions {
   /**
-   * False: keys that earlier releases stored without their namespace are not looked for, which
-   * saves a read for each miss and each write. Default: true.
+   * Whether to look for keys that earlier releases stored without their namespace. False saves one read for each cache
+   * miss and each write. Default: true.
    */
   readonly legacyKeys?: boolean;
 }
@@ -115,13 +115,12 @@ export class KeyvCairn {
   getMany(keys: readonly string[]): Promise<(string | undefined)[]>;
   getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]>;
   async getMany(keys: readonly string[]): Promise<unknown[]> {
-    // The `get` of a subclass may decode values. The own one would report a failure once for each
-    // key.
+    // A subclass may decode values in its `get`. The `get` of this class would report a failure once for each key.
     const isOwn = this.get === KeyvCairn.prototype.get;
     return Promise.all(keys.map((key) => (isOwn ? this.#read(key) : this.get(key))));
   }
 
-  /** `ttl` in milliseconds. With a negative one the value has expired already. */
+  /** `ttl` is in milliseconds. A negative ttl deletes the key. */
   async set(name: string, value: unknown, ttl?: number | null): Promise<boolean> {
     if (typeof value !== 'string') {
       throw new TypeError(`expected text from Keyv, found ${typeof value}; Cairn needs Keyv's \`serialize\``);
@@ -160,7 +159,7 @@ export class KeyvCairn {
     });
   }
 
-  /** Whether one of them was there. Keyv 6 gets an answer for each key. */
+  /** Resolves with whether any of the keys existed. With Keyv 6, resolves with one boolean for each key. */
   deleteMany(keys: readonly string[]): Promise<boolean>;
   deleteMany<Deleted extends boolean[] | boolean>(keys: readonly string[]): Promise<Deleted>;
   async deleteMany(keys: readonly string[]): Promise<unknown> {
@@ -187,7 +186,7 @@ export class KeyvCairn {
   async *iterator(namespace = this.namespace): AsyncGenerator<[key: string, value: string], void, undefined> {
     const keys = keysOf(namespace);
     const added = `${namespace}${LONG_SEPARATOR}`;
-    // The guard is not asked about the pages, between which the program may take its time.
+    // Only this ping has the outage guard. The pages do not, because the program may pause between them.
     await this.#call((call) => this.#client.ping(call));
     for await (const item of this.#client.rangeRaw(keys)) {
       const [key, text] = [Buffer.from(item.keyBytes).toString('utf8'), textOf(item)];

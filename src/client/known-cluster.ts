@@ -1,12 +1,12 @@
-// An address can pass to a node of another cluster, as happens with containers. A client that went on
-// there in silence would read and write other data. So the client remembers the cluster of its first
-// connection, and compares each later connection with it.
+// An address can pass to a node of another cluster, as happens with containers. A client that silently continued there
+// would read and write other data. So the client remembers the cluster of its first connection, and compares each later
+// connection with it.
 
 import type { Channel, ServerHello } from './channel.js';
 import { HistoryGoneError } from './errors.js';
 
 export class KnownCluster {
-  /** With the option `sameCluster` the client never goes on in another cluster. */
+  /** True with the option `sameCluster`: the client never switches to another cluster. */
   readonly isRequired: boolean;
   #server: ServerHello | null = null;
   #left = new AbortController();
@@ -20,14 +20,14 @@ export class KnownCluster {
     return this.#left.signal;
   }
 
-  /** Whether the node serves the data that the client knows. A source and its mirrors do so together. */
+  /** Whether the node serves the data that the client knows. A source and its mirrors serve the same data. */
   has(server: ServerHello): boolean {
     const known = this.#server;
     if (known === null) return true;
     const hasSameId = known.clusterId === server.clusterId;
     // A node of an earlier release does not say whether it is a promoted standby.
     if (!known.store || !server.store) return hasSameId || !this.isRequired;
-    // A cluster that is built again at the same addresses has the same id, but another begin.
+    // A cluster that is rebuilt at the same addresses has the same id, but another first revision.
     if (known.store.beganAt && server.store.beganAt && known.store.beganAt !== server.store.beganAt) return false;
     return hasSameId || known.store.isMirrored === true || server.store.isMirrored === true;
   }
@@ -44,7 +44,7 @@ export class KnownCluster {
     return `${endpoint} belongs to another cluster than before (${found})`;
   }
 
-  /** The client goes on with this connection. */
+  /** Records that the client now uses this connection. In another cluster, the client's watches and locks end. */
   take(channel: Channel): void {
     const { server } = channel;
     if (this.has(server)) {

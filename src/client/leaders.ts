@@ -37,9 +37,7 @@ export class Leaders {
     this.#others = others;
   }
 
-  /**
-   * The way to the leader of the key's partition. The same object for all partitions that it leads.
-   */
+  /** The route to the leader of the key's partition. All partitions of one leader share the same object. */
   of(key: Uint8Array, start: number, keyLength: number): Channels {
     this.#refresh();
     const { length } = this.#leaders;
@@ -114,7 +112,7 @@ interface NodeName {
   readonly port: number;
 }
 
-/** The way to one leader: a channel to that node when there is one, else to a given endpoint. */
+/** The route to one leader: a channel to that node if it is connected, otherwise to a configured endpoint. */
 class LeaderNode implements Channels {
   readonly #name: NodeName;
   readonly #ports: ClientPorts;
@@ -142,7 +140,7 @@ class LeaderNode implements Channels {
     return this.#others.ready;
   }
 
-  /** No call waits for this node, as the others take it too. */
+  /** A call never waits for a connection to the leader, because any node can forward the call. */
   connect(): Promise<Channel> {
     return this.#others.connect();
   }

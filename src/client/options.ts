@@ -1,7 +1,7 @@
-/** Text is stored as UTF-8. */
+/** A key, as text or bytes. Text is stored as UTF-8. */
 export type Key = string | Uint8Array;
 
-/** A function is called for each new connection. */
+/** An authentication token, or a function that returns the token for each new connection. */
 export type Token = string | (() => string | Promise<string>);
 
 /**
@@ -11,36 +11,34 @@ export type Token = string | (() => string | Promise<string>);
  */
 // oxlint-disable-next-line typescript/no-explicit-any
 export interface ClientOptions<GivenToken extends Token = any> {
-  /**
-   * Each is `host:port`. When a node is lost, hangs or can't serve, the client tries the next one.
-   */
+  /** The addresses of nodes, as `host:port`. If a node is down, hangs or can't serve, the client tries the next. */
   readonly endpoints: readonly string[];
   /**
-   * For nodes with authentication. A function is called for each new connection, so that it can
-   * read a file or ask an identity provider again. The client connects again when a token has
-   * ended.
+   * The token for a cluster with authentication. A function is called for each new connection, so it can read a file or
+   * ask an identity provider again. The client reconnects when its token expires or is revoked.
    */
   readonly token?: GivenToken;
   /**
-   * For nodes with TLS. `ca` is the certificate (PEM) of the authority that has signed theirs;
-   * `true` trusts those that Node.js trusts. The certificate must name the host of the endpoint, or
-   * `serverName`. `cert` and `key` (PEM) say which user the client is, instead of a token.
+   * Connects with TLS. `true` trusts the certificate authorities that Node.js trusts. A node's certificate must name
+   * the host of its endpoint, or `serverName`.
    */
   readonly tls?: boolean | TlsFiles;
-  /** The node's log calls the client by this name. */
+  /** The name of this client in the logs of nodes. */
   readonly clientName?: string;
-  /** Limit for one call with all its retries, or for one page of a range. Default: 15,000. */
+  /** The time limit for one call with all its retries, or for one page of a range. Default: 15,000. */
   readonly deadlineMs?: number;
+  /** The time limit for connecting to one endpoint. Default: 5,000. */
   readonly connectTimeoutMs?: number;
   /**
-   * When a node with calls under way is silent for this time, the client pings it. Without an
-   * answer in the same time again, it tries the next node. Default: 1,500.
+   * If a node sends nothing for this long while calls are in flight, the client pings the node. If the node stays
+   * silent for the same time again, the client tries the next node. Default: 1,500.
    */
   readonly silenceMs?: number;
-  /** Attempts for one call, the first included. Default: as many as the deadline allows. */
+  /** The maximum number of attempts for one call, including the first. Default: as many as the deadline allows. */
   readonly maxAttempts?: number;
-  /** The first wait before a retry. It doubles up to `maxBackoffMs`, with jitter. */
+  /** The delay before the first retry. The delay doubles up to `maxBackoffMs`, with jitter. Default: 50. */
   readonly backoffMs?: number;
+  /** Default: 2,000. */
   readonly maxBackoffMs?: number;
   /**
    * By default the client learns which node leads each partition, and sends calls straight to it.
@@ -48,51 +46,51 @@ export interface ClientOptions<GivenToken extends Token = any> {
    */
   readonly routing?: boolean;
   /**
-   * True: arguments that are probably mistakes reject their call, for example an unknown option,
-   * `ttlSeconds: 0` or `ifRevision: undefined`. By default they cause one warning for each kind.
+   * If true, a call rejects when an argument is probably a mistake, for example an unknown option, `ttlSeconds: 0` or
+   * `ifRevision: undefined`. By default the client emits one warning for each kind of mistake.
    */
   readonly strict?: boolean;
   /**
-   * The client prefers nodes of the cluster that it has reached first. If only another cluster answers,
-   * it warns and goes on there, and its watches and locks end. True: calls fail with `unavailable`
-   * instead. Mirrors and promoted standbys count as the same cluster.
+   * The client prefers the cluster that it connected to first. If only another cluster responds, the client warns and
+   * switches to that cluster, and its watches and locks end. With `sameCluster: true`, calls fail with `unavailable`
+   * instead. Mirrors and promoted standbys are treated as the same cluster.
    */
   readonly sameCluster?: boolean;
   /**
-   * `stale`: reads are stale unless they say otherwise, so a mirror answers them without its source.
-   * They show the writes of this client all the same. Locks, transactions and `deleteRange` stay
-   * linearizable. Default: `linearizable`.
+   * The default consistency of reads. With `stale`, a mirror serves reads without asking its source, and the reads
+   * still show this client's own writes. Locks, transactions and `deleteRange` are always linearizable. Default:
+   * `linearizable`.
    */
   readonly consistency?: 'linearizable' | 'stale';
 }
 
-/** What the files hold. */
+/**
+ * The contents of PEM files, not their paths. `ca` is the certificate of the authority that signed the nodes'
+ * certificates. `cert` and `key` are a client certificate, which identifies the user instead of a token.
+ */
 export interface TlsFiles {
   readonly ca?: string | Uint8Array;
   readonly cert?: string | Uint8Array;
   readonly key?: string | Uint8Array;
-  /**
-   * The name in the certificates of the nodes, if they are called by another one or by their
-   * addresses.
-   */
+  /** The name to expect in the nodes' certificates, if it differs from the hosts in `endpoints`. */
   readonly serverName?: string;
 }
 
 export interface CallOptions {
   readonly deadlineMs?: number;
-  /** Rejects the call with the signal's reason. A write that had been sent may still take place. */
+  /** Aborting rejects the call with the signal's reason. A write that was already sent may still take effect. */
   readonly signal?: AbortSignal;
 }
 
 export interface ConsistencyOptions {
   /**
-   * `stale`: a node answers from its own data, which may lag by the `stalenessMs` of the entry.
-   * Default: that of the client.
+   * With `stale`, a node responds from its own data. The result's `stalenessMs` says how outdated that data may be.
+   * Default: the client's `consistency`.
    */
   readonly consistency?: 'linearizable' | 'stale';
   /**
-   * A stale read shows all changes up to this revision, for example that of another client's write.
-   * With 0, a stale client does not wait for its own writes either.
+   * A stale read includes all changes up to this revision, for example the revision of another client's write. With 0,
+   * a client with `consistency: 'stale'` does not even wait for its own writes.
    */
   readonly minRevision?: number;
 }
@@ -103,31 +101,33 @@ export interface ReadOptions extends CallOptions, ConsistencyOptions {
 }
 
 export interface WriteOptions extends CallOptions {
-  /** The key must have this revision, else ConflictError. 0: there must be no such key. */
+  /** Throws a ConflictError unless the key has this revision. 0 means that the key must not exist. */
   readonly ifRevision?: number;
+  /** Throws a ConflictError unless the key exists. */
   readonly ifExists?: boolean;
+  /** Throws a ConflictError if the key exists. */
   readonly ifAbsent?: boolean;
   /**
-   * Nobody may have written or deleted the key above this revision, else ConflictError. Nodes
-   * remember a deletion for their history window only.
+   * Throws a ConflictError if the key was written or deleted after this revision. Nodes remember a deletion only for
+   * their history window.
    */
   readonly ifUnchangedSince?: number;
 }
 
 export interface PutOptions extends WriteOptions {
-  /** Seconds until the key expires, from 0.001 on. */
+  /** Seconds until the key expires, at least 0.001. */
   readonly ttlSeconds?: number;
   /**
-   * The instant at which the key expires, instead of `ttlSeconds`; for example the `expiresAt` of
-   * an entry that you copy. If it has passed, the put succeeds and leaves the key absent.
+   * The time at which the key expires, instead of `ttlSeconds`; for example the `expiresAt` of an entry that you copy.
+   * If that time has passed, the put succeeds and the key does not exist afterwards.
    */
   readonly expiresAt?: Date;
 }
 
 export interface PatchOptions extends WriteOptions {
   /**
-   * Seconds until the key expires; 0: never. Without it the key keeps its expiry. With the empty
-   * patch `[]` only the expiry changes.
+   * Seconds until the key expires, or 0 for never. By default the key keeps its expiry. With the empty patch `[]`, only
+   * the expiry changes.
    */
   readonly ttlSeconds?: number;
 }
@@ -147,41 +147,38 @@ export interface PutRawOptions extends PutOptions {
 
 export interface CountOptions extends ReadOptions {
   readonly prefix?: Key;
-  /** Included. */
+  /** The start of the range, inclusive. */
   readonly startKey?: Key;
-  /** Excluded. */
+  /** The end of the range, exclusive. */
   readonly endKey?: Key;
 }
 
 export interface RangeOptions extends CountOptions {
   readonly reverse?: boolean;
   readonly limit?: number;
-  /** Items in one page. */
+  /** The maximum number of items that a node sends in one page. */
   readonly pageItems?: number;
 }
 
 export interface ListOptions extends ReadOptions {
   readonly prefix?: Key;
-  /** Ends the name of a group, behind the prefix. Default: `/`. */
+  /** The first occurrence of this delimiter after the prefix ends the name of a group. Default: `/`. */
   readonly delimiter?: Key;
   readonly reverse?: boolean;
-  /** Keys and groups. */
+  /** The maximum number of entries, keys and groups together. */
   readonly limit?: number;
 }
 
-/** `prefix`, or `startKey` and `endKey`. An empty prefix stands for all keys. */
+/** Give either `prefix`, or both `startKey` and `endKey`. An empty prefix selects all keys. */
 export interface DeleteRangeOptions extends CallOptions {
   readonly prefix?: Key;
-  /** Included. */
+  /** The start of the range, inclusive. */
   readonly startKey?: Key;
-  /** Excluded. */
+  /** The end of the range, exclusive. */
   readonly endKey?: Key;
-  /**
-   * Delete only what has not changed since this revision, for example that of a `count`. Default:
-   * now.
-   */
+  /** Keys written after this revision are kept. It can be the revision of a `count`, for example. Default: now. */
   readonly revision?: number;
-  /** Called now and then with the number of keys that are deleted so far. */
+  /** Called after each page with the number of keys deleted so far. */
   readonly onProgress?: (deleted: number) => void;
 }
 
@@ -190,42 +187,31 @@ export interface VersionsOptions extends CallOptions {
 }
 
 export interface BatchOptions extends CallOptions {
-  /**
-   * All operations in one transaction, or none: they get one revision, and an error rejects the
-   * call. At most 1,000.
-   */
+  /** Runs the batch as one transaction of at most 1,000 operations, with one revision. Any error rejects the call. */
   readonly atomic?: boolean;
 }
 
 export interface TransactionOptions extends CallOptions {
-  /**
-   * How often the function may run. It runs again when something that it had read was changed by
-   * others. Default: until the deadline.
-   */
+  /** The maximum number of runs of the function. Each conflict causes another run. Default: until the deadline. */
   readonly maxAttempts?: number;
 }
 
 export interface ElectionOptions {
   /**
-   * If this program dies, others get the lock after this time. At least 1; default: 15. The client
-   * renews the lock three times as often.
+   * If this program dies, another program can get the lock after this time. The client renews the lock three times
+   * within each ttl. Minimum: 1. Default: 15.
    */
   readonly ttlSeconds?: number;
-  /** Ends the waiting with the signal's reason, and aborts the signal of a lock that is held. */
+  /** Aborting ends the wait with the signal's reason. If the lock is already held, the lock's signal aborts. */
   readonly signal?: AbortSignal;
-  /** Tells others who has the lock. Default: the host and the process. */
+  /** The name under which other programs see this holder. Default: the process id and the host name. */
   readonly holder?: string;
 }
 
 export interface LockOptions extends ElectionOptions {
-  /**
-   * How long to wait for the lock before a LockHeldError; 0: not at all. Default: as long as it
-   * takes.
-   */
+  /** How long to wait for the lock before throwing a LockHeldError. 0 does not wait. Default: no limit. */
   readonly waitSeconds?: number;
-  /**
-   * Called once if the lock is not free, with who has it. Null: it is free, but others are next.
-   */
+  /** Called once if the caller has to wait. `holder` is null if the lock is free, but other callers are ahead. */
   readonly onWait?: (holder: string | null) => void;
 }
 
@@ -265,23 +251,23 @@ export type TxnOperation =
   | { readonly get: Key }
   /** Changes parts of a value, as `patch` of the client does. */
   | { readonly patch: Key; readonly changes: object; readonly ttlSeconds?: number }
-  /** Adds `by`, or 1, to a whole number. What is absent counts as 0. */
+  /** Adds `by` (default: 1) to an integer. A missing number starts at 0. */
   | { readonly increment: Key; readonly path?: string; readonly by?: number };
 
 export interface WatchOptions extends CallOptions {
-  /** One key. Or give `prefix`, or `startKey` and `endKey`. */
+  /** Watches one key. Give exactly one of `key`, `prefix`, or a range with `startKey` and `endKey`. */
   readonly key?: Key;
   /** One or several prefixes. An empty one stands for all keys. */
   readonly prefix?: Key | readonly Key[];
   readonly startKey?: Key;
   readonly endKey?: Key;
-  /** Tell what happened behind this revision. Default: what happens from now on. */
+  /** Delivers the changes after this revision. Default: the changes from now on. */
   readonly since?: number;
-  /** Begin with what the keys have now. */
+  /** Begins with a `state` event for each existing key, followed by one `live` event. */
   readonly initial?: boolean;
-  /** Tell what each key had before. */
+  /** Adds the key's previous value to each change. */
   readonly previous?: boolean;
   readonly keysOnly?: boolean;
-  /** Tell at least every second up to which revision everything was told. */
+  /** Delivers a `progress` event at least every second. All changes up to its revision have been delivered. */
   readonly progress?: boolean;
 }

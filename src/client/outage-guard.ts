@@ -20,10 +20,7 @@ export class OutageGuard {
   readonly #clock: Clock;
   #newest = newCalls();
   #earlier: readonly Calls[] = [];
-  /**
-   * Under way for a whole period. Only these are ended: others may still be served by another
-   * connection.
-   */
+  /** Calls in flight for a whole period. Only these are aborted: another connection may still serve newer calls. */
   #overdue: readonly Calls[] = [];
   #isWatching = false;
   #isConnecting = false;
@@ -56,8 +53,7 @@ export class OutageGuard {
       if (this.#earlier.length > 0) this.#checkLater();
       if (this.#overdue.length === 0) return;
       if (!this.#isConnecting) void this.#connect();
-      // A host that drops packets makes each attempt take seconds. The last one tells what to
-      // expect.
+      // If a host drops packets, each attempt to connect takes seconds. Assume that it fails like the previous one.
       else if (this.#outage !== null) this.#endCalls(this.#outage);
     });
   }

@@ -8,8 +8,8 @@ import type { Token } from './options.js';
 import { requestToken, type TokenRequest } from './token.js';
 
 /**
- * How long an endpoint is tried alone. The first connection respects the order of the list, unless
- * an endpoint seems lost. After that, calls have waited already.
+ * How long an endpoint is tried before the next one is tried too. The first connection waits longer, to respect the
+ * order of the list. A reconnection waits less, because calls have already been delayed.
  */
 const HEAD_START_MS = { first: 1000, later: 250 };
 
@@ -25,15 +25,13 @@ export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'h
 
 /** Finds a channel for a call. */
 export interface Channels {
-  /** One that can be used at once, or null. */
+  /** A channel that is usable now, or null. */
   readonly ready: Channel | null;
   /** Rejects with a ClientError. */
   connect(): Promise<Channel>;
-  /** Call it when the channel's node can't serve a call for now. */
+  /** Avoids this channel, because its node can't serve calls at the moment. */
   leave(channel: Channel): void;
-  /**
-   * Waits before another try, longer after more failures, and at least as long as a node has said.
-   */
+  /** Backs off before a retry: longer after more failures, and at least for the time that a node has asked for. */
   pause(failures: number, retryAfterMs?: number): Promise<void>;
 }
 
@@ -84,7 +82,7 @@ export class EndpointPool implements Channels {
     channel.end();
   }
 
-  /** Pings the node, and leaves it if it is silent. The only endpoint is not left. */
+  /** Pings the node, and disconnects if it stays silent. A client with one endpoint stays connected. */
   suspect(): void {
     if (!this.#options.isOnly) this.ready?.suspect();
   }
@@ -107,7 +105,7 @@ export class EndpointPool implements Channels {
 
   async #round(): Promise<Channel> {
     if (this.#failedRounds > 0) await this.pause(this.#failedRounds);
-    // Until it succeeds.
+    // The round is considered failed until it has succeeded.
     this.#failedRounds++;
     const { endpoints } = this.#options;
     const token = await this.#token();

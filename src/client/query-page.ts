@@ -1,4 +1,3 @@
-// Reads the JSON of a page of a query. JSON.parse would round the numbers of its values.
 
 import { CairnError } from '../base/errors.js';
 import { JsonScanner } from '../encoding/codec/json-scan.js';
@@ -13,7 +12,7 @@ export interface QueryPage {
   readonly cursor: string | null;
 }
 
-/** Throws `protocol_error`. */
+/** Reads the JSON of a page without JSON.parse, which would round the numbers in values. Throws `protocol_error`. */
 export function readQueryPage(json: Uint8Array): QueryPage {
   const scanner = new JsonScanner();
   let items: RawRangeItem[] | null = null;

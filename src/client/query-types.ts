@@ -19,7 +19,7 @@ export interface SelectionOptions extends CallOptions, ConsistencyOptions {
   readonly filter?: Filter | Uint8Array;
   /** A revision to read at, instead of the latest. */
   readonly at?: number;
-  /** A name demands that index, true demands any index, and false demands a scan. */
+  /** A name requires that index, true requires any index, and false forces a scan. Default: the planner chooses. */
   readonly index?: string | boolean;
   /**
    * Seconds after which the node ends a page or an aggregate with `query_too_slow`: 10 by default,
@@ -31,23 +31,23 @@ export interface SelectionOptions extends CallOptions, ConsistencyOptions {
 export interface QueryOptions extends SelectionOptions {
   /** Up to 4 paths. A leading `-` means descending. Without it the order depends on the plan. */
   readonly sort?: readonly string[];
-  /** Items of all pages together. Default: all. */
+  /** The maximum number of items in total. Default: no limit. */
   readonly limit?: number;
   /** Items in one page, at most 10,000. */
   readonly pageItems?: number;
-  /** The items have no values. */
+  /** Yields the keys without their values. */
   readonly keysOnly?: boolean;
 }
 
 export interface AggregateOptions extends SelectionOptions {
   /** Up to 4 paths. Without it all values form one group. */
   readonly groupBy?: readonly GroupByJson[];
-  /** Up to 16 figures of each group, by the names that they get in `values`. */
+  /** Up to 16 results to compute for each group. Each result appears under its name in the group's `values`. */
   readonly compute?: Readonly<Record<string, ComputeJson>>;
 }
 
 export interface FilteredWatchOptions extends WatchOptions {
-  /** Follow only the values that match. The event `leave` tells when one no longer does. */
+  /** Watches only the values that match. A `leave` event reports that a value no longer matches. */
   readonly filter: Filter | Uint8Array | undefined;
 }
 

@@ -14,7 +14,7 @@ import { readQueryPage } from './query-page.js';
 import type { AggregateOptions, QueryOptions, SelectionOptions } from './query-types.js';
 import type { RawRangeItem } from './results.js';
 
-/** A loop may be left after a few items. */
+/** The first page is small, because the caller may leave its loop after a few items. */
 const FIRST_PAGE_ITEMS = 1000;
 /** The limit of a node. A sort without an index reads the whole prefix for each page. */
 const LATER_PAGE_ITEMS = 10_000;

@@ -14,8 +14,8 @@ type DeleteKey = (key: Uint8Array, options: WriteOptions) => Promise<{ deleted: 
 const PAGE_KEYS = 1000;
 
 /**
- * Deletes keys that have not changed since the revision, or since the first one that is read. Each
- * page is read as it is now, so the history at that revision may be gone by then.
+ * Deletes the keys that have not changed since `options.revision`, or else since the first page was read. Each page is
+ * read at the current time, so the deletion does not need the history at that revision.
  */
 export async function deleteRange(
   calls: Calls,
@@ -72,9 +72,8 @@ class RangeDeletion {
   }
 
   /**
-   * The range may be wider than what the user may write. If a key out there is to be deleted, it
-   * goes first, so that the node's refusal comes while nothing is deleted. The node may delete it
-   * all the same, as rights may change.
+   * The range may include keys that the user may not write. One such key is deleted first, so that the node rejects the
+   * call before anything is deleted. The node may accept that deletion, because rights can change.
    */
   async deleteForbidden(range: KeyRange): Promise<void> {
     for (const part of without(range, (await readRights(this.#calls, this.#call)).write)) {
@@ -144,10 +143,7 @@ function keyOf({ key }: WireItem): Uint8Array {
   return key ?? NO_BYTES;
 }
 
-/**
- * Throws a TypeError unless the keys are named in one way, and whole: what was left out must not
- * delete more.
- */
+/** Throws a TypeError unless there is either a prefix or both bounds. A forgotten bound must not delete more keys. */
 function rangeOf({ prefix, startKey, endKey }: DeleteRangeOptions): KeyRange {
   if (prefix !== undefined && startKey === undefined && endKey === undefined) {
     const start = bytesOf(prefix, 'options.prefix');

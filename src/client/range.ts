@@ -33,7 +33,7 @@ type Page = NonNullable<ResponseFields['rangePage']>;
 
 /** Pages that the server may send ahead of the reader. */
 const PAGES_AHEAD = 2;
-/** Lines are read to their end, and by a reader that is as fast as the server. */
+/** An export reads all its lines, and as fast as the server sends them, so more pages may be in flight. */
 const LINE_PAGES_AHEAD = 8;
 
 export interface RangePart {

@@ -4,7 +4,7 @@ export interface Entry<T> {
   readonly value: T;
   readonly revision: number;
   readonly expiresAt?: Date;
-  /** How old the result of a stale read may be, at most. */
+  /** For a stale read: an upper bound on how outdated the result is. */
   readonly stalenessMs?: number;
 }
 
@@ -14,7 +14,7 @@ export interface RawEntry {
   readonly contentType: string;
   readonly revision: number;
   readonly expiresAt?: Date;
-  /** How old the result of a stale read may be, at most. */
+  /** For a stale read: an upper bound on how outdated the result is. */
   readonly stalenessMs?: number;
 }
 
@@ -27,7 +27,7 @@ type VersionOf<Found> =
   | (Found & {
       readonly deleted: false;
       /**
-       * The value expired before the next version was written; of the newest one: it has expired.
+       * True if the value expired before the next version was written. For the newest version: true if it has expired.
        */
       readonly expired: boolean;
     })
@@ -51,7 +51,7 @@ export interface ListEntry {
   readonly isGroup: boolean;
   /** The revision of a key. A group has none. */
   readonly revision?: number;
-  /** For a stale read: the age of the list at most. It is missing if it is 0. */
+  /** For a stale read: an upper bound on how outdated the list is. Omitted if it is 0. */
   readonly stalenessMs?: number;
 }
 
@@ -62,11 +62,11 @@ export type BatchResult =
 
 /** `Result` is a TxnResult or a RawTxnResult. */
 export interface TxnAnswer<Result> {
-  /** All comparisons held, and `success` was carried out. Otherwise it was `failure`. */
+  /** True if all comparisons held and `success` was executed. False if `failure` was executed. */
   readonly succeeded: boolean;
   /** The revision of all changes, or the revision that was read if nothing changed. */
   readonly revision: number;
-  /** One for each operation that was carried out. Null: a get has found no value. */
+  /** One result for each executed operation. The result of a `get` is null if the key does not exist. */
   readonly results: readonly (Result | null)[];
 }
 
@@ -89,16 +89,16 @@ export interface RawTxnResult {
 }
 
 /**
- * What happened to a key. With `initial` the first events are `state`, one for each key, then one
- * `live`. With `progress` there is an event at least every second. The last two have an empty key.
+ * An event of a watch. With `initial`, the watch begins with one `state` event for each key, and then one `live` event.
+ * With `progress`, an event arrives at least every second. `live` and `progress` events have an empty key.
  */
 export interface WatchEvent<T = unknown> {
   readonly type: 'put' | 'delete' | 'expire' | 'state' | 'live' | 'progress';
   readonly key: string;
   readonly keyBytes: Uint8Array;
   /**
-   * Of the change. All keys that a transaction changes have the same one. So go on with that of a
-   * `progress` event as `since`: everything up to it was told.
+   * The revision of the change. All changes of one transaction share a revision. So to resume a watch, pass the
+   * revision of a `progress` event as `since`: all changes up to that revision have been delivered.
    */
   readonly revision: number;
   /** The value of a `put` or `state` event. */
@@ -133,26 +133,23 @@ export interface HeldLock {
   /** Aborts when the lock is lost, with a LockLostError, or when the signal of the call aborts. */
   readonly signal: AbortSignal;
   /**
-   * The fencing token: each holder gets a higher one. It is the revision of `key` until somebody
-   * else gets the lock. So a transaction that compares both is refused if the lock was lost.
+   * The fencing token, which is higher for each new holder. It equals the revision of `key` until another caller gets
+   * the lock. So a transaction that compares the revision of `key` with `token` fails once the lock is lost.
    */
   readonly token: number;
   readonly key: string;
 }
 
-/** Who leads in an election. */
+/** The leader of an election. */
 export interface Leader<T> {
-  /** What the leader has given to `elect`. */
+  /** The value that the leader passed to `elect`. */
   readonly value: T;
   readonly token: number;
 }
 
-/** What the user of a client may do. While authentication is off, everything. */
+/** The rights of a client's user. While authentication is off, the client has all rights. */
 export interface Rights {
-  /**
-   * The keys that it may write, in order: from `startKey` up to `endKey`, which is null for the
-   * end.
-   */
+  /** The key ranges that the user may write, sorted. An `endKey` of null means that the range has no end. */
   readonly write: readonly { readonly startKey: Uint8Array; readonly endKey: Uint8Array | null }[];
   readonly isAdmin: boolean;
 }

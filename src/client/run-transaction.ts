@@ -30,16 +30,11 @@ const LONGEST_PAUSE_MS = 1000;
  * often.
  */
 const PAUSE_SHARE = 1 / 16;
-/** The same for the wait for a turn. */
+/** The wait for a turn takes at most this share of the time that is left. */
 const WAIT_SHARE = 1 / 2;
-/**
- * After so many conflicts it is they that have used up the time, and the error is a ConflictError.
- */
+/** After this many conflicts, a missed deadline is reported as a ConflictError. */
 const MANY_CONFLICTS = 10;
-/**
- * Then no attempt begins so short before the deadline: the outcome of a late commit would be
- * unknown.
- */
+/** After many conflicts, no attempt begins this close to the deadline: a late commit has an unknown outcome. */
 const LAST_ATTEMPT_MS = 100;
 
 /**
@@ -120,7 +115,7 @@ class TransactionTime {
     this.#isOver = new Promise((_, reject) => {
       this.#over.signal.addEventListener('abort', () => reject(this.#over.signal.reason as Error));
     });
-    // Nobody may wait when it ends.
+    // Avoids an unhandled rejection if nothing awaits the promise.
     this.#isOver.catch(() => undefined);
     this.#dueMs = ports.clock.monotonicMs() + deadlineMs;
     this.#deadline = ports.clock.setTimer(deadlineMs, () => this.#over.abort(this.#late()));
@@ -169,10 +164,7 @@ class TransactionTime {
     return Promise.race([begin(), this.#isOver]);
   }
 
-  /**
-   * Random, so that transactions that met do not meet again. On slow nodes they must keep further
-   * apart.
-   */
+  /** Backs off for a random time, so that the same transactions do not conflict again. Slow attempts wait longer. */
   async pause(attemptMs: number): Promise<void> {
     const { clock, random } = this.#ports;
     const longest = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.#leftMs * PAUSE_SHARE));

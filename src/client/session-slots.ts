@@ -1,7 +1,7 @@
 import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import type { Random } from '../ports/random.js';
 
-/** One slot of a client: the name of the write that has it. */
+/** A session slot with the sequence number of its current write. Together they are the name of that write. */
 export interface NamedWrite extends WriteName {
   sequence: number;
   repeated: boolean;
@@ -21,9 +21,7 @@ export class SessionSlots {
     random.fill(this.#client);
   }
 
-  /**
-   * A name for a new write. Give it back when the caller has the outcome. Null: there is none left.
-   */
+  /** Returns the name for a new write, or null if all slots are in use. Give it back when the write has ended. */
   take(): NamedWrite | null {
     let name = this.#free.pop();
     if (name === undefined) {

@@ -1,7 +1,7 @@
 /**
- * The read timestamp that all reads of a transaction show. Its first read chooses one for the
- * partitions of its keys alone, which costs least. If another read follows, that chooses one for
- * all partitions. Reads that begin while a read timestamp is chosen wait for it.
+ * The read timestamp that all reads of a transaction share. The first read chooses a timestamp that is valid only for
+ * the partitions of its keys, which is cheapest. A second read chooses a timestamp for all partitions. Reads that begin
+ * meanwhile wait for that choice.
  */
 export class SharedReadTimestamp {
   /** 0 until a read timestamp of all partitions is chosen. */
@@ -19,7 +19,7 @@ export class SharedReadTimestamp {
     return this.#revision;
   }
 
-  /** `revision` 0: the read has failed, or its read timestamp is not one of all partitions. */
+  /** `revision` is 0 if the read has failed, or if its read timestamp is not valid for all partitions. */
   fix(revision: number): void {
     if (this.#choosing === null) return;
     this.#revision = revision;

@@ -1,6 +1,6 @@
-// A node that hangs, or whose zone is cut off, does not close its connections. Only a ping tells it
-// from a slow one. So a node that has calls and sends nothing for `silenceMs` gets a ping, and it is
-// given up when it sends nothing for that time again.
+// A node that hangs, or whose zone is cut off, does not close its connections. Only a ping distinguishes such a node
+// from a slow node. So a node that has calls in flight and sends nothing for `silenceMs` gets a ping. If the node stays
+// silent for that time again, the client closes the connection.
 
 import type { Clock, Timer } from '../ports/clock.js';
 

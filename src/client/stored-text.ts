@@ -2,21 +2,21 @@ import type { BinaryClient } from './client.js';
 import { ClientError, type PutOptions } from './index.js';
 import type { RawEntry } from './results.js';
 
-// The client has these two as well. An import would put its codec into the bundle of each adapter.
+// These two constants repeat the client's. Importing them would put the codec into the bundle of each adapter.
 const JSON_TYPE = 'application/json';
 const MAX_TTL_SECONDS = 1e9;
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const MIN_TTL_SECONDS = 0.001;
 
-/** Libraries take any ttl. What is not above 0, or longer than Cairn allows, never expires. */
+/** Keyv and unstorage accept any ttl. A key never expires if its ttl is not positive, or is above Cairn's limit. */
 export function expiryOf(seconds: number): Pick<PutOptions, 'ttlSeconds'> {
   return seconds > 0 && seconds <= MAX_TTL_SECONDS ? { ttlSeconds: Math.max(seconds, MIN_TTL_SECONDS) } : {};
 }
 
 /**
- * Stores a text that a library has made of a value. JSON becomes JSON, so that other clients see
- * the value itself. Both come back unchanged.
+ * Stores the text that a library has serialized. Valid JSON is stored as JSON, so that other clients see the value
+ * itself. Any other text is stored as plain text. Both kinds are read back unchanged.
  */
 export async function putText(client: BinaryClient, key: string, text: string, options: PutOptions): Promise<void> {
   const bytes = Buffer.from(text);
@@ -25,7 +25,7 @@ export async function putText(client: BinaryClient, key: string, text: string, o
       await client.putRaw(key, bytes, { ...options, contentType: JSON_TYPE });
       return;
     } catch (error) {
-      // Nodes refuse what programs read differently, for example 1e400.
+      // Nodes reject JSON that parsers interpret differently, for example 1e400.
       if (!(error instanceof ClientError) || error.code !== 'invalid_json') throw error;
     }
   }

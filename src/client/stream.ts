@@ -65,7 +65,7 @@ export interface PagedRequest<Page> {
   isLast(page: Page): boolean;
 }
 
-/** Such a request on one channel: turns its answers into a queue of pages. */
+/** A paged request on one channel. It queues the responses as pages. */
 export class PageStream<Page> implements Call {
   readonly #request: PagedRequest<Page>;
   readonly #pages: Page[] = [];
@@ -115,10 +115,7 @@ export class PageStream<Page> implements Call {
     return this.#pages.shift()!;
   }
 
-  /**
-   * The reader has taken a page, so the server may send another one. It is told of `atOnce`
-   * together.
-   */
+  /** Grants the server a credit for one more page. Credits are sent in groups of `atOnce`. */
   consumed(atOnce = 1): void {
     if (this.#ended || ++this.#consumed < atOnce) return;
     this.#consumed = 0;

@@ -35,7 +35,7 @@ async function called(given: () => unknown): Promise<string> {
     const reason = cause instanceof Error ? cause.message : found(cause);
     throw noToken(`a token, found an error: ${reason}`, cause);
   }
-  // A file ends with a new line.
+  // A token that was read from a file usually ends with a newline.
   if (typeof text === 'string') return text.trim();
   throw noToken(`a string, found ${found(text)}`);
 }

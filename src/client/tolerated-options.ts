@@ -13,7 +13,7 @@ import type { RuleSet } from './check-options.js';
 import { found, kindOf } from './found.js';
 import { warnOnce, type WarningCode } from './warnings.js';
 
-/** What a value that breaks its rule stands for. Undefined: the option is left out. */
+/** The interpretation of a value that breaks its rule. An undefined `value` means that the option is left out. */
 interface Meaning {
   readonly value: unknown;
   readonly warning?: WarningCode;
@@ -127,8 +127,8 @@ export const TOLERANCES = {
 } as const;
 
 /**
- * Returns `given` if it is correct, otherwise a copy with what it stands for. Throws as
- * `checkMembers` does for what has no meaning, and with `isStrict` for all that is not correct.
+ * Returns `given` if it is valid, otherwise a copy with the interpreted values. Throws as `checkMembers` does for a
+ * value that has no interpretation, and with `isStrict` for every invalid value.
  */
 export function tolerated<T extends object>(given: T, tolerance: Tolerance, where: string, isStrict: boolean): T {
   if (isCorrect(given, tolerance.rules, where, isStrict)) return given;

@@ -12,13 +12,13 @@ import { SharedReadTimestamp } from './shared-read-timestamp.js';
 import type { AttemptKeys } from './transaction-turn.js';
 import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
-/** What the client does for a transaction. */
+/** The client calls that a transaction uses. */
 export interface TransactionCalls {
   /** `everywhere`: as in MultiGet of proto/client.proto. */
   read(keys: readonly Uint8Array[], options: ReadOptions & { everywhere?: boolean }): Promise<ReadEntries>;
   /** `onTimestamp` gets the revision that the range shows, also when it is empty. */
   range(options: RangeOptions, onTimestamp: (revision: number) => void): AsyncGenerator<RawRangeItem, void, undefined>;
-  /** False when one of the reads does not hold any more. Then nothing was written. */
+  /** Resolves with false, and writes nothing, if a key has changed since it was read. */
   commit(changes: TransactionChanges, options: CallOptions): Promise<boolean>;
 }
 
@@ -45,7 +45,7 @@ interface Write {
 }
 
 const NO_OPTIONS = {};
-/** Until a node's clock has passed a read timestamp that another node has chosen. */
+/** The delay between retries while a node's clock is behind a read timestamp that another node has chosen. */
 const CLOCK_PAUSE_MS = 5;
 
 /** One run of a transaction's function. Keeps what it has read and what it wants to write. */
@@ -67,9 +67,8 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   #hasEnded = false;
 
   /**
-   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses an read
-   * timestamp of all partitions, so that a transaction that only reads never has to run a third
-   * time.
+   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses a read timestamp of all
+   * partitions, so that a transaction that only reads never has to run a third time.
    */
   constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, readsInSteps: boolean) {
     this.#readsInSteps = readsInSteps;
@@ -78,10 +77,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
     this.#clock = clock;
   }
 
-  /**
-   * Null: the reads can't show one snapshot, so `work` must run again. That counts even if it hides
-   * the error.
-   */
+  /** Returns null if the reads can't show one snapshot. Then `work` must run again, even if it caught the error. */
   async run<T>(work: (tx: Transaction) => Promise<T> | T): Promise<{ readonly result: T } | null> {
     try {
       const result = await work(this);
@@ -175,7 +171,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
     );
   }
 
-  /** Own writes count as they are now, also if others follow before the read is answered. */
+  /** Sees the transaction's own writes as of this call, even if more writes follow before the read returns. */
   async #find(keys: readonly Uint8Array[]): Promise<(RawEntry | null)[]> {
     this.#checkOpen();
     const wanted = keys.map((key) => {
@@ -209,8 +205,8 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
   }
 
   /**
-   * Chooses the read timestamp. If it was chosen before for some partitions only, a write that was
-   * answered earlier may lie above it elsewhere. So the keys that were read are read again.
+   * Chooses the read timestamp. An earlier timestamp was valid only for some partitions, and other partitions may have
+   * acknowledged writes above it. So the keys that were already read are read again.
    */
   async #readFirst(keys: readonly Uint8Array[]): Promise<void> {
     const before = [...this.#reads.values()];

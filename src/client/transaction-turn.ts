@@ -1,7 +1,7 @@
 import { KeyLatches, type LatchRequest, type WantedKeys } from '../base/key-latches.js';
 import type { Clock, Timer } from '../ports/clock.js';
 
-/** A function may keep its turn for as long as so many attempts took, within these bounds. */
+/** A turn lasts for the duration of this many attempts, within the bounds below. */
 const ATTEMPTS_OF_TURN = 4;
 const SHORTEST_TURN_MS = 100;
 /**
@@ -9,13 +9,10 @@ const SHORTEST_TURN_MS = 100;
  */
 const LONGEST_TURN_MS = 1000;
 
-/** What the transactions of one client know of each other. */
+/** The queues in which the transactions of one client wait for their keys. */
 export class TransactionLines {
   readonly latches = new KeyLatches();
-  /**
-   * Maps the name of each key that has a queue to the newest revision that one of them has
-   * overwritten.
-   */
+  /** For each key that has a queue: the newest revision that a transaction of this client has overwritten. */
   readonly overwritten = new Map<string, number>();
 }
 
@@ -23,7 +20,7 @@ export class TransactionLines {
 export interface AttemptKeys {
   /** The keys on which it can meet a conflict, and whether it writes them too. */
   readonly readKeys: WantedKeys;
-  /** It waits for a node, not for its function. */
+  /** True while the attempt waits for a node, rather than for the application's function. */
   readonly isReading: boolean;
   /** The revision that it has read, 0 for an absent key. */
   revisionOf(name: string): number;
@@ -31,13 +28,13 @@ export interface AttemptKeys {
 }
 
 /**
- * The place of one transaction among those of its client that meet on the same keys. If 200 of them
- * commit at once, one succeeds and 199 run again. In turns, each runs once more, and no commit is
- * sent in vain.
+ * The turn of one transaction among the transactions of its client that use the same keys. If 200 such transactions
+ * commit at once, one succeeds and 199 run again. If they take turns, each runs only once more, and no commit is sent
+ * in vain.
  *
- * Turns only save work: the comparisons of the commit keep transactions apart. So a turn can end
- * while its function still runs, which may never return, or may wait for another transaction on the
- * same keys. And a transaction whose line stands still for too long runs out of turn.
+ * Turns only save work: isolation comes from the comparisons of the commit. So a turn may end while its function still
+ * runs. That is necessary, because the function may never return, or may wait for another transaction on the same keys.
+ * Likewise, a transaction runs without a turn if its queue makes no progress for too long.
  */
 export class TransactionTurn {
   /** The transaction has waited for a turn, or has had one. */
@@ -61,9 +58,8 @@ export class TransactionTurn {
   }
 
   /**
-   * Null if the turn begins at once. Otherwise it resolves when the turn begins, or after
-   * `maxWaitMs` in which no earlier turn has committed. `attemptMs`: what an attempt took. Call
-   * `limit` or `limitCommit` then.
+   * Returns null if the turn begins at once. Otherwise resolves when the turn begins, or when no earlier turn has
+   * committed for `maxWaitMs`. `attemptMs` is the duration of an attempt. Call `limit` or `limitCommit` next.
    */
   take({ readKeys }: AttemptKeys, attemptMs: number, maxWaitMs: number): Promise<void> | null {
     this.end();
@@ -130,7 +126,7 @@ export class TransactionTurn {
     this.#wake?.();
   }
 
-  /** While the line moves, all who left it would only slow it down. */
+  /** Keeps waiting while the queue makes progress, because running without a turn would only slow the queue down. */
   #waitFor(maxWaitMs: number, turn: LatchRequest): void {
     const { overwritten } = this.#lines;
     const progress = (): string => Array.from(turn.keys.keys(), (name) => overwritten.get(name)).join();

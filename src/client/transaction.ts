@@ -2,8 +2,8 @@ import type { Key, PutOptions, RangeOptions } from './options.js';
 import type { Entry, RangeItem } from './results.js';
 
 /**
- * What the function of `cairn.transaction` reads and writes with. All reads show one snapshot, and
- * the transaction's own writes above it. Writes take effect when the function has ended.
+ * The argument of the function passed to `cairn.transaction`. All reads show one snapshot, together with the
+ * transaction's own writes. Writes are buffered, and commit when the function returns.
  */
 export interface Transaction {
   /** Works like `get` of the client. The revision of a value that this transaction has put is 0. */
@@ -12,7 +12,7 @@ export interface Transaction {
   getMany<T = unknown>(keys: readonly Key[]): Promise<(Entry<T> | null)[]>;
   /** Only a transaction that writes nothing may read ranges. */
   range<T = unknown>(options?: TransactionRangeOptions): AsyncGenerator<RangeItem<T>, void, undefined>;
-  /** Throws a TypeError at once for what can't be stored. */
+  /** Buffers a write. Throws a TypeError immediately if the value can't be stored. */
   put(key: Key, value: unknown, options?: TransactionPutOptions): void;
   delete(key: Key): void;
 }

@@ -115,7 +115,7 @@ function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
   return compare?.[0]?.key ?? body?.key ?? NO_BYTES;
 }
 
-/** The answer to a request with these fields. Throws a ClientError when it answers another one. */
+/** Decodes the response to `request`. Throws a ClientError if the number of results does not match the request. */
 function txnAnswer(
   request: TxnFields,
   { succeeded, revision, results }: NonNullable<ResponseFields['txn']>,

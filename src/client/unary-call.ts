@@ -29,24 +29,23 @@ export interface CallLimits {
 }
 
 export interface UnaryRequest<T> {
-  /** `name`: of a write. */
+  /** `name` is the session slot of a write, or null. */
   encode(id: number, name: WriteName | null): Uint8Array;
   /** May throw a ClientError. `isUncertain`: an earlier attempt may have been executed. */
   decode(response: ResponseFields, isUncertain: boolean): T;
   readonly isRead: boolean;
-  /** It may run for long, so the node is told when nobody waits for it any more. */
+  /** The request may run for a long time, so the client cancels it on the node when the caller stops waiting. */
   readonly isStoppable?: true;
   /** Throws a ClientError if this node can't take the request. */
   readonly check?: (channel: Channel) => void;
 }
 
-/** Nodes know a write for an hour. */
+/** A write is retried for at most this long. Nodes remember its session slot for an hour. */
 const LONGEST_REPEATED_MS = 30 * 60_000;
 
 /**
- * A request with one answer. It is sent again where that is safe, and settles once. A read may
- * always be sent again; a write when it was not executed, or when it has a name by which nodes know
- * it.
+ * A request with one response, which is retried where that is safe. A read can always be retried. A write is retried if
+ * it was certainly not executed, or if it has a session slot by which nodes recognise the retry.
  */
 export class UnaryCall<T> implements Call {
   readonly promise: Promise<T>;
@@ -68,7 +67,7 @@ export class UnaryCall<T> implements Call {
   #lastError: ClientError | null = null;
   /** The session slot of a write, by which a node recognises a retry. */
   readonly #name: NamedWrite | null;
-  /** The last attempt had the name. */
+  /** The last attempt was sent with the session slot. */
   #wasNamed = false;
   /** An earlier attempt may have been executed, or may still be. */
   #isUncertain = false;
@@ -136,17 +135,14 @@ export class UnaryCall<T> implements Call {
     else this.#fail(error);
   }
 
-  /** Nobody knows whether the write was executed. A node that gets it again does. */
+  /** Retries a write whose outcome is unknown. The node knows from the session slot whether it was executed. */
   #repeat(error: ClientError): void {
     this.#isUncertain = true;
     this.#name!.repeated = true;
     this.#resend(error);
   }
 
-  /**
-   * A node can be reached, but something goes wrong there: only the first time is another try at
-   * once.
-   */
+  /** Retries after a failure on a reachable node. Only the first retry is immediate. */
   #resend(error: ClientError): void {
     if (this.#isUncertain && this.#clock.monotonicMs() - this.#startedMs > LONGEST_REPEATED_MS) {
       this.#fail(error);
@@ -197,7 +193,7 @@ export class UnaryCall<T> implements Call {
     this.#channel = channel;
   }
 
-  /** The node can't serve this now. Tries another one, or a busy one again after a pause. */
+  /** Handles a node that can't serve the call now: tries another node, or retries a busy node after a pause. */
   #refused(error: ClientError, channel: Channel | null): void {
     if (channel !== null && mayHelpToLeave(error)) this.#pool.leave(channel);
     const nowMs = this.#clock.monotonicMs();
@@ -252,8 +248,7 @@ export class UnaryCall<T> implements Call {
       outcome,
     );
     this.#fail(error);
-    // The node may be slow or gone. Other calls wait for it too, so this one's deadline alone does
-    // not end the connection.
+    // The node may only be slow, and other calls wait for it too. So a ping decides whether to disconnect.
     channel.suspect();
   }
 

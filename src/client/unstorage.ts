@@ -21,14 +21,14 @@ interface ItemOptions {
 
 type OnChange = (event: 'update' | 'remove', key: string) => void;
 
-/** What unstorage calls. */
+/** The driver interface of unstorage. */
 export interface CairnDriver {
   readonly name: string;
   readonly options: CairnDriverOptions;
   readonly getInstance: () => CairnClient;
   hasItem(key: string): Promise<boolean>;
   getItem(key: string): Promise<string | null>;
-  /** The stored bytes. Those of a string are its UTF-8. */
+  /** Returns the stored bytes. A string is returned as UTF-8. */
   getItemRaw(key: string): Promise<Uint8Array | null>;
   setItem(key: string, value: string, options?: ItemOptions): Promise<void>;
   setItemRaw(key: string, value: unknown, options?: ItemOptions): Promise<void>;
@@ -37,12 +37,15 @@ export interface CairnDriver {
   getKeys(base?: string): Promise<string[]>;
   clear(base?: string): Promise<void>;
   dispose(): Promise<void>;
-  /** Resolves when all later changes are told. */
+  /** `onChange` is called for every change that happens after the promise has resolved. */
   watch(onChange: OnChange): Promise<() => void>;
 }
 
 /**
- *   const storage = createStorage({ driver: cairnDriver({ endpoints: ['127.0.0.1:9090'], base: 'app' }) });
+ * Creates a driver for unstorage.
+ *
+ * @example
+ * const storage = createStorage({ driver: cairnDriver({ endpoints: ['127.0.0.1:9090'], base: 'app' }) });
  */
 export function cairnDriver(options: CairnDriverOptions): CairnDriver {
   const { base, ttl: usualTtl, driver: _name, ...connection } = options;
@@ -96,7 +99,7 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
   };
 }
 
-/** Tells changes until the returned function is called, or the storage is disposed of. */
+/** Reports changes until the returned function is called, or the storage is disposed of. */
 async function watch(
   client: CairnClient,
   prefix: string,
@@ -105,8 +108,7 @@ async function watch(
 ): Promise<() => void> {
   const stopped = new AbortController();
   const signal = AbortSignal.any([stopped.signal, disposed]);
-  // The watch begins some time after this function has returned. An empty range has the revision of
-  // now.
+  // The watch starts after this function has returned. Counting an empty range gives the revision to start from.
   const { revision } = await client.count({ startKey: prefix, endKey: `${prefix}\0` });
   const follow = async (since?: number): Promise<void> => {
     try {
@@ -118,7 +120,7 @@ async function watch(
       if (signal.aborted) return;
       // After a long time without a node, changes are lost, and the watch begins anew.
       if (error instanceof HistoryGoneError) await follow();
-      // unstorage has no place for this error.
+      // unstorage has no way to report this error.
       else process.emitWarning(`cairn-kv: changes of ${prefix} are not told any more: ${String(error)}`);
     }
   };

@@ -24,21 +24,21 @@ export interface WatchRequest {
   readonly ranges: readonly WatchedRange[];
   /** 0: now. */
   readonly since: number;
-  /** Begin with what the keys have. */
+  /** Begins with the current values of the keys. */
   readonly initial: boolean;
   /** JSON text. */
   readonly filter: string | null;
   readonly previous: boolean;
   readonly keysOnly: boolean;
-  /** Tell also how far the watch is. */
+  /** Also yields `progress` events. */
   readonly progress: boolean;
-  /** That of the initial state. A mirror without its source has only a stale one. */
+  /** The consistency of the initial state. A mirror that can't reach its source has only a stale state. */
   readonly consistency: ConsistencyFields;
 }
 
-/** What a watch has received so far, by which a node checks that the watch can go on there. */
+/** What a watch has received so far. A node uses this to check that it can resume the watch. */
 interface Received {
-  /** Aborts when the client leaves the cluster that has sent it. Null before the first page or part. */
+  /** Aborts when the client leaves the cluster that sent the events. Null before the first page or part. */
   left: AbortSignal | null;
   /** See `Watch` in proto/client.proto. */
   timeline: string;
@@ -51,10 +51,7 @@ const PARTS_AHEAD = 8;
 const SILENCE_MS = 5000;
 const TYPES: readonly RawFilteredWatchEvent['type'][] = ['put', 'delete', 'expire', 'leave', 'state'];
 
-/**
- * What happens to some keys, each change once and in order, whatever happens to connections and
- * nodes.
- */
+/** Yields each change of the watched keys once and in order, across lost connections and failed nodes. */
 export async function* watchEvents(
   request: WatchRequest,
   limits: CallLimits,
@@ -69,7 +66,7 @@ export async function* watchEvents(
     since = yield* state(request, received, limits, pool, ports);
     yield mark('live', since);
   }
-  // Keys of a revision of which more is to come. If the connection is lost, they come again.
+  // The delivered keys of an incomplete revision. After a lost connection the node sends these keys again.
   const partly = new Map<string, number>();
   const parts = watchParts({ ...request, since, initial: !isLive }, received, limits, pool, ports);
   for await (const { events, revision, live } of parts) {
@@ -116,8 +113,8 @@ async function* state(
 }
 
 /**
- * Yields what nodes tell. Goes on at another one behind the last revision that was told, or behind
- * the last key of the state.
+ * Yields the parts that nodes send. After a failure, resumes on another node: after the last complete revision, or
+ * after the last key of the initial state.
  */
 async function* watchParts(
   request: WatchRequest,

@@ -12,7 +12,7 @@ interface Seen extends StoredHolder {
   readonly lockRevision: number;
   /** 0: the key has expired. */
   readonly renewalRevision: number;
-  /** Since then nobody has renewed the lock. */
+  /** When this contender last observed a renewal, or first saw the holder. */
   readonly atMs: number;
 }
 
@@ -22,11 +22,11 @@ const PAUSE_MS = 500;
 const LAST_REQUEST_MS = 2000;
 
 /**
- * Somebody who wants a lock. If it is not free, the contender takes a place in the queue and waits
- * until nobody is ahead. It watches only the one before it, so the end of one wakes one other.
+ * A caller that wants a lock. If the lock is not free, the contender joins the queue and waits until it is first. Each
+ * contender watches only its predecessor, so a contender that leaves wakes only one other contender.
  *
- * A contender takes the lock from a holder that it has not seen renewing it for a whole ttl by its
- * own monotonic clock. It never trusts the clock of a node for this.
+ * A contender takes over the lock if it has seen no renewal for a whole ttl, measured by its own monotonic clock. It
+ * never trusts the clock of a node for this.
  */
 export class Contender {
   readonly #keys: LockKeys;
@@ -97,7 +97,7 @@ export class Contender {
         if (grant !== null) return grant;
       } catch (error) {
         const isOutage = error instanceof UnavailableError || error instanceof DeadlineError;
-        // Who waits already goes on, as long as it takes.
+        // A contender that is already queued keeps waiting through an outage.
         if (this.#queueKey === null || !isOutage || this.#calls.isClosed() || this.#over.signal.aborted) throw error;
         await sleep(this.#ports.clock, PAUSE_MS);
       }
@@ -197,7 +197,7 @@ export class Contender {
     this.#seen = { ...holderOf(lock.value, this.#request.ttlMs), lockRevision, renewalRevision, atMs };
   }
 
-  /** `revision`: all who were in the queue then are ahead. */
+  /** Joins the queue behind all contenders that were queued at `revision`. */
   async #queueUp(revision: number): Promise<void> {
     const { onWait, waitMs } = this.#request;
     if (!this.#isNext) {
@@ -214,8 +214,8 @@ export class Contender {
   }
 
   /**
-   * Also puts the key again if it has expired, after an outage or because a clock was wrong. So the
-   * contender keeps its place.
+   * Also puts the key again if it has expired, after an outage or because a clock was wrong. So the contender keeps its
+   * position.
    */
   async #renewQueueKey(): Promise<void> {
     const { ttlMs, holder } = this.#request;
@@ -235,8 +235,8 @@ export class Contender {
   }
 
   /**
-   * Waits until the one ahead has left, or, if that is the holder, until it has not renewed the
-   * lock for its ttl. Returns after a ttl at the latest: the watch may fail.
+   * Waits until the predecessor has left the queue. The first contender waits until the holder has released the lock,
+   * or has not renewed it for its ttl. A timer ends the wait too, because the watch may fail.
    */
   async #waitForChange(ahead: string | null, since: number): Promise<void> {
     const { clock } = this.#ports;
@@ -259,7 +259,7 @@ export class Contender {
         timer = wait(this.#seen.ttlSeconds * 1000);
       }
     } catch {
-      // It was enough, or there is no watch now. Then the timer ends the wait.
+      // The wait is over, or the watch has failed. After a failure, the timer ends the wait.
       if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));
     } finally {
       timer.cancel();
@@ -294,10 +294,7 @@ export class Contender {
     this.#leave();
   }
 
-  /**
-   * Leaves no key behind, also if the client closes next. If it fails, the others wait until the
-   * keys have expired.
-   */
+  /** Removes this contender's keys, even while the client closes. After a failure, others wait for the ttl. */
   async #withdraw(): Promise<void> {
     const queueKey = this.#queueKey === null ? [] : [{ delete: this.#queueKey }];
     if (queueKey.length === 0 && !this.#mayHaveIt) return;

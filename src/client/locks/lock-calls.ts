@@ -1,7 +1,7 @@
 import type { CallOptions, TxnRequest, WatchOptions } from '../options.js';
 import type { TxnAnswer, TxnResult, WatchEvent } from '../results.js';
 
-/** What the client does for locks. */
+/** The client calls that locks use. */
 export interface LockCalls {
   /** No call will succeed any more. */
   isClosed(): boolean;
@@ -13,7 +13,7 @@ export interface LockCalls {
   watch(options: WatchOptions): AsyncIterable<WatchEvent>;
 }
 
-/** What somebody wants who asks for a lock. */
+/** The options of one request for a lock. */
 export interface LockRequest {
   readonly ttlMs: number;
   /** Infinity: as long as it takes. */
@@ -26,16 +26,16 @@ export interface LockRequest {
   readonly value?: unknown;
 }
 
-/** The lock was given. */
+/** The result of acquiring a lock. */
 export interface Grant {
   readonly token: number;
-  /** When the request was sent that has last shown the others that this holder lives. */
+  /** When the last successful request to acquire or renew the lock was sent. */
   readonly sentMs: number;
 }
 
 /** The value of a lock's key. */
 export interface StoredHolder {
-  /** Random. */
+  /** The random id of the contender. */
   readonly id: string;
   readonly holder: string;
   readonly ttlSeconds: number;

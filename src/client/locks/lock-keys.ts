@@ -13,11 +13,11 @@ const TICKET_DIGITS = 16;
  */
 export class LockKeys {
   readonly name: string;
-  /** Exists while somebody has the lock. Its revision is the token. It begins `renewal` too. */
+  /** This key exists while the lock is held. Its revision is the fencing token. It is a prefix of `renewal`. */
   readonly lock: string;
-  /** The holder writes it again and again, to show that it lives. */
+  /** The holder rewrites this key periodically, as a heartbeat. */
   readonly renewal: string;
-  /** Those who wait have keys in this range. */
+  /** Each waiting contender has a key in this range. */
   readonly queueStart: string;
   readonly queueEnd: string;
 

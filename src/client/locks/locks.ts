@@ -14,7 +14,7 @@ import type { LockCalls, LockRequest, StoredHolder } from './lock-calls.js';
 import { LockKeys } from './lock-keys.js';
 
 const TTL_SECONDS = 15;
-/** How long `close` waits for work that ends, and for the release of its lock. */
+/** How long `close` waits for the holders' work to end, and for their locks to be released. */
 const CLOSE_MS = 2000;
 
 /**
@@ -26,7 +26,7 @@ export class Locks {
   readonly #ports: ClientPorts;
   readonly #contenders = new Set<Contender>();
   readonly #closing = new AbortController();
-  /** Locks that somebody wants or has. */
+  /** The number of locks that are held or being acquired. */
   #open = 0;
   #allEnded = (): void => undefined;
 
@@ -38,9 +38,8 @@ export class Locks {
   }
 
   /**
-   * Those who wait for a lock give up, and the signals of holders abort, both with `reason`. A lock
-   * is released when its work has ended: another program must not get it earlier. Resolves when all
-   * are released, or after CLOSE_MS. Then others get the lock after its ttl.
+   * Ends all waits and aborts the signals of held locks, both with `reason`. A lock is released only when its work has
+   * ended. Resolves when all locks are released, or after CLOSE_MS. An unreleased lock is free after its ttl.
    */
   async close(reason: Error): Promise<void> {
     this.#closing.abort(reason);

@@ -53,10 +53,7 @@ export class RenewedLock implements HeldLock {
     if (request.signal?.aborted) this.#onAbort();
   }
 
-  /**
-   * Others can have the lock when this resolves. If no node can be reached, they get it after the
-   * ttl, and this resolves too.
-   */
+  /** Releases the lock. If no node is reachable, the promise still resolves, and the lock is free after its ttl. */
   async release(): Promise<void> {
     this.#stop();
     const { lock, renewal } = this.#keys;
@@ -87,7 +84,7 @@ export class RenewedLock implements HeldLock {
   async #renew(): Promise<void> {
     const { ttlMs } = this.#request;
     const sentMs = this.#clock.monotonicMs();
-    // The process was stopped for a while, and this timer fires before the other one.
+    // The process was paused, and the renewal timer has fired before the timer that detects the loss.
     if (sentMs >= this.#safeUntilMs) {
       this.#check();
       return;
@@ -128,6 +125,6 @@ export class RenewedLock implements HeldLock {
 
   readonly #onClusterLeft = (): void => this.#lose('the client has gone on in another cluster');
 
-  /** The caller wants the work to end. The lock is renewed until it has. */
+  /** The caller wants the work to stop. The lock is still renewed until the work has stopped. */
   readonly #onAbort = (): void => this.#end.abort(this.#request.signal!.reason);
 }
