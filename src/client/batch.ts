@@ -21,19 +21,19 @@ import { sendTxn } from './txn.js';
 /** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {
   keyOf(operation: Operation): Uint8Array;
-  wayTo(calls: Calls, operation: Operation): Channels;
+  routeTo(calls: Calls, operation: Operation): Channels;
   encode(id: number, operations: readonly Operation[], session: WriteName | null): Uint8Array;
 }
 
 const FIELDS: Form<BatchFields> = {
   keyOf: ({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES,
-  wayTo: (calls, fields) => calls.wayTo(FIELDS.keyOf(fields)),
+  routeTo: (calls, fields) => calls.routeTo(FIELDS.keyOf(fields)),
   encode: (id, operations, session) => encodeRequestFrame({ id, batch: { operations: [...operations] }, session }),
 };
 
 const SPANS: Form<PutSpans> = {
   keyOf: ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
-  wayTo: (calls, { key, keyStart, keyLength }) => calls.wayTo(key, keyStart, keyLength),
+  routeTo: (calls, { key, keyStart, keyLength }) => calls.routeTo(key, keyStart, keyLength),
   encode: encodeBatchFrame,
 };
 
@@ -69,9 +69,9 @@ function send<Operation>(
 ): Promise<BatchResult[]> {
   const parts = new Map<Channels, number[]>();
   for (let i = 0; i < operations.length; i++) {
-    const way = form.wayTo(calls, operations[i]!);
-    const positions = parts.get(way);
-    if (positions === undefined) parts.set(way, [i]);
+    const route = form.routeTo(calls, operations[i]!);
+    const positions = parts.get(route);
+    if (positions === undefined) parts.set(route, [i]);
     else positions.push(i);
   }
   if (parts.size <= 1 || calls.isClosed)
@@ -100,10 +100,10 @@ async function sendParts<Operation>(
   }
   const results: BatchResult[] = [];
   await Promise.all(
-    Array.from(parts, async ([way, positions]) => {
+    Array.from(parts, async ([route, positions]) => {
       const part = positions.map((i) => operations[i]!);
       // Other parts may have succeeded, so the results tell which part has failed.
-      const answers = await sendPart(calls, form, part, options, way, true).catch((error: unknown): BatchResult[] => {
+      const answers = await sendPart(calls, form, part, options, route, true).catch((error: unknown): BatchResult[] => {
         if (!(error instanceof ClientError)) throw error;
         return positions.map(() => ({ error }));
       });
@@ -127,8 +127,8 @@ function sendPart<Operation>(
   form: Form<Operation>,
   operations: readonly Operation[],
   options: CallOptions,
-  way: Channels,
-  goesOn = false,
+  route: Channels,
+  runsWhileClosing = false,
 ): Promise<BatchResult[]> {
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
@@ -140,7 +140,7 @@ function sendPart<Operation>(
         return { error: isUncertain ? asUncertain(error) : error };
       }),
   };
-  return calls.unary(options, way, request, goesOn);
+  return calls.unary(options, route, request, runsWhileClosing);
 }
 
 /** Null unless all operations are puts of JSON without expiry. */

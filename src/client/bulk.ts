@@ -28,9 +28,9 @@ export async function* exportPages(client: BinaryClient, keys: CountOptions): As
 /** Returns a revision for `at` that includes every acknowledged write. The user must be able to read `prefix`. */
 export async function presentInstant(client: BinaryClient, prefix: string): Promise<number> {
   const pages = pagesOf(CALLS_OF.get(client)!, { prefix, limit: 1 }, { keysOnly: true, everywhere: true });
-  let instant = 0;
-  for await (const { revision } of pages) instant = revision;
-  return instant;
+  let timestamp = 0;
+  for await (const { revision } of pages) timestamp = revision;
+  return timestamp;
 }
 
 /** The stale reads of this client show all changes up to the revision from now on. */

@@ -22,7 +22,7 @@ export const CALLS_OF = new WeakMap<object, Calls>();
 
 /**
  * What all calls of one client share: the connections, the limits, and the calls that are under
- * way.
+ * route.
  */
 export class Calls {
   readonly pool: EndpointPool;
@@ -82,7 +82,7 @@ export class Calls {
     this.#leaders?.suspect();
   }
 
-  wayTo(key: Uint8Array, start = 0, length = key.length): Channels {
+  routeTo(key: Uint8Array, start = 0, length = key.length): Channels {
     return this.#leaders?.of(key, start, length) ?? this.pool;
   }
 
@@ -109,13 +109,18 @@ export class Calls {
   }
 
   /** `runsWhileClosing` is for requests that release a lock or finish a batch after `close` was called. */
-  async unary<T>(options: CallOptions, way: Channels, request: UnaryRequest<T>, goesOn = false): Promise<T> {
-    if (this.isClosed && !(goesOn && !this.pool.isClosed)) throw closedError();
+  async unary<T>(
+    options: CallOptions,
+    route: Channels,
+    request: UnaryRequest<T>,
+    runsWhileClosing = false,
+  ): Promise<T> {
+    if (this.isClosed && !(runsWhileClosing && !this.pool.isClosed)) throw closedError();
     const isNoted = this.consistency.isStale && !request.isRead;
     const { promise } = new UnaryCall(
       isNoted ? this.#noting(request) : request,
       this.limitsOf(options),
-      way,
+      route,
       this.ports,
       this.#names,
     );
@@ -141,7 +146,7 @@ export class Calls {
     };
   }
 
-  /** Refuses new calls, and disconnects when `release` and the calls under way have ended. */
+  /** Refuses new calls, and disconnects when `release` and the calls under route have ended. */
   async close(release: () => Promise<void>): Promise<void> {
     this.isClosed = true;
     await Promise.all([release(), Promise.allSettled(this.#underWay)]);

@@ -299,21 +299,21 @@ export function checkMembers(given: object, rules: RuleSet, where: string): void
 }
 
 /** With `throws`, invalid members cause the errors of `checkMembers` instead of the result false. */
-export function isCorrect(given: object, rules: RuleSet, where: string, mustBe: boolean): boolean {
+export function isCorrect(given: object, rules: RuleSet, where: string, throws: boolean): boolean {
   if (typeof given !== 'object' || given === null || kindOf(given) !== 'Object') {
-    if (mustBe) throw notAnObject(given, where);
+    if (throws) throw notAnObject(given, where);
     return false;
   }
   for (const name in given) {
     const value = (given as Readonly<Record<string, unknown>>)[name];
     const isKnown = Object.hasOwn(rules, name);
     if (isKnown && fits(value, rules[name]!)) continue;
-    if (!mustBe) return false;
+    if (!throws) return false;
     throw isKnown ? wrongMember(name, value, rules[name]!, where) : unknownMember(name, rules, where);
   }
   const { ttlSeconds, expiresAt } = given as PutOptions;
   if (ttlSeconds === undefined || expiresAt === undefined) return true;
-  if (mustBe) throw new TypeError(`${where}: expected ttlSeconds or expiresAt, found both`);
+  if (throws) throw new TypeError(`${where}: expected ttlSeconds or expiresAt, found both`);
   return false;
 }
 

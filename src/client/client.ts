@@ -86,11 +86,10 @@ import { readRights } from './rights.js';
 import { runTransaction } from './run-transaction.js';
 import { TOLERANCES } from './tolerated-options.js';
 import type { ReadEntries, TransactionChanges } from './transaction-attempt.js';
-import { TransactionLines } from './transaction-turn.js';
+import { TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 import { parsedAnswer, sendTxn, txnFields } from './txn.js';
-import { parsedEvent, watchEvents } from './watch.js';
-import { watchedRanges } from './watched-ranges.js';
+import { parsedEvent, watchEvents, watchedRanges } from './watch.js';
 
 /**
  * A client of the binary protocol. It pipelines calls over one connection to each node, and reconnects automatically.
@@ -101,7 +100,7 @@ import { watchedRanges } from './watched-ranges.js';
 export class BinaryClient {
   readonly #calls: Calls;
   readonly #locks: Locks;
-  readonly #transactionLines = new TransactionLines();
+  readonly #transactionQueues = new TransactionQueues();
   #disconnected: Promise<void> | null = null;
 
   constructor(options: ClientOptions<Token>, ports: ClientPorts) {
@@ -133,7 +132,7 @@ export class BinaryClient {
     const { at = 0 } = options;
     const consistency = this.#calls.consistency.fieldsOf(options);
     if (consistency !== LINEARIZABLE) return this.#getStale(keyBytes, options, consistency);
-    return this.#calls.unary(options, this.#calls.wayTo(keyBytes), {
+    return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: true,
       encode: (id) => (at === 0 ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, at } })),
       decode: entryOf,
@@ -214,7 +213,7 @@ export class BinaryClient {
     checkOptions(options, OPTIONS.patch);
     const change = patchFields(patch, options.ttlSeconds, 'patch');
     const fields = { key: keyBytes, ...change, ...conditionFields(options) };
-    return this.#calls.unary(options, this.#calls.wayTo(keyBytes), {
+    return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, patch: fields, session }),
       decode: (response) => ({ revision: wanted(response.put, response).revision ?? 0 }),
@@ -238,7 +237,7 @@ export class BinaryClient {
   async delete(key: Key, options: WriteOptions = NO_OPTIONS): Promise<{ deleted: boolean; revision: number }> {
     options = this.#calls.tolerated(options, TOLERANCES.delete);
     const fields = { key: bytesOf(key, 'key', this.#calls.isStrict), ...conditionFields(options) };
-    return this.#calls.unary(options, this.#calls.wayTo(fields.key), {
+    return this.#calls.unary(options, this.#calls.routeTo(fields.key), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, delete: fields, session }),
       decode: (response) => {
@@ -289,7 +288,7 @@ export class BinaryClient {
         rangeItems(this.#calls, { ...range, consistency: 'linearizable' }, false, onTimestamp),
       commit: this.#commit.bind(this),
     };
-    return runTransaction(work, limits, calls, this.#transactionLines, this.#calls.ports);
+    return runTransaction(work, limits, calls, this.#transactionQueues, this.#calls.ports);
   }
 
   async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<boolean> {
@@ -454,7 +453,7 @@ export class BinaryClient {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, OPTIONS.versions);
     const ask = (before: number, limit: number): Promise<NonNullable<ResponseFields['versions']>> =>
-      this.#calls.unary(options, this.#calls.wayTo(keyBytes), {
+      this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
         isRead: true,
         encode: (id) => encodeRequestFrame({ id, versions: { key: keyBytes, before, limit } }),
         decode: (response) => wanted(response.versions, response),
@@ -641,7 +640,7 @@ export class BinaryClient {
       options.expiresAt === undefined &&
       condition.condition === undefined;
     const expiry = expiryFields(options);
-    return this.#calls.unary(options, this.#calls.wayTo(key), {
+    return this.#calls.unary(options, this.#calls.routeTo(key), {
       isRead: false,
       encode: (id, session) =>
         isPlain

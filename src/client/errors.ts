@@ -193,7 +193,7 @@ export function outcomeOf(code: string): Outcome {
 }
 
 /** Whether another node may serve the call now. Overload and rate limits apply on the other nodes too. */
-export function mayHelpToLeave({ code }: ClientError): boolean {
+export function isWorthFailover({ code }: ClientError): boolean {
   return code !== 'overloaded' && code !== 'rate_limited';
 }
 

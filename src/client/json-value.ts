@@ -61,8 +61,8 @@ function refuseLoss(value: unknown, where: string, isStrict: boolean): void {
 }
 
 function notJson(where: string, pointer: string, what: string): TypeError {
-  const place = pointer === '' ? where : `${where} at ${pointer}`;
-  return new TypeError(`${place}: expected what JSON can hold, found ${what}`);
+  const location = pointer === '' ? where : `${where} at ${pointer}`;
+  return new TypeError(`${location}: expected what JSON can hold, found ${what}`);
 }
 
 /** True for values that JSON holds unchanged. */

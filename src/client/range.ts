@@ -4,7 +4,7 @@ import { keyBehind, successorOfPrefix } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
-import { DeadlineError, UnavailableError, mayHelpToLeave, retryAfterMs } from './errors.js';
+import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs } from './errors.js';
 import { NO_BYTES, type WireItem } from './fields.js';
 import type { ClientPorts } from './client-ports.js';
 import type { EndpointPool } from './pool.js';
@@ -94,7 +94,7 @@ export async function* rangePages(
       const wasRefused = error instanceof UnavailableError && error.outcome === 'not_executed';
       const mayRetry = (wasAbandoned || wasRefused) && !pool.isClosed && !limit.hasPassed;
       if (!mayRetry || ++failures >= limits.maxAttempts) throw error;
-      if (wasRefused && channel !== null && mayHelpToLeave(error)) pool.leave(channel);
+      if (wasRefused && channel !== null && isWorthFailover(error)) pool.leave(channel);
       limit.lastError = error;
       await limit.waitFor(pool.pause(failures, retryAfterMs(error)));
     } finally {

@@ -9,10 +9,10 @@ import type { Calls } from './calls.js';
 
 const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
 
-export async function readRights(calls: Calls, options: CallOptions, way: Channels = calls.pool): Promise<Rights> {
-  if (!mayHaveUser(way)) return ALL_RIGHTS;
+export async function readRights(calls: Calls, options: CallOptions, route: Channels = calls.pool): Promise<Rights> {
+  if (!mayHaveUser(route)) return ALL_RIGHTS;
   try {
-    return await calls.unary(options, way, {
+    return await calls.unary(options, route, {
       isRead: true,
       encode: (id) => encodeRequestFrame({ id, rights: {} }),
       decode: (response) => {

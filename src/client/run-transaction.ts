@@ -8,7 +8,7 @@ import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
 import type { CallOptions } from './options.js';
 import { TransactionAttempt, type TransactionCalls } from './transaction-attempt.js';
-import { TransactionTurn, type TransactionLines } from './transaction-turn.js';
+import { TransactionTurn, type TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 
 export interface TransactionLimits {
@@ -49,11 +49,11 @@ export async function runTransaction<T>(
   work: (tx: Transaction) => Promise<T> | T,
   limits: TransactionLimits,
   calls: TransactionCalls,
-  lines: TransactionLines,
+  queues: TransactionQueues,
   ports: ClientPorts,
 ): Promise<T> {
   const time = new TransactionTime(limits, ports);
-  const turn = new TransactionTurn(lines, ports.clock);
+  const turn = new TransactionTurn(queues, ports.clock);
   let readsInSteps = false;
   try {
     for (;;) {

@@ -8,7 +8,6 @@ import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed } f
 import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import { SharedReadTimestamp } from './shared-read-timestamp.js';
 import type { AttemptKeys } from './transaction-turn.js';
 import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
@@ -283,4 +282,34 @@ function scanAndWrite(found: string): TypeError {
 
 function nameOf(key: Uint8Array): string {
   return nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'));
+}
+
+/**
+ * The read timestamp that all reads of a transaction share. The first read chooses a timestamp that is valid only for
+ * the partitions of its keys, which is cheapest. A second read chooses a timestamp for all partitions. Reads that begin
+ * meanwhile wait for that choice.
+ */
+class SharedReadTimestamp {
+  /** 0 until a read timestamp of all partitions is chosen. */
+  #revision = 0;
+  #choosing: Promise<void> | null = null;
+  #chosen: () => void = () => undefined;
+
+  /**
+   * The revision to read at. 0: the caller chooses the read timestamp, and must call `fix` after
+   * its read.
+   */
+  async take(): Promise<number> {
+    while (this.#choosing !== null) await this.#choosing;
+    if (this.#revision === 0) this.#choosing = new Promise((resolve) => (this.#chosen = resolve));
+    return this.#revision;
+  }
+
+  /** `revision` is 0 if the read has failed, or if its read timestamp is not valid for all partitions. */
+  fix(revision: number): void {
+    if (this.#choosing === null) return;
+    this.#revision = revision;
+    this.#choosing = null;
+    this.#chosen();
+  }
 }

@@ -10,7 +10,7 @@ const SHORTEST_TURN_MS = 100;
 const LONGEST_TURN_MS = 1000;
 
 /** The queues in which the transactions of one client wait for their keys. */
-export class TransactionLines {
+export class TransactionQueues {
   readonly latches = new KeyLatches();
   /** For each key that has a queue: the newest revision that a transaction of this client has overwritten. */
   readonly overwritten = new Map<string, number>();
@@ -39,7 +39,7 @@ export interface AttemptKeys {
 export class TransactionTurn {
   /** The transaction has waited for a turn, or has had one. */
   wasTaken = false;
-  readonly #lines: TransactionLines;
+  readonly #queues: TransactionQueues;
   readonly #clock: Clock;
   #turn: LatchRequest | null = null;
   #timer: Timer | null = null;
@@ -47,8 +47,8 @@ export class TransactionTurn {
   #beganMs = 0;
   #wake: (() => void) | null = null;
 
-  constructor(lines: TransactionLines, clock: Clock) {
-    this.#lines = lines;
+  constructor(queues: TransactionQueues, clock: Clock) {
+    this.#queues = queues;
     this.#clock = clock;
   }
 
@@ -65,7 +65,7 @@ export class TransactionTurn {
     this.end();
     this.wasTaken = true;
     this.#turnMs = Math.min(LONGEST_TURN_MS, Math.max(SHORTEST_TURN_MS, ATTEMPTS_OF_TURN * attemptMs));
-    this.#turn = this.#lines.latches.acquire(readKeys, () => this.#begin());
+    this.#turn = this.#queues.latches.acquire(readKeys, () => this.#begin());
     if (this.#turn.missingKeys === 0) {
       this.#begin();
       return null;
@@ -89,7 +89,7 @@ export class TransactionTurn {
 
   /** Whether an earlier turn has overwritten something that the attempt has read. */
   isOutdated(attempt: AttemptKeys): boolean {
-    const { overwritten } = this.#lines;
+    const { overwritten } = this.#queues;
     if (overwritten.size === 0) return false;
     for (const name of attempt.readKeys.keys()) {
       if (attempt.revisionOf(name) <= (overwritten.get(name) ?? -1)) return true;
@@ -100,7 +100,7 @@ export class TransactionTurn {
   /** Ends the turn, and tells those who wait what the attempt has overwritten. */
   committed(attempt: AttemptKeys): void {
     this.end();
-    const { latches, overwritten } = this.#lines;
+    const { latches, overwritten } = this.#queues;
     if (latches.isEmpty) return;
     for (const [name, isWritten] of attempt.readKeys) {
       if (!isWritten || !latches.has(name)) continue;
@@ -115,7 +115,7 @@ export class TransactionTurn {
     if (turn === null) return;
     this.#turn = null;
     this.#timer?.cancel();
-    const { latches, overwritten } = this.#lines;
+    const { latches, overwritten } = this.#queues;
     latches.release(turn);
     if (overwritten.size > 0) for (const name of turn.keys.keys()) if (!latches.has(name)) overwritten.delete(name);
     this.#wake?.();
@@ -128,7 +128,7 @@ export class TransactionTurn {
 
   /** Keeps waiting while the queue makes progress, because running without a turn would only slow the queue down. */
   #waitFor(maxWaitMs: number, turn: LatchRequest): void {
-    const { overwritten } = this.#lines;
+    const { overwritten } = this.#queues;
     const progress = (): string => Array.from(turn.keys.keys(), (name) => overwritten.get(name)).join();
     const before = progress();
     this.#after(maxWaitMs, () => {

@@ -41,14 +41,14 @@ export function sendTxn(
   calls: Calls,
   txn: TxnFields,
   options: CallOptions,
-  isOfLock = false,
+  runsWhileClosing = false,
 ): Promise<TxnAnswer<RawTxnResult>> {
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: isReading(txn),
     encode: (id, session) => encodeRequestFrame({ id, txn, session }),
     decode: (response) => txnAnswer(txn, wanted(response.txn, response)),
   };
-  return calls.unary(options, calls.wayTo(firstKeyOf(txn)), request, isOfLock);
+  return calls.unary(options, calls.routeTo(firstKeyOf(txn)), request, runsWhileClosing);
 }
 
 export function txnFields(request: TxnRequest): TxnFields {

@@ -13,7 +13,7 @@ import {
   UnavailableError,
   asUncertain,
   clientError,
-  mayHelpToLeave,
+  isWorthFailover,
   retryAfterMs,
 } from './errors.js';
 import type { ClientPorts } from './client-ports.js';
@@ -195,7 +195,7 @@ export class UnaryCall<T> implements Call {
 
   /** Handles a node that can't serve the call now: tries another node, or retries a busy node after a pause. */
   #refused(error: ClientError, channel: Channel | null): void {
-    if (channel !== null && mayHelpToLeave(error)) this.#pool.leave(channel);
+    if (channel !== null && isWorthFailover(error)) this.#pool.leave(channel);
     const nowMs = this.#clock.monotonicMs();
     // The next attempt may take as long as this one, and end after the deadline. The outcome of a
     // write would then be unknown, while it is known now.

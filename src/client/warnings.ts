@@ -11,12 +11,12 @@ export type WarningCode =
   | 'CAIRN_DUPLICATE_KEY'
   | 'CAIRN_ILL_FORMED_KEY';
 
-const told = new Set<WarningCode>();
+const emitted = new Set<WarningCode>();
 
 /** Emits each kind of warning once in a process. `describe` is called only then. */
 export function warnOnce(code: WarningCode, describe: () => string): void {
-  if (told.has(code)) return;
-  told.add(code);
+  if (emitted.has(code)) return;
+  emitted.add(code);
   const detail = 'A CairnClient with `strict: true` refuses this. Further cases of this kind are not reported.';
   process.emitWarning(describe(), { type: 'CairnWarning', code, detail });
 }

@@ -1,10 +1,11 @@
-import { keyBehind } from '../base/key-ranges.js';
+import { keyBehind, disjoint, successorOfPrefix } from '../base/key-ranges.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import type { ConsistencyFields } from './consistency.js';
-import { DeadlineError, mayHelpToLeave, retryAfterMs, UnavailableError } from './errors.js';
-import { NO_BYTES, parsed, rangeItem, rawEntry } from './fields.js';
+import { DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.js';
+import { NO_BYTES, parsed, rangeItem, rawEntry, bytesOf } from './fields.js';
+import type { WatchOptions } from './options.js';
 import type { EndpointPool } from './pool.js';
 import { requireQueries } from './query.js';
 import { rangePages } from './range.js';
@@ -64,27 +65,27 @@ export async function* watchEvents(
   let isLive = !request.initial || request.filter === null;
   if (request.initial && isLive) {
     since = yield* state(request, received, limits, pool, ports);
-    yield mark('live', since);
+    yield markerEvent('live', since);
   }
   // The delivered keys of an incomplete revision. After a lost connection the node sends these keys again.
   const partly = new Map<string, number>();
   const parts = watchParts({ ...request, since, initial: !isLive }, received, limits, pool, ports);
   for await (const { events, revision, live } of parts) {
-    const told = revision ?? 0;
+    const resolved = revision ?? 0;
     if (!isLive) {
       for (const event of events ?? []) yield eventOf(event, request.keysOnly);
       isLive = live === true;
-      if (isLive) yield mark('live', told);
+      if (isLive) yield markerEvent('live', resolved);
       continue;
     }
     for (const event of events ?? []) {
       const name = Buffer.from(event.key ?? NO_BYTES).toString('latin1');
       if (partly.get(name) === event.revision) continue;
-      if ((event.revision ?? 0) > told) partly.set(name, event.revision ?? 0);
+      if ((event.revision ?? 0) > resolved) partly.set(name, event.revision ?? 0);
       yield eventOf(event, request.keysOnly);
     }
-    for (const [name, at] of partly) if (at <= told) partly.delete(name);
-    if (request.progress) yield mark('progress', told);
+    for (const [name, at] of partly) if (at <= resolved) partly.delete(name);
+    if (request.progress) yield markerEvent('progress', resolved);
   }
 }
 
@@ -161,7 +162,7 @@ async function* watchParts(
       const isLost = error instanceof UnavailableError || error instanceof DeadlineError;
       if (!isLost || pool.isClosed || (!hasBegun && limit.hasPassed)) throw error;
       if (error instanceof DeadlineError) channel?.suspect();
-      if (channel !== null && mayHelpToLeave(error)) pool.leave(channel);
+      if (channel !== null && isWorthFailover(error)) pool.leave(channel);
       limit.lastError = error;
       await unlessAborted(pool.pause(++failures, retryAfterMs(error)), limits.signal);
       if (hasBegun) limit.startAgain();
@@ -217,7 +218,7 @@ function pagedWatch(
   };
 }
 
-function mark(type: 'live' | 'progress', revision: number): RawFilteredWatchEvent {
+function markerEvent(type: 'live' | 'progress', revision: number): RawFilteredWatchEvent {
   return { type, keyBytes: NO_BYTES, revision };
 }
 
@@ -250,4 +251,39 @@ export function parsedEvent<T>({
   }
   if (previous !== undefined) Object.assign(event, { previous: previous && parsed<T>(previous).value });
   return event;
+}
+
+const MAX_KEY_BYTES = 4096;
+
+/** The keys that the options name. Throws a TypeError unless they name them in one way. */
+export function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): WatchedRange[] {
+  const hasRange = startKey !== undefined || endKey !== undefined;
+  const ways = [key !== undefined, prefix !== undefined, hasRange].filter(Boolean).length;
+  if (ways !== 1) {
+    const found = ways === 0 ? 'none' : 'several';
+    throw new TypeError(`options: expected one of key, prefix, or startKey and endKey; found ${found}`);
+  }
+  if (key !== undefined) {
+    const bytes = bytesOf(key, 'options.key');
+    if (bytes.length === 0 || bytes.length > MAX_KEY_BYTES) {
+      const problem = `options.key: expected a key of 1 to ${MAX_KEY_BYTES} bytes, found ${bytes.length}`;
+      throw invalid('invalid_key', problem);
+    }
+    return [{ startKey: bytes, endKey: keyBehind(bytes) }];
+  }
+  if (prefix !== undefined) {
+    const isOne = typeof prefix === 'string' || prefix instanceof Uint8Array;
+    const ranges = (isOne ? [prefix] : prefix).map((each) => {
+      const bytes = bytesOf(each, 'options.prefix');
+      return { startKey: bytes, endKey: successorOfPrefix(bytes) };
+    });
+    // One prefix may begin with another one, and `initial` reads range by range.
+    return disjoint(ranges);
+  }
+  return [
+    {
+      startKey: startKey === undefined ? new Uint8Array(0) : bytesOf(startKey, 'options.startKey'),
+      endKey: endKey === undefined ? null : bytesOf(endKey, 'options.endKey'),
+    },
+  ];
 }
