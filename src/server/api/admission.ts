@@ -1,9 +1,9 @@
-// Requests come in over HTTP, over the binary protocol and from other nodes, and a rule that holds
-// on one way only is a hole. So the decisions that do not depend on the protocol are made here:
-// authentication (who sends it), authorization (RBAC rights to the cluster), rate limiting, and at
-// the end of a request its metrics, its line in the audit log and the slow request log. A protocol
-// only finds the token and the address. Rights to keys are checked by the service that a user gets
-// (access/guarded-service.ts). No method allocates unless it refuses, audits or logs.
+// Requests come in over HTTP, over the binary protocol and from other nodes, and a rule that is enforced on only one of
+// these paths is a security hole. So the decisions that do not depend on the protocol are made here: authentication
+// (who sends it), authorization (RBAC rights to the cluster), rate limiting, and at the end of a request its metrics,
+// its line in the audit log and the slow request log. A protocol only finds the token and the address. Rights to keys
+// are checked by the service that a user gets (access/guarded-service.ts). No method allocates unless it refuses,
+// audits or logs.
 
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
@@ -38,7 +38,7 @@ export interface AuditedCall {
 
 export interface AdmittedRequest {
   readonly series: RequestSeries;
-  /** It stands in the answer and in each log line about the request. */
+  /** The id appears in the response and in each log line about the request. */
   readonly requestId: string;
   /** The client's address; '' while nothing needs it. */
   readonly address: string;
@@ -48,7 +48,7 @@ export interface AdmittedRequest {
   readonly audited: AuditedCall | null;
 }
 
-/** What is missing is turned off. */
+/** A feature whose option is missing is turned off. */
 export interface AdmissionOptions {
   readonly access?: Authenticator | null;
   readonly rateLimits?: RateLimits;
@@ -56,7 +56,7 @@ export interface AdmissionOptions {
   readonly slowRequests?: SlowRequestLog;
 }
 
-/** What calls for data demand. */
+/** The requirement of calls that read or write keys. */
 export const FOR_KEYS: Demand = { right: 'keys', isAboutAccess: false };
 /** If a client puts a token in a path by mistake, the audit log has only its beginning. */
 export const MAX_AUDITED_ID_LENGTH = 64;
@@ -104,10 +104,7 @@ export class Admission {
     return this.#access!.ofUser(user);
   }
 
-  /**
-   * Why a client that was admitted may not make the call now, or null. Tokens end, and rights
-   * change.
-   */
+  /** Checks an admitted client again, because tokens expire and rights change. Returns the error, or null. */
   refusal(identity: Identity | null, { right, isAboutAccess }: Demand): CairnError | null {
     if (right === 'anybody' || this.#access === null) return null;
     if (identity === null) return this.#access.strangerRefusal(isAboutAccess);
@@ -122,7 +119,7 @@ export class Admission {
     return identity === null ? this.#rateLimits.ofNetwork(network) : this.#rateLimits.ofUser(identity);
   }
 
-  /** Counts, times and logs a request. It must be called exactly once for each. */
+  /** Counts, times and logs a request. Must be called exactly once for each request. */
   ended(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
     const { series } = request;
     series.count(outcome, durationMs);
@@ -159,7 +156,7 @@ export function admitForwarded(access: Authenticator | undefined, user: Principa
   if (access?.isEnabled !== true) return false;
   if (user === '') {
     const text = 'authentication was turned on; send the request again with a token';
-    // After a restart, this node may not know yet that it was turned off again.
+    // After a restart, this node may not know yet that authentication was turned off again.
     throw access.problem ?? new CairnError('unauthenticated', text);
   }
   return user !== '' && access.problem === null;

@@ -26,10 +26,7 @@ export function addressOfPeer(peer: string): string {
   return /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1] ?? address;
 }
 
-/**
- * What counts as one sender: an IPv4 address, or the /64 of an IPv6 address, which one machine has
- * alone.
- */
+/** The unit of rate limiting: an IPv4 address, or the /64 of an IPv6 address, which usually is one machine. */
 export function networkOf(address: string): string {
   if (!address.includes(':')) return address;
   const [head = '', tail] = address.split('::');

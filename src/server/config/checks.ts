@@ -47,7 +47,7 @@ function checkTls({ tlsCert, tlsKey, tlsCa, tlsServerCert, tlsServerKey, peerTls
     const text = 'expected --tls-cert too, found none; a node with one certificate takes it as --tls-cert';
     throw new CairnError('configuration', `--tls-server-cert: ${text}`);
   }
-  // A CA alone is for commands that talk to nodes, and may be there for those.
+  // --tls-ca without --tls-cert is allowed, because client commands may share the configuration.
   if (tlsCert !== '' && tlsCa === '' && peerTls !== 'off' && (cluster.length > 1 || join.length > 0)) {
     const text = 'expected --tls-ca too, by which the nodes of a cluster know each other, found none';
     const remedy = '`cairn cert` makes their certificates; one of a public authority goes into --tls-server-cert';

@@ -1,7 +1,7 @@
 /**
- * The YAML file of `--config`. YAML would make the number 7 of `node-id: 007`, so an option that
- * takes text gets what was written. Earlier releases took what YAML makes, and their directories
- * may depend on that. So the file is read in both ways, and `earlier-reading.ts` chooses.
+ * Reads the YAML file of `--config`. YAML turns `node-id: 007` into the number 7, so an option that takes text gets the
+ * text as written. Earlier releases used YAML's value, and their data directories may depend on that. So the file is
+ * read in both ways, and `earlier-reading.ts` chooses between them.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -37,7 +37,7 @@ export function readConfigFile(path: string, options: readonly OptionDefinition[
     const written = mapValues(typed, (name) => {
       if (name === 'plugins' && plugins !== null) return [...plugins.keys()].join(',');
       const option = options.find(({ flag }) => flag === name);
-      // The caller refuses it, and knows the nearest name.
+      // The caller rejects an unknown option, and suggests the nearest name.
       return option === undefined ? '' : textOf(option, typed[name], verbatim[name]);
     });
     return {
@@ -53,7 +53,7 @@ export function readConfigFile(path: string, options: readonly OptionDefinition[
   }
 }
 
-/** Null if the file has none, or names them as the flag does. */
+/** Returns the settings under `plugins`. Null if that key is absent, or is a plain list as in the flag. */
 function pluginsOf(value: unknown): PluginSettings | null {
   if (value === null) return new Map();
   try {

@@ -3,15 +3,13 @@ const MEMTABLE_MB = 100;
 const BLOCK_CACHE_MB = 256;
 const MIN_MEMTABLE_MB = 4;
 export const MIN_MEMORY_SHARE = MIN_MEMTABLE_MB / MEMTABLE_MB;
-/** The active one, and two that are frozen or spare. */
+/** The active memtable, and two that are frozen or spare. */
 const MEMTABLES = 3;
-/** What a busy node needs beside memtables and block cache. */
+/** The memory that a busy node needs in addition to memtables and block cache. */
 const OTHER_MB = 300;
 /** The rest is for the system, which counts its cache of files against a container's limit. */
 const USABLE_SHARE = 0.85;
-/**
- * One compaction runs at a time. The others are for backups, snapshots and long checks of schemas.
- */
+/** One compaction runs at a time. The other workers run backups, snapshots and long schema checks. */
 const MAX_WORKERS = 4;
 /** A worker takes 15 MB while it idles, and several times that in a job. */
 const MB_FOR_EACH_WORKER = 512;
@@ -29,7 +27,7 @@ export interface DefaultSizes {
   readonly workers: number;
   /** The threads for scans. They yield to the main thread, so they may use its core too. */
   readonly scanWorkers: number;
-  /** Which part of their usual sizes buffers get, up to 1. */
+  /** The factor by which buffers shrink on a small machine, at most 1. */
   readonly memoryShare: number;
 }
 

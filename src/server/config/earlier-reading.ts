@@ -18,9 +18,7 @@ export interface Surroundings {
   readonly warn: (text: string) => void;
 }
 
-/**
- * The values of the file that count. Throws CairnError 'configuration' if one of them is not UTF-8.
- */
+/** Returns the values to use: as written, or as earlier releases read them. Throws if a value is not UTF-8. */
 export function chooseReading(file: ConfigFile, surroundings: Surroundings): FileValues {
   const { written, earlier, encodingProblem } = file;
   const { path, effective, warn } = surroundings;

@@ -30,9 +30,9 @@ export interface ConfigSources {
   readonly environment: Environment;
   /** `--config`: a YAML file whose keys are the flags' names. */
   readonly file?: string | undefined;
-  /** Sets the defaults of sizes. Default: a large one. */
+  /** The machine determines the default sizes. Default: a large machine. */
   readonly machine?: Machine;
-  /** Gets what is wrong with the file, but does not stop a start. */
+  /** Receives the problems that do not prevent a start. */
   readonly warn?: (text: string) => void;
 }
 
@@ -119,12 +119,12 @@ export function ignoredVariables(environment: Environment): readonly string[] {
   return readEnvironment(environment, FLAGS).ignored;
 }
 
-/** A sentence for each of them that is nearly an option. */
+/** Returns a "did you mean" hint for each ignored variable whose name is close to that of an option. */
 export function variableHints(environment: Environment): readonly string[] {
   return readEnvironment(environment, FLAGS).hints;
 }
 
-/** What does not stop a start, but is probably a mistake. */
+/** Returns warnings about settings that are valid, but are probably mistakes. */
 export function configWarnings(config: Config, environment: Environment): string[] {
   const { values } = readEnvironment(environment, FLAGS);
   const foreign = OPTION_NAMES.map((name) => foreignValue(OPTIONS[name], values));
@@ -132,7 +132,7 @@ export function configWarnings(config: Config, environment: Environment): string
   return [...foreign, ...config.corsOrigins.map(originWarning), ofMirror].filter((warning) => warning !== null);
 }
 
-/** The warning if the variable of an option is taken for that of another program, else null. */
+/** Returns a warning if the variable of an option seems to belong to another program, otherwise null. */
 function foreignValue(option: OptionDefinition, values: ReadEnvironment['values']): string | null {
   const text = values.get(option.flag);
   try {

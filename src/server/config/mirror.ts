@@ -47,7 +47,7 @@ export function parseSourceAddresses(text: string): PeerAddress[] {
   });
 }
 
-/** Sorted, and without those that another one covers, so equal sets of keys give equal lists. */
+/** Sorts the prefixes and drops those that a shorter prefix covers, so equal sets of keys give equal lists. */
 export function parseMirrorPrefixes(text: string): string[] {
   const prefixes = [...new Set(commaList(text))].sort((a, b) => (a < b ? -1 : 1));
   // An empty text, as from a variable that is not set, must not copy all keys to an edge.
@@ -91,8 +91,8 @@ export function plainTokenWarning({ mirrorFrom, mirrorTokenFile, mirrorCa }: Mir
 }
 
 /**
- * The partitions of an edge without `--partitions`. A data directory keeps those that it has, and a
- * node that joins takes those of its cluster, which 0 stands for.
+ * The partition count of an edge without `--partitions`. An existing data directory keeps its count. A joining node
+ * gets 0, which means the count of its cluster.
  */
 export function edgePartitions(dataDir: string, isJoining: boolean): number {
   return isJoining ? 0 : (storedIdentity(dataDir)?.partitions ?? EDGE_PARTITIONS);

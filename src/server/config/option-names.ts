@@ -54,7 +54,7 @@ export interface ReadEnvironment {
    * command.
    */
   readonly ignored: readonly string[];
-  /** A sentence for each of those that is nearly an option, of a node or of another command. */
+  /** A "did you mean" hint for each ignored variable that is close to an option of any command. */
   readonly hints: readonly string[];
 }
 

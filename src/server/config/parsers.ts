@@ -49,7 +49,7 @@ export function parseHosts(text: string): string[] {
   });
 }
 
-/** An entry of `--feed-allow` stays as it was written, so the operator knows it in a list. */
+/** Validates an entry of `--feed-allow`. It is kept as written, so that the operator recognises it in lists. */
 export function checkAllowed(entry: string): string {
   parseAllowed(entry);
   return entry;

@@ -101,7 +101,7 @@ function memoryMbOf(value: unknown): number {
   return parseMemoryMb(typeof value === 'string' ? value : JSON.stringify(value));
 }
 
-/** Options reach the process as JSON, which would change other values without a word. */
+/** Options reach the plugin's process as JSON, so values that JSON would silently change are rejected. */
 function optionsOf(value: unknown): Readonly<Record<string, unknown>> {
   if (value === null) return {};
   if (!isMapping(value)) throw new Error(`expected a mapping, found ${kindOf(value)}`);
@@ -114,7 +114,7 @@ function optionsOf(value: unknown): Readonly<Record<string, unknown>> {
   return value;
 }
 
-/** It names no value, as options may have secrets. */
+/** Describes a value without showing it, because options may contain secrets. */
 function kindOf(value: unknown): string {
   if (value === null || value === '') return 'nothing';
   if (typeof value === 'object') return Array.isArray(value) ? 'a list' : 'a mapping';

@@ -24,13 +24,13 @@ import { refuseMissingKeys } from './keys-in-use.js';
 /** The options that say which node this is, and in which cluster. */
 export interface BootstrapOptions {
   readonly nodeId: string;
-  /** What may fail together with this node; '' or absent for none. */
+  /** The failure domain of this node; '' or absent for none. */
   readonly zone?: string;
   readonly dataDir: string;
-  /** 0: as the data directory says. */
+  /** 0 means the count that the data directory has. */
   readonly partitions: number;
   readonly replicationFactor: number;
-  /** The nodes that a new cluster begins with, this one among them; empty: this one alone. */
+  /** The initial members of a new cluster, including this node. Empty for a single node. */
   readonly cluster: readonly Member[];
   /** Any nodes of the running cluster that a new directory joins; empty: none. */
   readonly join: readonly PeerAddress[];
@@ -38,7 +38,7 @@ export interface BootstrapOptions {
   readonly highestVersion?: number;
   /** The keys for encryption at rest. Absent: new files are plain, and only plain ones can be read. */
   readonly encryptionKeys?: KeyList | undefined;
-  /** With it, a new cluster is a mirror. */
+  /** If this is set, a new cluster becomes a mirror. */
   readonly mirrorFrom?: Pick<MirrorFrom, 'prefixes' | 'standby'> | undefined;
 }
 

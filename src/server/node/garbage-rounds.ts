@@ -16,8 +16,8 @@ import type { GroupHost } from '../../replication/groups/group-host.js';
 
 export const GARBAGE_INTERVAL_MS = 10_000;
 /**
- * What compactions may write in a round: 3 MB/s. Reading counts an eighth. One compaction may write
- * ten times as much, and then the next rounds begin none.
+ * The bytes that compactions may write in one round, about 3 MB/s. A byte that is read is charged as an eighth. A
+ * single compaction may write ten times the budget, and then the next rounds start no compaction.
  */
 const ROUND_BYTES = 32 << 20;
 /**

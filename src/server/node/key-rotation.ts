@@ -58,7 +58,7 @@ export class KeyRotation {
     if (this.status().bytesLeft === 0) return;
     logger.info({ ...this.status() }, 'rewriting the data directory under the first key');
     this.#timer = every(clock, intervalMs, () => {
-      // Beside the round, which may rewrite tables for hours.
+      // This runs independently of the round, which may rewrite tables for hours.
       logRelease.retireOldKeys().catch(onFatal);
       this.#running ??= this.#round()
         .catch(onFatal)
@@ -70,7 +70,7 @@ export class KeyRotation {
     return {
       key: keyName(this.#writingId),
       neededKeys: namesOfKeys([this.#writingId, ...this.#oldIds]),
-      // Old bytes may come back with a crash until `#finish` has ended.
+      // Until `#finish` has synced the directories, a crash can bring back files under old keys.
       bytesLeft: Math.max(this.#oldKeyBytes, this.#oldIds.length > 0 ? 1 : 0),
     };
   }
@@ -97,7 +97,7 @@ export class KeyRotation {
 
   async #finish(): Promise<void> {
     const { disk, dataDir, logger } = this.#options;
-    // Also for the files that an earlier process has removed before it was killed.
+    // The syncs also cover files that an earlier process removed before it was killed.
     const directories = [dataDir, ...STORAGE_DIRECTORIES.map((name) => `${dataDir}/${name}`)];
     if (!bugPlanted('rotation-removals-unsynced')) for (const path of directories) await disk.syncDirectory(path);
     keepOnlyKey(disk.blocking, dataDir, this.#writingId);

@@ -19,7 +19,7 @@ import { missingKeys } from '../../encoding/codec/keyring.js';
 import { isOutOfSpace } from '../../storage/engine/retry.js';
 import type { SyncDisk } from '../../ports/disk.js';
 
-/** PLAIN is among them if a file may be plain. */
+/** Returns the listed keys. They include PLAIN if a file may be unencrypted. */
 export function keysInUse(dataDir: string, { keysInUse: names, logId }: NodeIdentity): KeyId[] {
   // Without a log id the first start has not ended, and there is no data.
   if (names === undefined) return logId === '' ? [] : [PLAIN];

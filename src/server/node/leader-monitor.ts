@@ -22,7 +22,7 @@ export interface LeaderMonitorOptions {
  */
 export class LeaderMonitor {
   readonly #options: LeaderMonitorOptions;
-  /** Since when some partition has had no leader; null: all are led. */
+  /** When the current outage began. Null while every partition has a leader. */
   #sinceMs: number | null = null;
   /** How many leaderless partitions the last warning of this outage named. */
   #told = 0;

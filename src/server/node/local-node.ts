@@ -56,10 +56,7 @@ const LOG_TO_MEMTABLE = 4;
 const TICK_MS = 50;
 /** Applied entries that all groups together keep in memory for slow followers. */
 const KEPT_ENTRIES_BYTES = 64 << 20;
-/**
- * What the leaders on this node together may have appended and not committed. Above it writes are
- * refused with `overloaded`.
- */
+/** The limit for uncommitted entries of all leaders on this node. Above it, writes fail with `overloaded`. */
 const MAX_UNCOMMITTED_BYTES = 64 << 20;
 /** How often the node checks whether damaged groups are whole again. */
 const REPAIR_CHECK_MS = 1000;
@@ -71,7 +68,7 @@ export interface LocalNodeOptions {
   /** The identity of the data directory, which no other process may use. */
   readonly identity: NodeIdentity;
   readonly dataDir: string;
-  /** For encryption at rest. The identity lists the first one already. */
+  /** The keys for encryption at rest. The identity already lists the first key. */
   readonly keys?: DirectoryKeys;
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
@@ -123,7 +120,7 @@ export interface LocalNode {
   readonly log: Log;
   readonly host: GroupHost;
   readonly revisionClock: RevisionClock;
-  /** What the disk had at the start. Null unless the node was the only member of its cluster. */
+  /** The position that was recovered from disk. Null unless the node was the only member of its cluster. */
   readonly recovered: Position | null;
   readonly encryption: Pick<KeyRotation, 'status'>;
   /** Largest payload of one entry. */
@@ -459,10 +456,7 @@ function emptyStart(group: Group, id: MemberId): RaftStart {
   };
 }
 
-/**
- * The first token of this process. It is random, as a number on disk would have to be written again
- * at each start.
- */
+/** The first read token of this process. It is random, because a stored counter would need a write at each start. */
 function randomToken(random: Random): number {
   return 1 + (random.uint32() % 2 ** 20) * 2 ** 32 + random.uint32();
 }

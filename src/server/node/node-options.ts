@@ -22,12 +22,12 @@ export interface NodeOptions
     BootstrapOptions,
     Omit<LocalNodeOptions, 'identity' | 'keys' | 'transport' | 'roundTrips' | 'directory' | 'missingMembers'> {
   readonly network: Network;
-  /** Where this node listens for the others; port 0: any free one. */
+  /** The address on which this node listens for peers. Port 0 picks a free port. */
   readonly host: string;
   readonly peerPort: number;
-  /** Where others reach it; '': at `host`. */
+  /** The host name by which peers reach this node. '' means `host`. */
   readonly advertiseHost: string;
-  /** Where clients of the binary protocol reach it; 0 until that is open. */
+  /** Returns the port of the binary protocol, or 0 until that port is open. */
   readonly clientPort: () => number;
   readonly maxValueBytes: number;
   readonly deadAfterMs?: number;
@@ -38,9 +38,9 @@ export interface NodeOptions
   readonly about: Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
   /** Called when the groups are open, before the node connects to others. */
   readonly onOpened?: (node: LocalNode) => Promise<void> | void;
-  /** Where backups can be kept. Without it this node keeps none. */
+  /** Opens backup targets. If it is absent, this node runs no backup. */
   readonly backups?: Pick<BackupsOptions, 'openTarget' | 'compressor'>;
-  /** What feeds deliver to. Without it this node has none. */
+  /** Opens the sinks of feeds. If it is absent, this node has no feeds. */
   readonly feeds?: Pick<FeedsOptions, 'sinks'>;
   /** Where the cluster finds its source while it is a mirror. */
   readonly mirrorFrom?: MirrorFrom | undefined;

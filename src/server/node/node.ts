@@ -54,9 +54,9 @@ import { registerRpcs } from './register-rpcs.js';
 
 /** A running node. serve-clients.ts opens its ports for clients. */
 export interface Node extends LocalNode, Reads {
-  /** Over this node's own groups. */
+  /** The service for the groups of this node. */
   readonly localService: NodeService;
-  /** Over the whole cluster. */
+  /** The service for the whole cluster. */
   readonly service: MirrorService;
   readonly mirror: Mirror;
   readonly peers: PeerTransport;
@@ -78,7 +78,7 @@ export interface Node extends LocalNode, Reads {
   readonly feeds: Feeds | null;
 }
 
-/** All that a feature may take when it opens. Its own options name the members that it needs. */
+/** Everything that features may need when they open. The options of each feature name the members that it uses. */
 interface NodeContext
   extends
     ClusterContext,
@@ -113,7 +113,7 @@ export async function openNode(options: NodeOptions): Promise<Node> {
     roundTrips: peers.roundTrips,
     directory,
     missingMembers: () => known.missingMembers,
-    // Compactions drop no history before the consumers have their holds.
+    // Compactions drop no history before the consumers have their retention holds.
     keepFrom: 0,
   });
   try {
@@ -241,7 +241,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     watches,
   });
   const { service } = mirror;
-  // Not over `service`: that ends what has no user when authentication is turned on.
+  // Backups use the local service, because `service` ends streams without a user when authentication is turned on.
   const backups =
     options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));
   const features = { localService, membership, writer, transactions, queries, watches, access, ...reads };

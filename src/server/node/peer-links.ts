@@ -96,9 +96,9 @@ export async function listen(
 }
 
 /**
- * Where others reach this node: the address in --cluster, otherwise --advertise-host or --host. If
- * --host names no address for others, such as 0.0.0.0, the host that the node joined with counts.
- * The port is that in --cluster, or else the one that it listens on.
+ * Where others reach this node: the address in --cluster, otherwise --advertise-host or --host. If --host names no
+ * address for others, such as 0.0.0.0, the host that the node joined with is used. The port is that in --cluster, or
+ * else the one that it listens on.
  */
 export function ownAddress(
   { cluster, nodeId, advertiseHost, host }: Pick<NodeOptions, 'cluster' | 'nodeId' | 'advertiseHost' | 'host'>,
@@ -113,9 +113,9 @@ export function ownAddress(
 }
 
 /**
- * Where another node may be if it is not where the cluster map says. If all nodes have moved, only
- * the options have their new addresses. `--join` does not say whose address it is, so it counts
- * only while this node is connected to no other one.
+ * Where another node may be if it is not where the cluster map says. If all nodes have moved, only the options have
+ * their new addresses. `--join` does not say whose address it is, so its addresses are used only while this node is
+ * connected to no peer.
  */
 function configuredAddresses({ cluster, join }: NodeOptions, nodeId: string, isAlone: boolean): readonly PeerAddress[] {
   return isAlone && join.length > 0 ? join : cluster.filter((member) => member.nodeId === nodeId);

@@ -86,7 +86,7 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly consoleFiles: readonly ConsoleFile[];
 }
 
-/** A plugin that does not stop leaves the rest of the time to the other clients. */
+/** Plugins get this share of the shutdown timeout, so that a hanging plugin leaves time for other clients. */
 const PLUGINS_SHARE_OF_SHUTDOWN = 0.8;
 
 /** The ports that clients and operators use. */
@@ -94,7 +94,7 @@ export interface ClientListeners {
   readonly httpPort: number;
   readonly clientPort: number;
   readonly managementPort: number;
-  /** Still serves all connections, also new ones, but each HTTP answer closes its own. */
+  /** Keeps serving, including new connections, but closes each HTTP connection after its next response. */
   retire(): void;
   /** Takes no more requests. Resolves when those in progress are answered or the time is over. */
   drain(timeoutMs: number): Promise<void>;
@@ -110,7 +110,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   const { service, membership, host: groups } = node;
   const watches = watch(node, options);
   observe(node, options);
-  // The node itself prints the first ones, so they must work.
+  // The node prints URLs with its own host names, so those names are always allowed.
   const members = options.cluster.map((member) => member.host);
   const allowedHosts = [host, options.advertiseHost, ...members, ...options.allowedHosts];
   const slowRequestLog = new SlowRequests({ thresholdMs: options.slowRequestMs || Infinity, clock, logger });
@@ -134,7 +134,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     logger,
     slowRequests,
     audit,
-    // Together, so that a client gets no more by using several ports.
+    // All ports share the limits, so that a client gains nothing by using several ports.
     rateLimits: new RateLimits(options.rateLimit),
     corsOrigins,
   };
@@ -218,10 +218,10 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
           node.queries.drain(limitMs);
           return tcp.close(limitMs);
         };
-        // Plugins end their calls and release their locks over the client port, so that closes after them.
+        // Plugins need the client port to finish their calls and release their locks, so it closes after them.
         const afterPlugins = plugins?.stop(timeoutMs * PLUGINS_SHARE_OF_SHUTDOWN).then(() => drainData(leftMs()));
         await Promise.all([afterPlugins ?? drainData(timeoutMs), http.drain(timeoutMs)]);
-        // Until here readyz says why the node takes no requests.
+        // The management port closes last, so that readyz can report the shutdown.
         await management.drain(leftMs());
       },
       close,

@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
 const POLL_INTERVAL_MS = 500;
-/** A short wait for the disk is not worth a line. */
+/** Shorter stalls of the disk are not logged. */
 const TIMEOUT_MS = 2000;
 /**
  * The shortage is over when no write was refused for this long. On a nearly full disk, single
@@ -12,7 +12,7 @@ const TIMEOUT_MS = 2000;
 const CALM_MS = 10_000;
 
 export interface WriteMonitorOptions {
-  /** Why no write is taken now, or null. */
+  /** Returns the error with which writes are currently rejected, or null. */
   readonly refusal: () => CairnError | null;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -24,7 +24,7 @@ export interface WriteMonitorOptions {
  */
 export class WriteMonitor {
   readonly #options: WriteMonitorOptions;
-  /** When writes were first and last seen refused; null: they are taken. */
+  /** When rejections were first and last observed. Null while writes are accepted. */
   #refused: { readonly sinceMs: number; lastMs: number } | null = null;
   #isTold = false;
   #timer: Timer;

@@ -26,7 +26,7 @@ export interface AuditLogOptions {
 
 const WRITE_AFTER_MS = 100;
 const WRITE_AT_LENGTH = 64 << 10;
-/** The limit for lines that wait for the disk. Further ones are lost. */
+/** The limit for buffered lines. Lines beyond the limit are dropped. */
 const MAX_LENGTH = 16 << 20;
 const RETRY_MS = 1000;
 const CLOSE_MS = 2000;
@@ -76,14 +76,14 @@ export class AuditLog {
     this.#write();
   }
 
-  /** Writes what waits, if the disk takes it. */
+  /** Flushes the buffered lines, waiting at most CLOSE_MS for the disk. */
   async close(): Promise<void> {
     this.#isClosing = true;
     this.#endPause();
     this.#write();
     const { file, clock } = this.#options;
     const isWritten = await succeedsWithin(clock, this.#writing ?? Promise.resolve(), CLOSE_MS);
-    // Otherwise a call hangs, and closing would wait for it.
+    // If a write hangs, closing the file would hang too.
     if (isWritten) await file.close();
   }
 

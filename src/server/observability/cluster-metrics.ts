@@ -27,7 +27,7 @@ export function observeGroups(metrics: Metrics, groups: readonly Group[]): void 
   );
   metrics.gauge(
     'cairn_group_follower_lag_entries',
-    "On the leader: entries of its log that are not on the other node's disk, as far as it knows",
+    'On the leader: log entries that the follower has not acknowledged',
     ['partition', 'node'],
     () =>
       present().flatMap(({ partition, raft }) =>
@@ -37,7 +37,7 @@ export function observeGroups(metrics: Metrics, groups: readonly Group[]): void 
         })),
       ),
   );
-  metrics.counter('cairn_group_elections_total', 'Elections in which this replica stood', ['partition'], () =>
+  metrics.counter('cairn_group_elections_total', 'Elections in which this replica was a candidate', ['partition'], () =>
     each(({ electionsStood }) => electionsStood),
   );
   metrics.counter('cairn_group_elections_won_total', 'Elections that this replica won', ['partition'], () =>
@@ -47,7 +47,7 @@ export function observeGroups(metrics: Metrics, groups: readonly Group[]): void 
 
 /** Adds how many values were stored although they do not fit their schema. */
 export function observeSchemas(metrics: Metrics, known: Pick<SchemaCache, 'warnings'>): void {
-  const help = 'Values that were stored under a schema that only warns, and do not fit it';
+  const help = 'Values that violate their schema, and were stored because the schema only warns';
   metrics.counterOf('cairn_schema_warnings_total', help, () => known.warnings);
 }
 
@@ -55,7 +55,7 @@ export function observeSchemas(metrics: Metrics, known: Pick<SchemaCache, 'warni
 export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'ledMoves'>): void {
   metrics.gauge(
     'cairn_group_moves',
-    'Partitions led here whose replicas belong on other nodes: waiting, or moving now',
+    'Partitions led by this node whose replicas have to move, by state: waiting or moving',
     ['state'],
     () => {
       const { waiting, moving } = membership.ledMoves ?? { waiting: 0, moving: 0 };
@@ -140,7 +140,7 @@ export function observeTransactions(
   );
   metrics.counterOf(
     'cairn_transaction_handovers_total',
-    'Transactions that were given to the partition of a busy key',
+    'Transactions whose coordination moved to the partition of a contended key',
     () => coordinator.handovers,
   );
   metrics.histogram('cairn_transaction_duration_seconds', 'Time of a transaction over several partitions', () => [
@@ -165,7 +165,7 @@ export function observeTransactions(
   );
   metrics.gaugeOf(
     'cairn_decisions',
-    'Committed transactions whose locks elsewhere may still be there',
+    'Commit records that are kept because other partitions may still hold locks of their transactions',
     () => records.commitRecordCount,
   );
   metrics.counterOf(
@@ -197,17 +197,17 @@ export function observeWatches(
 export function observeParts(metrics: Metrics, parts: Pick<PartReads, 'requests' | 'failures'>): void {
   metrics.counterOf(
     'cairn_part_requests_total',
-    'Parts of reads that another node was asked for',
+    'Requests to other nodes to read partitions for a read of this node',
     () => parts.requests,
   );
   metrics.counterOf(
     'cairn_part_failures_total',
-    'Parts of reads that failed, so that another node was asked',
+    'Requests to read partitions that failed, and were sent to another node',
     () => parts.failures,
   );
 }
 
-/** Adds who reads counts, exports and queries. The main thread steps in when the workers are busy or late. */
+/** Adds which threads read for counts, exports and queries. The main thread reads when workers are busy or late. */
 export function observeScans(metrics: Metrics, { keys }: Pick<ScanPool, 'keys'>): void {
   metrics.counter(
     'cairn_scan_keys_total',
@@ -217,17 +217,15 @@ export function observeScans(metrics: Metrics, { keys }: Pick<ScanPool, 'keys'>)
   );
 }
 
-/**
- * Adds how far the backup reaches. Only the node that keeps it knows, so alerts need the cluster of
- * each value.
- */
+/** Adds the progress of the backup. Only the node that runs the backup reports it, so alerts aggregate by cluster. */
 export function observeBackup(metrics: Metrics, clusterId: string, backups: Pick<Backups, 'plan' | 'progress'>): void {
-  const enabled = 'Whether the cluster has to keep a backup';
+  const enabled = '1 if a backup is configured for the cluster';
   metrics.gauge('cairn_backup_enabled', enabled, ['cluster_id'], () => {
     const { plan } = backups;
     return plan === null ? [] : [{ labels: { cluster_id: clusterId }, value: Number(plan.address !== '') }];
   });
-  const reach = 'Everything up to this time can be restored, in seconds since 1970; from the node that runs the backup';
+  const reach =
+    'Everything up to this time can be restored, in seconds since 1970; reported by the node that runs the backup';
   metrics.gauge('cairn_backup_restorable_timestamp_seconds', reach, ['cluster_id'], () => {
     const untilMs = backups.progress?.restorableUntilMs ?? null;
     return untilMs === null ? [] : [{ labels: { cluster_id: clusterId }, value: untilMs / 1000 }];
@@ -256,6 +254,10 @@ export function observePeers(metrics: Metrics, stats: () => PeerStats): void {
   count('cairn_peer_received_messages_total', 'Messages received from other nodes', 'receivedMessages');
   count('cairn_peer_sent_frames_total', 'Frames of messages sent to other nodes', 'sentFrames');
   count('cairn_peer_received_frames_total', 'Frames of messages received from other nodes', 'receivedFrames');
-  count('cairn_peer_dropped_messages_total', 'Messages not sent: no connection, or too much waits', 'droppedMessages');
+  count(
+    'cairn_peer_dropped_messages_total',
+    'Messages to other nodes that were dropped because there was no connection or the queue was full',
+    'droppedMessages',
+  );
   count('cairn_peer_lost_connections_total', 'Connections to other nodes that ended', 'lostConnections');
 }

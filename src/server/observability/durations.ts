@@ -53,10 +53,7 @@ export function noCounts(): Float64Array {
   return new Float64Array(BUCKETS);
 }
 
-/**
- * The duration that a part of all requests did not exceed; null without a request. It is exact to
- * the bucket, and estimated within it.
- */
+/** Estimates a quantile by interpolating within its bucket. Returns null if there was no request. */
 export function quantileMs(counts: Float64Array, quantile: number): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return null;

@@ -14,7 +14,7 @@ const LABELS = ['cluster_id', 'feed'];
 
 export function observeFeeds(metrics: Metrics, clusterId: string, feeds: Pick<Feeds, 'known' | 'counters'>): void {
   const labelsOf = (feed: string): Record<string, string> => ({ cluster_id: clusterId, feed });
-  const lag = 'Age of the checkpoint of a feed, up to which its sink has confirmed; from every node';
+  const lag = 'Age of the checkpoint up to which the sink of a feed has confirmed all changes; reported by every node';
   metrics.gauge('cairn_feed_lag_seconds', lag, LABELS, () =>
     feeds.known.map(({ name, lagSeconds }) => ({ labels: labelsOf(name), value: lagSeconds })),
   );
@@ -35,6 +35,10 @@ export function observeFeeds(metrics: Metrics, clusterId: string, feeds: Pick<Fe
   count('cairn_feed_batches_total', 'Batches or files of a feed that this node has delivered', 'batches');
   count('cairn_feed_changes_total', 'Changes of a feed that this node has delivered', 'changes');
   count('cairn_feed_bytes_total', 'Bytes of a feed that this node has delivered, before compression', 'bytes');
-  count('cairn_feed_failures_total', 'Attempts of this node to deliver a batch of a feed that failed', 'failures');
-  count('cairn_feed_skipped_changes_total', 'Changes of a feed that this node has skipped for a user', 'skipped');
+  count('cairn_feed_failures_total', 'Failed attempts of this node to deliver a batch of a feed', 'failures');
+  count(
+    'cairn_feed_skipped_changes_total',
+    'Changes of a feed that this node has skipped at the request of a user',
+    'skipped',
+  );
 }

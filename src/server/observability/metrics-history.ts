@@ -11,7 +11,7 @@ export interface NodeGauges {
   /** The bytes that compactions have written since the start. */
   readonly compactedBytes: number;
   readonly memoryBytes: number;
-  /** It covers the time since the last call, and is null without a measurement. */
+  /** Covers the time since the previous sample. Null without a measurement. */
   readonly loopDelayP99Ms: number | null;
 }
 

@@ -51,7 +51,7 @@ export class Metrics {
     this.counterOf('cairn_log_written_bytes_total', 'Bytes written to the write-ahead log', () => this.#logBytes);
     this.counterOf(
       'cairn_log_records_total',
-      'Records written to the write-ahead log; divided by cairn_log_write_duration_seconds_count: records per sync',
+      'Records written to the write-ahead log; divide by cairn_log_write_duration_seconds_count for records per sync',
       () => this.#logRecords,
     );
   }

@@ -18,7 +18,7 @@ export function observeMirror(metrics: Metrics, clusterId: string, status: () =>
     if (current === undefined) return [];
     return STATES.map((state) => ({ labels: { state }, value: Number(state === current) }));
   });
-  const lag = 'The most by which this node of a mirror is behind its source; absent while that is unknown';
+  const lag = 'Upper bound on how far this mirror node is behind its source; absent while the lag is unknown';
   metrics.gauge('cairn_mirror_lag_seconds', lag, ['cluster_id'], () => {
     const { role, stalenessMs } = status();
     return role === 'source' || stalenessMs === undefined
@@ -33,7 +33,7 @@ export function observeMirror(metrics: Metrics, clusterId: string, status: () =>
   metrics.gauge('cairn_mirror_warnings', warnings, ['cluster_id'], () => [
     { labels: { cluster_id: clusterId }, value: status().warnings?.length ?? 0 },
   ]);
-  const standbyLag = 'Age of the revision up to which a standby has confirmed; from every node of its source';
+  const standbyLag = 'Age of the newest revision that a standby has confirmed; reported by every node of its source';
   metrics.gauge('cairn_standby_lag_seconds', standbyLag, ['cluster_id', 'standby'], () =>
     (status().standbys ?? []).map(({ name, lagSeconds }) => ({
       labels: { cluster_id: clusterId, standby: name },

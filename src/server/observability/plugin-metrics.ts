@@ -20,7 +20,7 @@ export function observePlugins(metrics: Metrics, clusterId: string, plugins: Plu
       STATES.map((state) => ({ labels: { plugin: plugin.name, state }, value: Number(state === plugin.state) })),
     ),
   );
-  const restarts = 'Times that this node has started the process of a plugin again';
+  const restarts = 'Restarts of the process of a plugin on this node';
   metrics.counter('cairn_plugin_restarts_total', restarts, ['plugin'], () =>
     all().map((plugin) => ({ labels: { plugin: plugin.name }, value: plugin.restarts })),
   );
@@ -40,10 +40,10 @@ export function observePlugins(metrics: Metrics, clusterId: string, plugins: Plu
         }),
       ),
     );
-  const lag = 'Age of the checkpoint of a trigger, up to which its handler has had every change';
+  const lag = 'Age of the checkpoint of a trigger, up to which its handler has processed every change';
   ofTriggers('cairn_trigger_lag_seconds', lag, ({ lagSeconds }) => lagSeconds);
   ofTriggers('cairn_trigger_running', '1 on the node that runs a trigger', ({ runsHere }) => Number(runsHere));
-  ofTriggers('cairn_trigger_failing', '1 while an error keeps a trigger on this node from going on', ({ error }) =>
+  ofTriggers('cairn_trigger_failing', '1 while an error blocks a trigger on this node', ({ error }) =>
     Number(error !== undefined),
   );
 }

@@ -15,18 +15,27 @@ export interface ObservedProcess {
  * their name.
  */
 export function observeProcess(metrics: Metrics, { service, clock, startedAtMs, diskSpace }: ObservedProcess): void {
-  metrics.gaugeOf('cairn_ready', '1 while readyz says 200', () => Number(service.readiness().ready));
-  metrics.gaugeOf('cairn_clock_seconds', "The machine's clock", () => clock.wallMs() / 1000);
-  metrics.gauge('cairn_disk_bytes', 'The file system of the data directory', ['kind'], async () => {
-    // A broken disk must not hide the other metrics.
-    const space = await diskSpace().catch(() => null);
-    if (space === null) return [];
-    const { sizeBytes, freeBytes } = space;
-    return [
-      { labels: { kind: 'size' }, value: sizeBytes },
-      { labels: { kind: 'free' }, value: freeBytes },
-    ];
-  });
+  metrics.gaugeOf('cairn_ready', '1 while readyz responds with 200', () => Number(service.readiness().ready));
+  metrics.gaugeOf(
+    'cairn_clock_seconds',
+    "The machine's wall clock, in seconds since 1970",
+    () => clock.wallMs() / 1000,
+  );
+  metrics.gauge(
+    'cairn_disk_bytes',
+    'Size and free space of the file system of the data directory',
+    ['kind'],
+    async () => {
+      // A broken disk must not hide the other metrics.
+      const space = await diskSpace().catch(() => null);
+      if (space === null) return [];
+      const { sizeBytes, freeBytes } = space;
+      return [
+        { labels: { kind: 'size' }, value: sizeBytes },
+        { labels: { kind: 'free' }, value: freeBytes },
+      ];
+    },
+  );
   metrics.gaugeOf('process_start_time_seconds', 'When the process started', () => startedAtMs / 1000);
   metrics.gaugeOf('process_resident_memory_bytes', 'Resident memory', () => residentBytes());
   metrics.counterOf('process_cpu_seconds_total', 'CPU time of all threads', () => {
@@ -44,7 +53,7 @@ export function residentBytes(): number {
   try {
     lastResidentBytes = process.memoryUsage.rss();
   } catch {
-    // The last one is near enough.
+    // The previous value is close enough.
   }
   return lastResidentBytes;
 }

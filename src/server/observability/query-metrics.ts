@@ -21,7 +21,7 @@ export function observeQueries(metrics: Metrics, { stats }: Pick<Queries, 'stats
 /** No label has the name of an index: the right `metrics` does not allow to know it. */
 export function observeIndexes(metrics: Metrics, indexes: Pick<Indexes, 'known' | 'stats'>): void {
   metrics.gaugeOf('cairn_indexes', 'Secondary indexes of the cluster', () => indexes.known.length);
-  const tasks = 'Builds and removals of indexes that are not finished, one for each index and partition led here';
+  const tasks = 'Unfinished index builds and removals, counted for each partition that this node leads';
   metrics.gauge('cairn_index_tasks', tasks, ['kind'], () => [
     { labels: { kind: 'build' }, value: indexes.stats.building },
     { labels: { kind: 'removal' }, value: indexes.stats.removing },

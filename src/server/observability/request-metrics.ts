@@ -15,8 +15,8 @@ export interface RequestKind {
   /** The name in metrics and log lines. Operations may share one. */
   readonly label: string;
   /**
-   * What `Traffic` takes it for. Failures of `management` do not count as errors, because `/readyz`
-   * says 503 by design.
+   * The class under which `Traffic` counts the request. Failures of `management` requests are not counted as errors,
+   * because `/readyz` responds with 503 by design.
    */
   readonly traffic: 'read' | 'write' | 'other' | 'management';
 }

@@ -2,7 +2,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { FIELD_NAMES, type Protocol, type RequestOutcome } from './request-metrics.js';
 
-/** It has neither key nor value: both may be personal data, and many people read logs. */
+/** A slow request, without its key and value: both may be personal data, and many people read logs. */
 export interface SlowRequest {
   readonly protocol: Protocol;
   /** The label of its operation. */

@@ -15,7 +15,7 @@ export function observeZones(metrics: Metrics, clusterId: string, status: () => 
     }));
   metrics.gauge(
     'cairn_zone_may_fail',
-    '1 if every group keeps a majority of its voters without that zone and the nodes that are down',
+    '1 if every group would keep a majority of its voters if that zone failed in addition to the nodes that are down',
     labels,
     () => each(({ mayFail }) => Number(mayFail)),
   );

@@ -234,9 +234,7 @@ export class ClientConnection implements Session {
     if (underWay.waits) underWay.wait(this.#partition);
   }
 
-  /**
-   * False if the connection ends, because its token does not count any more, or it needs one now.
-   */
+  /** Closes the connection and returns false if its token is no longer valid, or if a token is now required. */
   #mayCall(id: number): boolean {
     const { admission } = this.#host;
     if (!admission.needsUser(FOR_KEYS)) {
@@ -249,7 +247,7 @@ export class ClientConnection implements Session {
     return false;
   }
 
-  /** False if it has answered the request, as the client sends too many. */
+  /** Rejects the request and returns false if the client has exceeded its rate limit. */
   #isWithinLimit(id: number, request: Request | null): boolean {
     const allowance = this.#host.admission.allowance(this.identity, this.#network);
     if (allowance === null) return true;

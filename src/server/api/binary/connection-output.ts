@@ -105,7 +105,7 @@ export class ConnectionOutput {
   }
 
   /**
-   * Null if there is room. A watch sends no more than its client reads, and a batch gets no values.
+   * Returns null if there is room. Watches and batches always pass: watches have flow control, and batches no values.
    */
   #noRoomFor({ watch, batch, txn, mirror }: ResponseFields, bytes: number): CairnError | null {
     const { limits, unreadBytes } = this.#host;

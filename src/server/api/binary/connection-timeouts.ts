@@ -23,7 +23,7 @@ class Stall {
 
 /** The timeouts of one connection. Each method also records the progress since its last call. */
 export class ConnectionTimeouts {
-  /** A socket shows progress only when a whole write is taken, which may have megabytes. */
+  /** Allows a longer write timeout. A socket shows progress only after a whole write, which may have megabytes. */
   isLinkSlow = false;
   readonly #limits: TcpLimits;
   readonly #openedMs: number;
@@ -49,7 +49,7 @@ export class ConnectionTimeouts {
     return this.#output.durationMs(nowMs, bufferedBytes > 0, writtenBytes - bufferedBytes) >= timeoutMs;
   }
 
-  /** How long a stream may wait for credits. A client on a slow link gives none before it has the pages. */
+  /** How long a stream may wait for credits. A client on a slow link sends no credits until its pages have arrived. */
   streamPatienceMs(bufferedBytes: number): number {
     return this.isLinkSlow && bufferedBytes > 0 ? Infinity : this.#limits.rangeTimeoutMs;
   }

@@ -8,7 +8,7 @@ export interface TcpLimits {
   /** The limit for all requests that are being received. */
   readonly maxBodiesBytes: number;
   readonly maxValueBytes: number;
-  /** Requests under way on one connection. Further ones wait unread. */
+  /** The limit for requests in flight on one connection. At the limit the server stops reading requests. */
   readonly maxInFlight: number;
   /** Reads of one connection that wait for the disk or other nodes. Each may hold a whole value. */
   readonly maxWaitingReads: number;

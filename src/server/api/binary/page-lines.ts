@@ -15,7 +15,7 @@ const MAX_RAW_BYTES = 8 << 20;
 /** Writes the fields `lines`, `line_count` and `last_key` of one RangePage (proto/client.proto). */
 export class PageLines {
   count = 0;
-  /** An item that is too large for a line. It is the last one that a read gives. */
+  /** An item that is too large for a line. Such an item is always the last item of a read. */
   large: StoredItem | null = null;
   readonly #writer: ByteWriter;
   readonly #keysOnly: boolean;

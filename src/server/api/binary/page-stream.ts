@@ -19,10 +19,7 @@ export interface StreamOwner {
   unexpected(error: unknown, id: number): CairnError;
 }
 
-/**
- * A request that is answered page by page. It reads one when it has a credit and `acceptsPages` is
- * true.
- */
+/** A request with a paged response and credit-based flow control. Each page needs a credit and `acceptsPages`. */
 export abstract class PageStream {
   readonly id: number;
   readonly #owner: StreamOwner;
@@ -60,16 +57,12 @@ export abstract class PageStream {
     return this.#stopped;
   }
 
-  /**
-   * Whether there may be a message besides the page that is being read, which has a credit already.
-   */
+  /** Whether an extra message may be sent now. One credit is reserved for the page that is being read. */
   protected get mayAdd(): boolean {
     return this.#credits > 1 && this.#owner.acceptsPages && !this.#stopped;
   }
 
-  /**
-   * The page goes out in several messages, of which each takes a credit. Call it for each but one.
-   */
+  /** Takes the credit for an extra message. A page that is split calls this for each message except the last. */
   protected takeCredit(): void {
     this.#credits--;
   }
@@ -85,7 +78,7 @@ export abstract class PageStream {
     void this.#guarded(() => this.#sendPages());
   }
 
-  /** Whether it ends when the client sends nothing more: it waits for credits that can't come. */
+  /** Whether the stream ends when the client closes its sending side, after which no credits can arrive. */
   get endsWithInput(): boolean {
     return !this.#running && this.#credits <= 0;
   }

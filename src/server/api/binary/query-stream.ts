@@ -30,7 +30,7 @@ export class QueryStream extends PageStream implements Caller {
     return !this.isStopped;
   }
 
-  /** A client that was killed looks like one that has closed its sending side, so that ends it. */
+  /** The query ends when the client closes its sending side, because a killed client looks the same. */
   override get endsWithInput(): boolean {
     return true;
   }

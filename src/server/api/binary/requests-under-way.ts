@@ -14,7 +14,7 @@ export interface RequestObservers {
 /** The key or range of a request; null without an audit log. */
 type Names = AuditedCall['names'] | null;
 
-/** Its getters keep a request that is neither audited nor slow from making strings. */
+/** A request in flight. Its strings are getters, so they are built only if the request is audited or slow. */
 class BinaryCall implements AdmittedRequest {
   readonly id: number;
   readonly series: RequestSeries;

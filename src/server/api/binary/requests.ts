@@ -133,7 +133,7 @@ interface ClientName {
   readonly text: string;
 }
 
-/** The last clients of sessions, by the first byte of their random names. */
+/** A cache of recent session clients, indexed by the first byte of their random ids. */
 const clients: ClientName[] = Array.from({ length: 256 }, () => ({
   bytes: new Uint8Array(SESSION_CLIENT_BYTES),
   text: '\0'.repeat(SESSION_CLIENT_BYTES),

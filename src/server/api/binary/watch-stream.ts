@@ -127,8 +127,7 @@ export class WatchStream extends PageStream {
     let bytes = 0;
     for (const [i, change] of changes.entries()) {
       if (bytes >= PART_BYTES) {
-        // A client that loses the connection now goes on behind the last revision that it has
-        // whole.
+        // If the connection is lost here, the client resumes after the last revision that it has received completely.
         const last = changes[i - 1]!.revision;
         this.#sendPart({ events, revision: change.revision > last ? last : last - 1 });
         this.takeCredit();

@@ -103,10 +103,7 @@ export class ForwardedCalls {
     this.#logger = logger;
   }
 
-  /**
-   * Takes the bytes of a Request and resolves with those of its Response. What it rejects had no
-   * effect.
-   */
+  /** Executes an encoded Request, and resolves with the encoded Response. A rejection means that nothing was done. */
   handle(body: Uint8Array, from: string, timeoutMs: number): Promise<Uint8Array> {
     return new Promise((resolve) => this.#begin(body, from, timeoutMs, resolve));
   }
@@ -178,7 +175,7 @@ class ForwardedCall implements AnswerSink {
     this.#resolve = resolve;
   }
 
-  /** The other node waits for the answer. */
+  /** True while the other node still waits for the response. */
   get isOpen(): boolean {
     return this.#clock.monotonicMs() < this.#deadlineMs;
   }
@@ -187,7 +184,7 @@ class ForwardedCall implements AnswerSink {
     this.requests.get(this, id, key, options);
   }
 
-  // The connections between nodes count what is under way.
+  // The peer transport already counts the calls in flight.
   began(): void {}
   ended(): void {}
 

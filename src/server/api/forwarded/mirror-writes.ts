@@ -1,10 +1,10 @@
-// A mirror sends the writes of its clients to the source, each as an encoded Request that names its
-// user. Unlike a node of this cluster, a mirror is not trusted: it may stand anywhere, and be stolen.
-// So the write is checked like that of a client, and needs the right of the named user and of the
-// mirror's own user. Whoever it names, a mirror can't do more than its token allows.
+// A mirror sends the writes of its clients to the source, each as an encoded Request that names its user. Unlike a node
+// of this cluster, a mirror is not trusted: it may run anywhere, and may be compromised. So the write is checked like
+// that of a client, and needs the right of the named user and of the mirror's own user. Whoever it names, a mirror
+// can't do more than its token allows.
 //
-// A failure is the error of the request `Mirror` itself, so that metrics and the audit log show it.
-// `unauthenticated` there always means the mirror's token.
+// A failure is the error of the request `Mirror` itself, so that metrics and the audit log show it. `unauthenticated`
+// there always means the mirror's token.
 
 import { GuardedCalls } from '../../../database/access/guarded-service.js';
 import type { Identity } from '../../../database/access/identity.js';
@@ -111,7 +111,7 @@ export class MirrorWrite {
     }
   }
 
-  /** Returns null while clients need no token here. A write without a user never counts as the mirror's own. */
+  /** Returns null while authentication is off. A write without a user is never attributed to the mirror's own user. */
   #admitClient({ identity, admission, readMs }: Session): Identity | null {
     if (identity === null) return null;
     const { user, roles } = this.#request;
@@ -138,7 +138,7 @@ class MirrorCalls extends GuardedCalls<Service> {
   }
 }
 
-/** Turns the answer to a write into that to the request `Mirror`. */
+/** Wraps the response to a write in a response to the `Mirror` request. */
 class MirrorSink implements AnswerSink {
   requests: UnaryRequests;
   readonly #session: Session;

@@ -36,9 +36,8 @@ export function tokenOf(request: HttpRequest, guard: BrowserGuard): string {
 }
 
 /**
- * Browsers add the cookie by themselves. So it counts only for pages of this node and of the
- * origins that --cors-origin names, and not for a link or an image on another site, which send no
- * `Origin`.
+ * Browsers send the cookie automatically. So it is accepted only from pages of this node and of the origins in
+ * --cors-origin. It is not accepted from a link or an image on another site, whose requests have no `Origin`.
  */
 function cookieOf(request: HttpRequest, guard: BrowserGuard): string {
   const token = COOKIE_VALUE.exec(request.getHeader(COOKIE))?.[1] ?? '';

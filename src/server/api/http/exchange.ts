@@ -40,7 +40,7 @@ export class Exchange implements AnswerTarget {
   readonly headOnly: boolean;
   readonly cors: string;
   readonly isLast: boolean;
-  /** It is copied, because the context has another request's headers when the body has come. */
+  /** A copy, because the context has the headers of another request by the time the body arrives. */
   readonly idempotencyKey: string;
   /** The request has `Prefer: return=representation`. */
   readonly wantsValue: boolean;
@@ -141,7 +141,7 @@ export class Exchange implements AnswerTarget {
     work.catch((error: unknown) => this.fail(error));
   }
 
-  /** An answer has begun that may go on for days. So the request counts as answered now. */
+  /** Records the request in metrics and logs now, because its streamed response may last for days. */
   streamBegins(status: number): void {
     this.#isCounted = true;
     requestEnded(this, status);
@@ -154,14 +154,11 @@ export class Exchange implements AnswerTarget {
     if (!this.#isCounted) requestEnded(this, status);
   }
 
-  /**
-   * An answer that can't leave at once counts itself as in flight, so the server is never idle in
-   * between.
-   */
+  /** A response that can't be sent at once is counted as in flight before the exchange ends, so a drain waits. */
   #send(write: () => void): void {
     this.#isOpen = false;
     try {
-      // The last answer is written later, in a cork of its own.
+      // A response that closes the connection is written later, in a cork of its own.
       if (this.isLast) write();
       else this.response.cork(write);
     } finally {

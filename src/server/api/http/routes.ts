@@ -1,6 +1,6 @@
-// A check that each handler has to remember is forgotten by one of them. So every HTTP request
-// passes `Routes`, which checks its framing, its origin, its token and its rate, and then holds its
-// query and headers to the OpenAPI description of its route. A handler gets only what it describes.
+// Every HTTP request passes through `Routes`, so that no handler can forget a check. `Routes` checks the request's
+// framing, origin, token and rate limit. It then validates the query and the headers against the OpenAPI description of
+// the route, so a handler gets only the parameters that it describes.
 
 import { CairnError } from '../../../base/errors.js';
 import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';

@@ -73,7 +73,7 @@ function keysToKeep(nodes: readonly KnownNode[]): string {
   const backups = 'Keep a copy of a key as long as you keep a backup that was written with it.';
   if (needed.length === 0) return `The nodes need no key. ${backups}`;
   const removable = `You may remove every key but ${needed.join(', ')} from the nodes.`;
-  // No node has bytes left, so only the backup can need a key with which none writes.
+  // No node has files left to rewrite. So a needed key that no node writes with must be the backup's key.
   const ofBackup = needed.filter((id) => nodes.every(({ key }) => key !== id));
   if (ofBackup.length === 0) return `${removable} ${backups}`;
   const remedy = 'To retire that key, start a backup in a new target with another --key.';

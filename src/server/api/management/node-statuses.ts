@@ -20,7 +20,7 @@ export function nodeStatuses(answers: NodeAnswers<ClusterStatus>): NodeStatuses 
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
 const ANSWER_MS = 1000;
 
-/** Asks the nodes with keys how far they are. In a cluster without keys nobody is asked. */
+/** Adds the encryption status of each node that has keys. A cluster without keys needs no request. */
 export async function withEncryptionOfAll(
   status: ClusterStatus,
   ask: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>,

@@ -110,7 +110,7 @@ function handleBatchDelete(target: AnswerTarget, _request: HttpRequest, query: Q
 /** An atomic batch is a transaction. Throws if it has a key that can't be written. */
 function commandOf({ operations, refused: [first] }: BatchBody, isAtomic: boolean): Command {
   if (isAtomic && first !== undefined) throw prefixed(`${JSON.stringify(clip(first.key))}: `, first.error);
-  // A transaction has at least one key. Requests of HTTP that are under way together have no order.
+  // A transaction needs at least one key. Concurrent HTTP requests are unordered, which allows `mayShare`.
   if (!isAtomic || operations.length === 0) return { kind: 'batch', operations, mayShare: true };
   return { kind: 'txn', compares: [], success: operations, failure: [] };
 }

@@ -21,14 +21,14 @@ interface Accounting<B extends Body> {
   readonly label?: string;
   /** The keys that a rate limit charges. With 0 the request is never limited. */
   cost(fields: FieldsOf<B>): number;
-  /** True if no rate limit counts this request after all. It is asked only while there is a limit. */
+  /** True if the request is exempt from rate limits. Called only while a rate limit applies. */
   isExempt?(fields: FieldsOf<B>, session: Session): boolean;
   /** The key or range for the audit log. It never returns values. */
   audited(fields: FieldsOf<B>): AuditedCall['names'];
 }
 
 export interface Handler<B extends Body, Sink, IsForwarded> extends Accounting<B> {
-  /** Whether other nodes may send it. Its handler then gets no connection. */
+  /** Whether other nodes may forward this request. If so, its handler gets an `AnswerSink` instead of a connection. */
   readonly isForwarded: IsForwarded;
   /** A `CairnError` that it throws becomes the answer. */
   handle(sink: Sink, request: Request, fields: FieldsOf<B>): void;

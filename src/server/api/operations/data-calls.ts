@@ -27,7 +27,7 @@ export interface PluginCall extends Omit<CallMessage, 'type' | 'id'> {
 export type CallDone = (result: AnswerMessage | CairnError) => void;
 
 export interface ServedPlugin {
-  /** Why it takes no call with a body of this size now, or null. The call counts as refused. */
+  /** Returns the error if the plugin can't take a body of this size now, and counts the call as refused. Else null. */
   refusal(bytes: number): CairnError | null;
   /**
    * Returns the id of the call, or throws its refusal. The body is copied at once. `done` is called

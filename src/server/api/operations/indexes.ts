@@ -93,7 +93,7 @@ export const INDEXES: HttpOperation = {
   ],
 };
 
-/** A definition tells of a prefix and of the members of its values, so others must not see it. */
+/** A definition reveals a prefix and the members of its values, so only users with a right there may see it. */
 function maySee(identity: Identity | null, { prefix }: IndexJson): boolean {
   return identity === null || identity.maySeeIndex(Buffer.from(prefix, 'utf8'));
 }

@@ -53,7 +53,7 @@ export const LOGIN: HttpOperation = {
       path: PATH,
       right: 'anybody',
       operationId: 'logout',
-      description: "Removes a browser's cookie. Its token counts until it ends, or until it is revoked.",
+      description: "Removes a browser's cookie. Its token stays valid until it expires or is revoked.",
       responses: { 200: described('removed', object({ loggedOut: { const: true } })) },
       isUnlimited: true,
       handle(target, request) {

@@ -1,4 +1,4 @@
-// The door of a source for its mirrors: the request `Mirror` of the binary protocol.
+// The `Mirror` request of the binary protocol, through which a source serves its mirrors.
 
 import { Allowance, RateLimit } from '../../../database/access/rate-limits.js';
 import { CairnError } from '../../../base/errors.js';
@@ -14,11 +14,11 @@ import { MirrorWrite } from '../forwarded/mirror-writes.js';
 import type { Session } from './binary-request.js';
 import type { Operation } from './operation.js';
 
-/** The stream of each connection, so that a beat can ask it for progress. */
+/** The stream of each connection, so that a heartbeat can ask it for progress. */
 const streams = new WeakMap<Session, MirrorStream>();
-/** What each connection may still send outside the rate limits. Only a user with that right is served as a standby. */
+/** The allowance of each connection outside the rate limits. Only a user with the right `standby` is served as one. */
 const exemptions = { edge: new WeakMap<Session, Allowance>(), standby: new WeakMap<Session, Allowance>() };
-/** A mirror beats once a second, and a standby 20 times while it is promoted. */
+/** A mirror sends one heartbeat a second. A standby sends 20 a second while it is being promoted. */
 const EXEMPT_CALLS = { edge: new RateLimit(2, 1), standby: new RateLimit(40, 1) };
 
 export const MIRROR: Operation<'mirror'> = {
@@ -47,7 +47,7 @@ export const MIRROR: Operation<'mirror'> = {
       void answerOf(source, session, caller, fields)
         .then(
           (mirror) => {
-            // Each mirror beats once a second. Only a beat that hands out the users is worth a line.
+            // Heartbeats arrive every second, so only a heartbeat that hands out the settings is recorded.
             if (mirror.pulse && !mirror.pulse.settings) session.leaveUnrecorded(id);
             session.answer({ id, mirror });
           },
@@ -59,9 +59,9 @@ export const MIRROR: Operation<'mirror'> = {
 };
 
 /**
- * Hundreds of edges may share one user or address, and their clients may use up its rate limit. So the
- * calls with which a mirror follows have an allowance for each connection. Writes, and the beats that
- * linearizable reads cause, are the work of clients and do not touch it.
+ * Hundreds of edges may share one user or address, and their clients may use up its rate limit. So the calls with which
+ * a mirror follows have an allowance for each connection. Writes, and the heartbeats that linearizable reads cause, are
+ * the work of clients and are not exempt.
  */
 function isExempt({ write, beat, standby }: MirrorFields, session: Session): boolean {
   if (write || (beat?.isFresh === true && beat.withSettings !== true)) return false;
@@ -92,7 +92,7 @@ function validWrite(bytes: Uint8Array): MirrorWrite | null {
   return write instanceof CairnError ? null : write;
 }
 
-/** A mirror of another history would compare revisions that mean something else here. */
+/** Checks the mirror's lineage first. The revisions of another lineage would mean something else here. */
 function forward(
   source: Source,
   session: Session,
@@ -119,7 +119,7 @@ async function answerOf(
 ): Promise<MirrorAnswer> {
   if (fields.beat) {
     const answer = await source.beat(caller, fields.beat);
-    // The first user may have been made meanwhile, and the settings then have its hash.
+    // The first user may have been created meanwhile, and the settings then contain that user's password hash.
     if (answer.pulse!.settings) source.admit(session.identity, fields);
     const pages = streams.get(session)?.pages;
     pages?.hurry(answer.pulse!.instant!);

@@ -53,7 +53,7 @@ export const MULTI_GET: Operation<'multiGet'> = {
       parameters: [AT, CONSISTENCY, MIN_REVISION],
       requestBody: keyList,
       responses: {
-        200: ok('all read at one instant', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
+        200: ok('all read at one read timestamp', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
         ...READ_PROBLEMS,
       },
       isRead: true,

@@ -46,7 +46,7 @@ export interface Route<Calls> extends Demand {
   /** Describes HEAD apart from GET. */
   readonly head?: { readonly operationId: string; readonly responses: Schema };
 
-  /** Rate limits do not count it: the node must answer it also to a client that sends too much. */
+  /** Exempt from rate limits: the node must respond even to a client that has exceeded its limit. */
   readonly isUnlimited?: true;
   /** It changes nothing, although its method is not GET. */
   readonly isRead?: true;

@@ -1,6 +1,6 @@
-// The routes of all plugins are one route here, because the node does not know theirs while a
-// process is starting. It checks the caller's right, collects the body, and hands the call to the
-// plugin's process, which finds the handler.
+// The routes of all plugins are one route here, because the node does not know a plugin's routes while its process is
+// starting. The node checks the caller's right, collects the body, and hands the call to the plugin's process, which
+// finds the handler.
 
 import { isUtf8 } from 'node:buffer';
 import { CairnError } from '../../../base/errors.js';
@@ -32,7 +32,7 @@ import {
 } from './openapi-parts.js';
 import type { HttpOperation, Route } from './operation.js';
 
-/** A body beyond this is not waited for if the plugin would refuse it now. */
+/** For a larger body, the node asks whether the plugin would reject the call before it receives the body. */
 const LARGE_BODY_BYTES = 64 << 10;
 
 const TRIGGER = object(

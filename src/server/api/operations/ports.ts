@@ -4,8 +4,8 @@ import { boolean, integer, json, object, string } from './openapi-parts.js';
 import type { HttpOperation } from './operation.js';
 
 /**
- * What `GET /api/v1/ports` answers. It names no host: the caller knows one that works for it, and
- * a node that listens on all addresses or in a container does not.
+ * The response of `GET /api/v1/ports`. It names no host: the caller already knows a host that works, whereas a node in
+ * a container or on all addresses does not.
  */
 export interface PortsAnswer extends OpenPorts {
   readonly nodeId: string;
@@ -14,7 +14,7 @@ export interface PortsAnswer extends OpenPorts {
   readonly port: HttpPortName;
 }
 
-/** It needs no token, because a client must know whose port this is before it sends one. */
+/** This route needs no token, because a client must know whose port this is before it sends its token. */
 export const PORTS: HttpOperation = {
   label: 'management',
   traffic: 'management',

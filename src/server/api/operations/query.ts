@@ -52,7 +52,7 @@ export const QUERY: Operation<'query'> = {
       ...readRoute(parseQuery),
       path: '/api/v1/query',
       operationId: 'query',
-      description: 'The JSON values under a prefix that match a filter. All pages show one instant.',
+      description: 'The JSON values under a prefix that match a filter. All pages show one snapshot.',
       requestBody: jsonBody(QUERY_BODY),
       responses: {
         200: ok('a page of at most 4 MiB', { oneOf: [QUERY_PAGE, EXPLANATION] }, LIST_HEADERS),
@@ -80,7 +80,7 @@ export const AGGREGATE: HttpOperation = {
       ...readRoute(parseAggregate),
       path: '/api/v1/aggregate',
       operationId: 'aggregate',
-      description: 'Counts, sums and groups the JSON values under a prefix that match a filter, at one instant.',
+      description: 'Counts, sums and groups the JSON values under a prefix that match a filter, at one read timestamp.',
       requestBody: jsonBody(AGGREGATE_BODY),
       responses: { 200: ok('in the order of by', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...PROBLEMS },
     },

@@ -70,7 +70,7 @@ export const RANGE_DELETE: HttpOperation = {
       right: 'keys',
       operationId: 'rangeDelete',
       description:
-        'Deletes the keys with a prefix, or in [startKey, endKey), that have not changed since an instant. At most some 10,000 in a call: go on with the cursor.',
+        'Deletes the keys with a prefix, or in [startKey, endKey), that have not changed since a revision. At most some 10,000 in a call: go on with the cursor.',
       requestBody: jsonBody(rangeDeletion),
       responses: {
         200: ok('deleted; with a cursor there are more', rangeDeleted, LIST_HEADERS),
@@ -132,10 +132,7 @@ function parseDeletion(members: JsonMembers): DeletionRequest {
   };
 }
 
-/**
- * A member that was forgotten must not delete more. So each bound has to be there, even an empty
- * one.
- */
+/** Both bounds are required, even if empty, so that a forgotten member can't delete more keys. */
 function boundsOf(members: JsonMembers): [Uint8Array, Uint8Array | null] {
   const [hasPrefix, hasStart, hasEnd] = RANGE_MEMBERS.map((name) => members.has(name));
   if (hasPrefix ? hasStart || hasEnd : !hasStart || !hasEnd) {
@@ -157,7 +154,7 @@ function boundsOf(members: JsonMembers): [Uint8Array, Uint8Array | null] {
 
 function boundOf(members: JsonMembers, name: string): Uint8Array {
   const text = members.text(name);
-  // UTF-8 would have another character instead, and other keys might begin with that.
+  // UTF-8 would replace a lone surrogate by U+FFFD, and the range would then match other keys.
   if (!text.isWellFormed()) throw members.wrong(name, 'Unicode text');
   return boundaryBytes(text, name);
 }

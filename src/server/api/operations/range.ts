@@ -55,7 +55,7 @@ export const RANGE: Operation<'range'> = {
       right: 'keys',
       operationId: 'range',
       description:
-        '[startKey, endKey) in byte order at one instant. Without a parameter, or with "at", "consistency" and "minRevision" alone, this is the key "range".',
+        '[startKey, endKey) in byte order at one read timestamp. Without a parameter, or with "at", "consistency" and "minRevision" alone, this is the key "range".',
       parameters: [
         parameter('startKey', 'first key', string),
         parameter('endKey', 'first key after the range', string),

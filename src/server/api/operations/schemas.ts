@@ -88,7 +88,7 @@ export const SCHEMAS: HttpOperation = {
       pathParameter: inPath(
         'prefix',
         { ...string, minLength: 1 },
-        'the schema counts for all keys that begin with this and with no longer prefix that has one',
+        'the schema applies to all keys that begin with this and with no longer prefix that has one',
       ),
       handle: (target, request, _query, { schemas }) =>
         answerLater(target, async (exchange) => {

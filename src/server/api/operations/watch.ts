@@ -48,7 +48,7 @@ export const WATCH: Operation<'watch'> = {
         parameter('initial', 'begin with the state of the keys', boolean),
         parameter('prev', 'with what each key had before', boolean),
         parameter('keysOnly', 'without values', boolean),
-        header('Last-Event-ID', 'the last id that came; counts more than since and initial'),
+        header('Last-Event-ID', 'the last id that came; overrides since and initial'),
       ],
       responses: {
         200: {
@@ -77,7 +77,7 @@ export const WATCH: Operation<'watch'> = {
   },
 };
 
-/** Clients that watch the same get the same bytes, which are made once. */
+/** Watches of the same changes share the encoded bytes. */
 const written = new WeakMap<readonly Change[], Uint8Array>();
 const writtenKeys = new WeakMap<readonly Change[], Uint8Array>();
 
@@ -173,7 +173,7 @@ class EventStream {
         return progressBytes(event.revision);
       case 'stalled':
         writeMark(writer, 'stalled', { partitions: event.partitions }, 0);
-        // It may have to wait until the client can take it.
+        // The bytes are copied, because they may have to wait for a slow client.
         return copyBytes(writer.view());
       case 'changes': {
         const { changes, isWhole } = event;

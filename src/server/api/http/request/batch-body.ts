@@ -24,7 +24,7 @@ const LARGE_BODY_BYTES = 64 << 10;
 type PlainPut = ReturnType<typeof plainPut>;
 
 export interface BatchBody {
-  /** They own their bytes. */
+  /** The operations own their bytes. */
   readonly operations: readonly BatchOperation[];
   /** The keys that can't be written, in their order. */
   readonly refused: readonly RefusedKey[];
@@ -69,8 +69,8 @@ export function readPuts({ scanner, limits, partitionCount }: HttpContext, recei
 }
 
 /**
- * Waiting writes count only with their keys and values. So they must not keep a large body that is
- * mostly white space or refused values.
+ * Only the keys and values of waiting writes count against the memory limit. So these writes must not retain a large
+ * body that is mostly white space or rejected values.
  */
 function isMostlyUnused(body: Uint8Array, operations: readonly PlainPut[]): boolean {
   if (body.length < LARGE_BODY_BYTES) return false;

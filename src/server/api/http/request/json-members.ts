@@ -12,7 +12,7 @@ const OPEN_BRACE = 0x7b;
 interface ReadingRules {
   /** Errors show no value, because the object may have passwords. */
   readonly hasSecrets?: boolean;
-  /** A member may come twice, and the last one counts. By default this is refused. */
+  /** A member may be repeated, and its last value wins. By default a repeated member is rejected. */
   readonly mayRepeat?: boolean;
 }
 

@@ -1,6 +1,6 @@
 import type { Logger } from '../../../../base/logger.js';
 
-/** The texts have nothing of a request, so the log gets no user data, and no client can fill it. */
+/** The warnings quote nothing from the request, so the log gets no user data, and no client can fill it. */
 const WARNINGS = {
   body: 'a request has a body that its call does not take; the body is ignored',
   query: 'a request has query parameters that its call does not take; they are ignored',
@@ -12,9 +12,7 @@ const WARNINGS = {
 
 export type Mistake = keyof typeof WARNINGS;
 
-/**
- * Requests that a port serves although they are probably wrong. It logs the first one of each kind.
- */
+/** Warns about requests that are served although they are probably mistakes, once for each kind of mistake. */
 export class Mistakes {
   readonly #logger: Logger;
   readonly #seen = new Set<Mistake>();

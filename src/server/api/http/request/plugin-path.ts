@@ -2,10 +2,10 @@ import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import { invalidRequest } from '../../problem.js';
 import { decodePercent } from './key.js';
 
-/** The URL behind this is the key on which a caller needs a right. */
+/** The rest of the URL after this prefix is the key on which the caller needs a right. */
 const API = '/api/v1/';
 const NAME_OFFSET = `${API}plugins/`.length;
-/** Most paths have none of these, and then the key is the path as it came. */
+/** Matches paths that need decoding or checks. Any other path is used as the key unchanged. */
 const UNUSUAL = /[^!-$&-~]|\/\./;
 
 export interface PluginPath {
@@ -17,9 +17,9 @@ export interface PluginPath {
 }
 
 /**
- * The right is checked on the path that the plugin routes. The plugin splits at slashes and then
- * decodes each segment, so a slash within a segment stays `%2F` in the key, and a percent sign
- * `%25`. Nobody resolves `.` and `..`, and they are refused, as a proxy in front might.
+ * The right is checked on the path that the plugin routes. The plugin splits at slashes and then decodes each segment,
+ * so a slash within a segment stays `%2F` in the key, and a percent sign `%25`. The segments `.` and `..` are rejected,
+ * because a proxy might resolve them while the node does not.
  */
 export function pluginPath(url: string): PluginPath {
   const slash = url.indexOf('/', NAME_OFFSET);

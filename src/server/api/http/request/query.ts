@@ -54,7 +54,7 @@ export type Consistency = Pick<ReadOptions, 'consistency' | 'minRevision'>;
 export const LINEARIZABLE: Consistency = {};
 export const STALE: Consistency = { consistency: 'stale' };
 
-/** Reads `?consistency=` and `?minRevision=`. A linearizable read has every revision that was answered. */
+/** Reads `?consistency=` and `?minRevision=`. A linearizable read includes every acknowledged revision anyway. */
 export function consistencyOf(query: Query): Consistency {
   const text = query.get('minRevision') ?? '0';
   const minRevision = /^\d+$/.test(text) ? Number(text) : Number.NaN;
@@ -80,8 +80,8 @@ export function stalenessHeader(isStale: boolean, stalenessMs: number | undefine
 }
 
 /**
- * A revision in digits or an RFC 3339 time; 0 when it is not there. A time before `storeBegin`
- * shows the empty store. A revision from then is one of another store, and the service refuses it.
+ * Parses a revision or an RFC 3339 time; 0 if the parameter is absent. A time before `storeBegin` shows the empty
+ * store. A revision before `storeBegin` belongs to another store, and the service rejects it.
  */
 export function timestampParameter(query: Query, storeBegin: Revision, name: 'at' | 'since' = 'at'): Revision {
   const value = query.get(name);

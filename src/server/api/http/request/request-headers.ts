@@ -47,7 +47,7 @@ export class RequestHeaders {
   readonly toHonour: string[] = [];
   /** What is probably wrong if the request is a write. */
   mistake: Mistake | null = null;
-  /** Of these headers the first one counts. Null: the request has none. */
+  /** If one of these headers is repeated, the first value wins. Null if the request does not have the header. */
   #host: string | null = null;
   #origin: string | null = null;
   #fetchSite: string | null = null;
@@ -179,7 +179,7 @@ export class RequestHeaders {
   #takeToHonour(name: string, value: string): void {
     if (ONLY_OF_READS.has(name)) return;
     if (value === '') {
-      // It usually comes from an empty variable of a client that wants a condition.
+      // An empty header usually comes from an unset variable in a client that meant to send a condition.
       this.mistake = 'emptyHeader';
       return;
     }

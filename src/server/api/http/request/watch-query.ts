@@ -13,9 +13,8 @@ export interface WatchRequest extends WatchOptions {
 }
 
 /**
- * Reads what to watch. `text`: the query as it came. `lastEventId`: what a browser sends when it
- * reconnects; it counts more than `since` and `initial`, which are still in the address. Throws
- * `invalid_request`.
+ * Reads the parameters of a watch, or throws `invalid_request`. `text` is the raw query. A browser sends `lastEventId`
+ * when it reconnects. That id overrides `since` and `initial`, which are still in the URL.
  */
 export function readWatchQuery(
   query: Query,

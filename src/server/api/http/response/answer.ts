@@ -12,8 +12,8 @@ import { stalenessHeader } from '../request/query.js';
 import { NOT_STALE, type HeadFields } from './revision-head.js';
 
 /**
- * What it takes to answer one request. A handler that answers at once uses this object; one that
- * answers later makes an `Exchange` from it.
+ * The state that is needed to respond to one request. A synchronous handler uses this object directly. A handler that
+ * responds later creates an `Exchange` from it.
  */
 export interface AnswerTarget extends AdmittedRequest, HeadFields {
   readonly context: HttpContext;
@@ -26,7 +26,7 @@ export interface AnswerTarget extends AdmittedRequest, HeadFields {
   /** The service with the rights of this client. */
   readonly service: Service;
   readonly startedMs: number;
-  /** It is -1 until the handler has decoded the key. */
+  /** -1 until the handler has decoded the key. */
   partition: number;
   /** True for HEAD: the answer has headers and no body. */
   readonly headOnly: boolean;

@@ -17,7 +17,7 @@ import type { Exchange } from '../exchange.js';
  */
 const PIECE_BYTES = MAX_CORKED_BYTES - 256;
 const NO_BYTES = new Uint8Array(0);
-/** Thousands of idle watches send a mark each second, and need no promise for it. */
+/** Thousands of idle watches send a progress event each second. They share this promise. */
 const SENT = Promise.resolve();
 
 export interface BodyStreamOptions {

@@ -5,7 +5,7 @@ import type { ItemView } from '../../../../encoding/codec/versions.js';
 import type { Change } from '../../../../database/watch/change.js';
 import { writeChange } from '../../../../database/watch/change-json.js';
 
-/** Writes a change as a server-sent event. `hasId`: it is the last one of its revision. */
+/** Writes a change as a server-sent event. `hasId` is true for the last change of a revision. */
 export function writeChangeEvent(writer: ByteWriter, change: Change, hasId: boolean, keysOnly: boolean): void {
   const { kind, revision } = change;
   if (hasId) writeId(writer, revision);

@@ -34,7 +34,7 @@ export class RangePage {
     return this.#isCut;
   }
 
-  /** With groups a full page looks for one more. What still comes may belong to its last group. */
+  /** With groups, a full page reads one more item, because the remaining keys may all belong to its last group. */
   get itemsLeft(): number {
     if (this.#isCut) return 0;
     return Math.max(this.#groups === null ? 0 : 1, this.#range.limit - this.count);

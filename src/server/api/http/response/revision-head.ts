@@ -7,18 +7,18 @@ import { ShortViews } from './short-views.js';
 const HEAD_BYTES = 1024;
 const BEFORE_ID = '"\r\nX-Request-Id: ';
 const BEFORE_STALENESS = Buffer.from('\r\nX-Cairn-Staleness-Ms: ');
-/** Stands for the staleness of an answer that is not that of a stale read, and so has no such header. */
+/** The staleness value of a read that is not stale. Its response has no staleness header. */
 export const NOT_STALE = -1;
 
 /** What the headers of a response depend on. */
 export interface HeadFields {
-  /** `requestId` is its text, which is made on demand. */
+  /** The id of the request. Its text is built on demand. */
   readonly id: RequestId;
   /** The partition of the key; -1 without a key. */
   readonly partition: number;
   /** CORS headers, or ''. */
   readonly cors: string;
-  /** What the client may still send; null: no limit. */
+  /** The client's token bucket, or null without a rate limit. */
   readonly allowance: Allowance | null;
 }
 
@@ -31,9 +31,9 @@ export class RevisionHead {
   readonly #jsonHead: (partition: number) => string;
   readonly #writer = new ByteWriter(HEAD_BYTES, HEAD_BYTES);
   readonly #views = new ShortViews(this.#writer);
-  /** By partition, from -1 on: all that stands before the revision. */
+  /** The bytes before the revision, indexed by partition + 1. */
   readonly #beginnings: Uint8Array[] = [];
-  /** All that stands between the revision and the number of a request. */
+  /** The bytes between the revision and the number of the request. */
   readonly #beforeNumber: Uint8Array;
 
   constructor(jsonHead: (partition: number) => string, requestIdPrefix: string) {

@@ -7,8 +7,8 @@ import { writeAnswer, writeRevisionAnswer, type AnswerTarget } from './answer.js
 import { NOT_STALE } from './revision-head.js';
 
 /**
- * A stored page comes from the address of the node, so BrowserGuard lets it do everything. It may
- * show what somebody has uploaded. So its scripts and forms must not work.
+ * A stored HTML page is served from the node's own origin, so BrowserGuard would allow all its requests. The page may
+ * be an untrusted upload, so its scripts and forms are disabled.
  */
 const HARMLESS =
   "\r\nX-Content-Type-Options: nosniff\r\nContent-Security-Policy: script-src 'none'; form-action 'none'";

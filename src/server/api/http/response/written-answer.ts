@@ -34,10 +34,7 @@ function endOf(hint: string | undefined): string {
   return hint === undefined ? '}' : `,"hint":${JSON.stringify(hint)}}`;
 }
 
-/**
- * The write has taken effect. If its value can't be read, the answer has none, as a preference
- * allows.
- */
+/** The write has succeeded. If its value can't be read, the response omits the value, which RFC 7240 allows. */
 async function answerValue(exchange: Exchange, written: WrittenKey, revision: Revision): Promise<void> {
   const version = await valueAt(exchange, written.key, revision).catch((error: unknown) => {
     reportUnexpected(exchange, error);

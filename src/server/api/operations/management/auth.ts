@@ -107,7 +107,7 @@ export const AUTH = managementOperation(
   }),
 );
 
-/** Makes the first administrator, or gives one a new password. */
+/** Creates the first administrator, or resets the password of an administrator. */
 async function init(
   { exchange, argument: token, members }: JsonCall,
   { accessCalls, backups }: ManagementCalls,
@@ -122,13 +122,13 @@ async function init(
   const key = access.newKey();
   const done = await change(accessCalls, exchange, { what: 'administrator', name, password, isReset, key }, true);
   directoryToken.used();
-  // Where requests need a token anyway, they should on all nodes.
+  // If this node requires tokens anyway, authentication is turned on for all nodes.
   const warnings = [access.known.isForced ? await enable(accessCalls, exchange) : null, await backupWarning(backups)];
   const warning = warnings.filter((text) => text !== null).join('\n');
   return stored(done, { name, ...(warning !== '' && { warning }) });
 }
 
-/** Without users anybody could start a backup. It goes on, with all keys and password hashes. */
+/** Before there were users, anybody could start a backup. That backup keeps copying all keys and password hashes. */
 async function backupWarning(backups: BackupCalls | null): Promise<string | null> {
   try {
     const address = (await backups?.status())?.address;
@@ -141,7 +141,7 @@ async function backupWarning(backups: BackupCalls | null): Promise<string | null
   }
 }
 
-/** Turns authentication on behind `init`. Returns why that was not possible, or null. */
+/** Turns authentication on after `init`. Returns the reason if that fails, otherwise null. */
 async function enable(calls: AccessCalls, target: AnswerTarget): Promise<string | null> {
   try {
     await change(calls, target, { what: 'enabled', isEnabled: true }, true);
@@ -164,7 +164,7 @@ function kindOf({ directoryToken }: AccessCalls, token: string): 'first' | 'rese
 async function canI({ exchange, query }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
   const name = query.get('user');
   const self = exchange.identity;
-  // Others' rights are for administrators.
+  // Only administrators may ask about the rights of other users.
   if (name !== undefined && name !== self?.user) {
     const refusal = self?.clusterRefusal('admin') ?? null;
     if (refusal !== null) throw refusal;

@@ -44,7 +44,7 @@ const responses: Schema = {
   200: described('the backup now', statusSchema),
   400: problem('invalid_request, invalid_json'),
   409: problem(
-    'backup_refused: the place can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key. read_only: the cluster is a mirror',
+    'backup_refused: the target can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key. read_only: the cluster is a mirror',
   ),
   501: problem('not_implemented: the cluster version is too low for a key, an addressing style or sse'),
   503: problem('unavailable: the cluster map has no leader'),
@@ -70,7 +70,7 @@ const plan = object(
     },
     endpoint: {
       ...string,
-      description: 'this and the next: for S3; without them the environment of the nodes counts',
+      description: 'this and the next: for S3; without them the environment of the nodes applies',
     },
     region: string,
     addressing: { enum: ['path', 'virtual'], description: 'whether path or host name has the bucket' },
@@ -98,7 +98,7 @@ export const BACKUP = managementOperation(
     ...CHANGE,
     method: 'put',
     operationId: 'startBackup',
-    description: 'From now on the cluster copies all that is written to this place.',
+    description: 'From now on the cluster copies all that is written to this target.',
     body: { schema: plan, maxBytes: 16 << 10 },
     answer: async ({ exchange, members }, calls) => set(backupsOf(calls), exchange, optionsOf(members)),
   }),
@@ -141,7 +141,7 @@ function optionsOf(members: JsonMembers): BackupOptions {
   if (!(baseEveryMs >= MIN_FULL_EVERY_MS))
     throw members.wrong('baseEvery', 'a duration of at least 1m, for example 1d');
   if (key !== undefined && parseKeyName(key) === null) {
-    // It is not quoted, as it may be the key itself.
+    // The error does not quote the text, because it may be the key itself.
     throw new CairnError('invalid_request', 'key: expected the id of a key (8 hex digits) or plain, found other text');
   }
   const wrongSse = sseProblem(settings);

@@ -51,12 +51,12 @@ export interface AccessCalls {
 
 /** The secret in the data directory of this node. Whoever can read it owns the node. */
 export interface DirectoryToken {
-  /** `first`: for the first administrator. `reset`: an operator wants a new password for one. */
+  /** A `first` token creates the first administrator. A `reset` token resets the password of an administrator. */
   kindOf(token: string): 'first' | 'reset' | null;
   used(): void;
 }
 
-/** Who has changed what, without secrets. `outcome` 'unknown': it may have been stored. */
+/** An audit record of a change, without secrets. With the outcome 'unknown', the change may have been stored. */
 export type RecordedChange = DescribedChange & {
   readonly user: string | null;
   readonly address: string;

@@ -66,7 +66,11 @@ const STATUS = {
     ...revision,
     description: 'the checkpoint: the sink has confirmed all changes up to it; 0 in the first state',
   },
-  lagSeconds: { type: 'number', minimum: 0, description: 'no change that the sink lacks is older' },
+  lagSeconds: {
+    type: 'number',
+    minimum: 0,
+    description: 'upper bound on the age of the changes that the sink has not confirmed',
+  },
   error: { ...string, description: 'why the feed does not deliver, unless a user has paused it' },
   failedBatch: {
     ...object({

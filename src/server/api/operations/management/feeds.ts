@@ -179,7 +179,7 @@ function startOf({ members, exchange }: JsonCall): FeedStart {
   return { since, initial: optionalFlag(members, 'initial') };
 }
 
-/** As the `since` of a watch: a time before the store began is its begin, and 0 is not "now". */
+/** As in a watch, a time before the store began means the start of the store, and 0 does not mean "now". */
 function sinceOf(members: JsonMembers, storeBegin: Revision): Revision {
   if (!members.source('since').startsWith('"')) return Math.max(1, members.revision('since'));
   const text = members.text('since');
@@ -199,7 +199,7 @@ async function listText(call: JsonCall, feeds: FeedCalls): Promise<string> {
   return `{"items":[${items.join(',')}],"allowed":${JSON.stringify(feeds.allowed)}${upgrade}}`;
 }
 
-/** The filter stays the text that it is, which keeps every digit. Its line breaks are only space. */
+/** The filter is inserted as its original text, so numbers keep every digit. Line breaks in JSON are white space. */
 function feedText({ exchange }: JsonCall, feed: FeedStatus & { readonly secret?: string }): string {
   const { filter, ...status } = shownTo(exchange.identity, feed);
   const text = JSON.stringify(status);

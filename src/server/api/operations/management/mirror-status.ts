@@ -32,14 +32,14 @@ export const MIRROR_STATUS = managementOperation(
     right: 'user',
     operationId: 'mirrorStatus',
     description: 'The node answers from what it knows, also while the source is unreachable.',
-    responses: { 200: described('role, state and lag; `revision` is the mark of a mirror', STATUS) },
+    responses: { 200: described('role, state and lag; `revision` is the watermark of a mirror', STATUS) },
     answer: async (call, calls) => statusFor(call, calls),
   }),
 );
 
 /**
- * Every user needs to know which keys a mirror has, and how old they are. An error names the
- * addresses of the source, so it is for operators, as the standbys are.
+ * Every user may see which keys a mirror has, and how stale they are. Errors name the addresses of the source, so
+ * errors, warnings and standbys need the right `metrics`.
  */
 function statusFor({ exchange }: JsonCall, { mirror }: ManagementCalls): MirrorStatusJson {
   const status = mirror.status();

@@ -27,7 +27,7 @@ const PROMOTION_ANSWER = object(
   ['role', 'forced', 'revision', 'time', 'firstRevision'],
 );
 
-/** Makes a standby the source, and lets a source forget a standby or its predecessor. All are in the node's log too. */
+/** Promotes a standby, and lets a source forget a standby or its former source. The node logs each of these calls. */
 export const PROMOTION = managementOperation(
   jsonRoute({
     right: 'admin',

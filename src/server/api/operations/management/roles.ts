@@ -25,7 +25,7 @@ const rateLimit: Schema = {
   ...string,
   pattern: '^[1-9][0-9]{0,8}/[sm]$',
   examples: ['5000/s'],
-  description: 'requests that each node takes from each user with the role; counts instead of --rate-limit',
+  description: 'requests that each node takes from each user with the role; overrides --rate-limit',
 };
 const roleSchema: Schema = object({ name: string, allow: array(rule), rateLimit }, ['name', 'allow']);
 

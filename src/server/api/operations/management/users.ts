@@ -104,7 +104,7 @@ async function setUser(
   if (roles !== undefined && !isList(roles)) throw members.wrong('roles', 'a list of names');
   if (members.has('password') && name.includes('#'))
     throw members.wrong('password', 'none for a user of another issuer');
-  // Whoever finds an open session must not take the user over.
+  // The current password is required, so that a stolen session is not enough to take over the account.
   let known = {};
   const isAdmin = identity.clusterRefusal('admin') === null;
   const isOwn = name === identity.user && logins.hasPassword(name);
@@ -134,7 +134,7 @@ function hashOf(members: JsonMembers, identity: Identity): string | null {
   if (typeof password !== 'object' || password === null) return null;
   const { hash } = password as { readonly hash?: unknown };
   const [, memory, passes] = (typeof hash === 'string' && PASSWORD_HASH.exec(hash)) || [];
-  // A costly one would keep the logins of others waiting.
+  // An expensive hash would delay the logins of other users.
   const isCheap = Number(memory) <= MAX_HASH_KIB && Number(passes) <= MAX_HASH_PASSES;
   if (!isCheap || Object.keys(password).length > 1)
     throw members.wrong('password', 'text, or {"hash": a hash of argon2id}');
