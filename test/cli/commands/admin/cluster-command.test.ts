@@ -180,10 +180,10 @@ test('a node that does not answer is named; none that answers is exit code 6', a
   assert.ok(none.err.includes(`no node answered; ${gone}: nobody listens there`));
 });
 
-test('a node of release 9a52274 is named as the probable cause, with the remedy', async (t) => {
+test('a node of release 0.1.0 is named as the probable cause, with the remedy', async (t) => {
   const { code, err } = await status([await serve(t, { code: 'method_not_allowed' }, 405)]);
   assert.equal(code, 6);
-  assert.match(err, /as release 9a52274 does: use the `cairn` command of that release, or upgrade the nodes/);
+  assert.match(err, /as release 0\.1\.0 does: use the `cairn` command of that release, or upgrade the nodes/);
 });
 
 test('another port than a management port, another cluster and a wrong address are told', async (t) => {

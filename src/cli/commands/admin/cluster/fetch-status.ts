@@ -72,8 +72,8 @@ async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions)
   // Release 0.1.0 has this route for POST only.
   if (answer.status === 405) {
     throw new Error(
-      'expected a management port, found one that answers 405, as release 9a52274 does: ' +
-        'use the `cairn` command of that release, or upgrade the nodes (docs/reference/compatibility.md)',
+      'expected a management port, found one that answers 405, as release 0.1.0 does: ' +
+        'use the `cairn` command of that release, or upgrade the nodes (docs/operate/upgrade.md)',
     );
   }
   if (!answer.ok) throw new Error(`expected a management port, found one that answers ${answer.status}`);
