@@ -1,11 +1,10 @@
 // Named consumers of changes (change data capture), such as the backup.
 //
-// A consumer must see every change, also after its destination was down for longer than the
-// history window. It runs on one node, but it may move to another one, and it reads the MVCC
-// history of partitions everywhere. So every node has a retention hold for each consumer: the node
-// polls the consumer's checkpoint, and compactions keep all versions from the lowest checkpoint on
-// (rule consumers-keep-their-history). Each hold has its own limits of age and free disk space, so
-// a consumer that is stuck loses its own history and cannot fill the disk.
+// A consumer must see every change, even after its destination was down for longer than the history window. It runs on
+// one node, but it may move to another one, and it reads the MVCC history of partitions everywhere. So every node has a
+// retention hold for each consumer: the node polls the consumer's checkpoint, and compactions keep all versions from
+// the lowest checkpoint on (rule consumers-keep-their-history). Each hold has its own limits of age and free disk
+// space, so a consumer that is stuck loses its own history and cannot fill the disk.
 
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
@@ -72,7 +71,7 @@ export class Consumers {
     this.#options = options;
   }
 
-  /** Every node adds the consumer, whichever runs it. The name must not be in use. */
+  /** Every node must add the consumer, whether or not that node runs the consumer. The name must be unique. */
   add(spec: ConsumerSpec): Consumer {
     if (this.#consumers.has(spec.name)) throw new AssertionFailure(`the consumer ${spec.name} exists already`);
     const consumer = new Consumer(this.#options, spec);

@@ -8,7 +8,7 @@ import { decodeAsciiFormat } from '../disk/user-text.js';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const BASIC_SETTING = /^(?:aws_\w+|region|endpoint_url)\s*=/;
-/** A value may begin with these signs, as a secret may. */
+/** Matches an INI comment. A value that begins with `#` or `;`, as a secret may, is not a comment. */
 const COMMENT = /^\s*[#;].*|(?<=[^\s=])\s+[#;].*/;
 
 /** A setting that is indented below another one has both names: `s3.endpoint_url`. */
@@ -123,7 +123,7 @@ function basicLines(text: string): string {
     .join('\n');
 }
 
-/** AWS's own parser keeps the files that it has read, and would be loaded for plain keys too. */
+/** AWS's own parser is not used: it caches files, and would have to be loaded even for static keys. */
 function parseSection(text: string, titles: readonly string[]): Section {
   const found = new Map<string, string>();
   let isWanted = false;

@@ -5,10 +5,7 @@ const NAME = new RegExp(`^${PART}(?:/${PART})*$`);
 const PREFIX = new RegExp(`^(?:${PART}(?:/${PART})*/?)?$`);
 const LONGEST = 250;
 
-/**
- * Only such names are listed. No part begins with a dot, so a name can't lead out of the backup
- * target.
- */
+/** Listings include only valid names. No segment begins with a dot, so a name cannot escape the backup target. */
 export function isFileName(name: string): boolean {
   return name.length <= LONGEST && NAME.test(name);
 }

@@ -6,10 +6,9 @@ const AT_ONCE = 2;
 const LIMIT_MS = 60_000;
 
 /**
- * Calls on a mounted folder. They may hang for as long as the folder's server is gone, and each
- * keeps a thread of libuv's pool, which the node needs for other work. So only a few run at a
- * time, and each caller gets an error after a minute without progress. While a call waits for its
- * turn, the progress of the others counts.
+ * Limits the file system calls on a mounted folder. A call may hang while the folder's server is down, and then blocks
+ * a thread of libuv's pool. So only a few calls run at a time, and a call times out after a minute without progress.
+ * Progress of a running call also restarts the timeouts of the waiting calls.
  */
 export class FolderCalls {
   readonly #folder: string;
@@ -61,10 +60,7 @@ export class FolderCalls {
   }
 }
 
-/**
- * Says what is wrong with a folder. `disk_full` or `unavailable`; other errors of Cairn stay as
- * they are.
- */
+/** Converts a file system error to `disk_full` or `unavailable`. A CairnError is returned unchanged. */
 export function folderError(folder: string, error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   const { code, message, path } = error as NodeJS.ErrnoException;

@@ -137,7 +137,7 @@ export class FolderTarget implements BackupTarget {
     return await this.#locate(root, name);
   }
 
-  /** `give` gives the whole file its name. Resolves with its result. */
+  /** Writes a temporary file, calls `give` to give the file its final name, and resolves with the result of `give`. */
   async #store<T>(
     name: string,
     bytes: Uint8Array,

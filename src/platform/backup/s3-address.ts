@@ -12,7 +12,7 @@ export const DEFAULT_REGION = 'us-east-1';
 export function locate(given: S3Location, profile: AwsProfile): S3Location {
   const endpoint = given.endpoint || profile.endpoint();
   if (endpoint !== undefined) checkEndpoint(endpoint);
-  // The style in a profile is that of the profile's store.
+  // The addressing style of a profile applies only to the profile's own endpoint.
   const usesProfile = !given.endpoint && (endpoint === undefined || !hasIpAddress(endpoint));
   const addressing = given.addressing || (usesProfile ? profile.addressing : undefined);
   if (addressing !== undefined && addressing !== 'path' && addressing !== 'virtual') {

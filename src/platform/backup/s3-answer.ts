@@ -30,7 +30,7 @@ function unescapeXml(text: string): string {
   });
 }
 
-/** Reads an answer to ListObjectsV2. Null if it is none. */
+/** Parses a ListObjectsV2 response. Returns null for any other text. */
 export function parseListing(xml: string): Listing | null {
   if (!/<ListBucketResult[\s>][\s\S]*<\/ListBucketResult>\s*$/.test(xml)) return null;
   const objects = [...xml.matchAll(/<Contents>([\s\S]*?)<\/Contents>/g)].map(([, object]) => ({

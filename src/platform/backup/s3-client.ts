@@ -8,7 +8,7 @@ import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
 import { type S3Answer, isTransient, s3Error, type S3ErrorContext } from './s3-answer.js';
 import type { CredentialSource, S3Credentials } from './s3-credentials.js';
 
-/** Without a region, the one that the endpoint names counts, or `us-east-1`. */
+/** The default region is the region in the endpoint's name, or else `us-east-1`. */
 export interface S3ClientOptions extends S3Location {
   /** Names the target in messages, such as `s3://bucket/prefix`. */
   readonly address: string;
@@ -16,13 +16,13 @@ export interface S3ClientOptions extends S3Location {
   readonly credentials: CredentialSource;
   readonly clock: Clock;
   readonly random: Random;
-  /** Is set for a store that a user of the API has named. Errors then repeat no text of its answers. */
+  /** Set if a user of the API chose the store. Errors then quote no text from the store's responses. */
   readonly untrusted?: UntrustedStore;
 }
 
 export interface UntrustedStore {
   readonly attempts: number;
-  /** A request may take so long, and more for a large body. */
+  /** The timeout of a request. A large body extends the timeout. */
   readonly answerMs: number;
   readonly maxAnswerBytes: number;
   /** Ends the request under way, and prevents further ones. */
@@ -199,7 +199,7 @@ async function readUpTo({ body }: Response, maxBytes: number): Promise<Uint8Arra
 }
 
 function secretsOf({ accessKeyId, secretAccessKey, sessionToken = '' }: S3Credentials): string[] {
-  // Shorter ones are parts of ordinary words.
+  // Short secrets are not hidden, because they also occur inside ordinary words.
   return [secretAccessKey, sessionToken, accessKeyId].filter((text) => text.length > 3);
 }
 

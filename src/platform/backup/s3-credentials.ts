@@ -16,9 +16,7 @@ export interface S3Credentials {
 export interface CredentialSource {
   /** Resolves with the credentials for the next request. */
   current(): Promise<S3Credentials>;
-  /**
-   * Is called after the store has refused `used`. Resolves with whether there are new credentials.
-   */
+  /** Called after the store has refused `used`. Resolves with whether there are new credentials. */
   renew(used: S3Credentials): Promise<boolean>;
 }
 
@@ -80,7 +78,7 @@ export class AwsCredentials implements CredentialSource {
     return !isDeepStrictEqual(await this.current(), used);
   }
 
-  /** A provider keeps credentials until they expire, also if they were revoked. */
+  /** A provider keeps credentials until they expire, even if they were revoked. */
   async #startAnew(): Promise<void> {
     const provider = this.#newProvider();
     await this.#ask(provider);
@@ -99,7 +97,7 @@ export class AwsCredentials implements CredentialSource {
 
   async #newProvider(): Promise<Provider> {
     const { name, credentialsFile, configFile, region } = new AwsProfile(this.#environment);
-    // It is about future versions of the package, which the user does not choose.
+    // The SDK's warning concerns future versions of the package, which the user does not choose.
     process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
     const { defaultProvider } = await import('@aws-sdk/credential-provider-node');
     return defaultProvider({

@@ -10,7 +10,7 @@ import { S3Client, type S3ClientOptions } from './s3-client.js';
 /** Tells a writer whether an object is its own. */
 const WRITER = 'x-amz-meta-cairn-writer';
 const SSE = 'x-amz-server-side-encryption';
-/** Some stores answer so to `If-None-Match`. */
+/** Stores that do not support `If-None-Match` respond with this status. */
 const NOT_IMPLEMENTED = 501;
 
 export interface S3TargetOptions extends Omit<S3ClientOptions, 'address'> {
@@ -101,8 +101,7 @@ export class S3Target implements BackupTarget {
   }
 
   async create(name: string, bytes: Uint8Array): Promise<boolean> {
-    // Stores that ignore or refuse the condition are right at least for a file that was there
-    // before.
+    // Some stores ignore or reject `If-None-Match`. This read at least detects a file that already exists.
     if ((await this.#get(name)) !== null) return false;
     const writer = randomUUID();
     const headers = { 'if-none-match': '*', [WRITER]: writer };

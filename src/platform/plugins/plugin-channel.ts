@@ -35,7 +35,7 @@ export class PluginChannel<Sent extends Message, Received extends Message> {
   #end = 0;
   #queuedAtMs = 0;
   #isDeferred = false;
-  /** The beginning of a frame, and how many bytes must be there before it is worth another look. */
+  /** The chunks of an incomplete frame, and the number of bytes that the next parsing attempt needs. */
   #chunks: Buffer[] = [];
   #chunksBytes = 0;
   #neededBytes = 0;
@@ -191,8 +191,8 @@ function decode(bytes: Buffer, at: number, end: number): Message | null {
 type CallHead = [method: string, path: string, query: string, user: string | null, token: string];
 
 /**
- * The end of a plugin's process. Messages are passed on in slices: if all calls of a batch ran in
- * one loop turn, slow handlers would hold back the answers of the first ones, and the pong.
+ * Opens the plugin's end of the channel. Messages are dispatched in time slices. If all calls of a batch ran in one
+ * loop turn, slow handlers would delay the first responses and the pong.
  */
 export function channelToNode(
   onMessage: (message: ToPlugin) => void,

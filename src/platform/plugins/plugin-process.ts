@@ -19,18 +19,18 @@ import { PluginOutput } from './plugin-output.js';
 import { killGroup } from '../child-processes/process-group.js';
 import { X509Certificate } from 'node:crypto';
 
-/** It is not bundled, so that it shares the classes of the client with the plugins that import them. */
+/** The worker is not bundled, so that it shares the client's classes with the plugins that import them. */
 const WORKER = fileURLToPath(new URL('../../../workers/plugin-process.js', import.meta.url));
 /** V8 and the thread that watches the process begin their last line like this. */
 const FATAL = 'FATAL ERROR: ';
-/** The pipes close with the process, unless one that it has started holds them. */
+/** The pipes close when the process exits, unless a child of the process still holds them open. */
 const LAST_OUTPUT_MS = 500;
 
 export interface NodePluginOptions {
   readonly plugins: readonly PluginDefinition[];
   /** The address that the client port listens on. */
   readonly host: string;
-  /** Those of the client port, or null without TLS. */
+  /** The certificates of the client port, or null without TLS. */
   readonly certificates: Certificates | null;
   readonly logLevel: string;
   readonly logger: Logger;

@@ -40,7 +40,7 @@ export class AllowList {
     return { address, entry };
   }
 
-  /** The entries show a near miss, such as `localhost` for `127.0.0.1`. */
+  /** Lists the entries, so that the user can spot a near miss such as `localhost` for `127.0.0.1`. */
   #listed(): string {
     if (this.#written.length === 0) return '';
     const more = this.#written.length - MAX_SHOWN_ENTRIES;

@@ -1,7 +1,7 @@
 import type { Hash, Hmac } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
-/** SHA-256 takes up to 1.5 ms for so many bytes. */
+/** SHA-256 takes up to 1.5 ms for this many bytes. */
 const SLICE_BYTES = 256 << 10;
 
 /** Hashes a body. Clients get their turn between the slices of a large one. */

@@ -106,7 +106,7 @@ export class FileSinks {
   }
 }
 
-/** Opens its target at the first call that it can, as the operator may correct `~/.aws` meanwhile. */
+/** Tries to open the target on each call until that succeeds, because the operator may correct `~/.aws` meanwhile. */
 class TargetSink implements FileSink {
   readonly address: string;
   readonly #open: (signal: AbortSignal) => Target;
@@ -134,7 +134,7 @@ class TargetSink implements FileSink {
     this.#controller.abort();
   }
 
-  /** A call of the file system can't be aborted, so after `close` it ends unseen. */
+  /** A file system call cannot be aborted, so its result is ignored after `close`. */
   async #call<T>(call: (target: Target) => Promise<T>): Promise<T> {
     const { signal } = this.#controller;
     if (signal.aborted) throw stopped(this.address);
@@ -146,7 +146,7 @@ class TargetSink implements FileSink {
       });
     } catch (error) {
       if (error instanceof CairnError) throw new SinkError(problemOf(error));
-      // No setting of a user and no answer of a store may end the node. The message could quote either.
+      // Neither a user's setting nor a store's response may crash the node. The original message could quote either.
       throw new SinkError(`${this.address}: expected a store that can be used, found a ${(error as Error).name}`);
     } finally {
       signal.removeEventListener('abort', onAbort);

@@ -4,7 +4,7 @@ export interface AnswerHead {
   readonly headers: ReadonlyMap<string, string>;
 }
 
-/** Of an answer, with its head, no more is read than this. */
+/** The maximum number of bytes that are read of a response, including its headers. */
 export const MAX_ANSWER_BYTES = 64 << 10;
 const SWITCHING_PROTOCOLS = 101;
 /** A bare LF also ends a line of the head (RFC 9112, section 2.2). */
@@ -18,7 +18,7 @@ const FOLD = /\r?\n[ \t]+/g;
  * for the next request. So whatever is unusual about it just makes the connection `spent`.
  */
 export class AnswerReader {
-  /** It stays null if the bytes are no HTTP. */
+  /** Stays null if the response is not valid HTTP. */
   head: AnswerHead | null = null;
   /** `whole`: the connection can take another request. `spent`: it can't, and no more is read. */
   state: 'reading' | 'whole' | 'spent' = 'reading';

@@ -12,7 +12,7 @@ import { networkReason } from './network-reason.js';
 
 export interface Outcome {
   readonly answer: AnswerHead | null;
-  /** The words after "found". Null if the whole request was written and an answer came. */
+  /** The text that follows "found" in the error message. Null if the request was written and got a response. */
   readonly failure: string | null;
   /** The other side has closed a connection that had served another request, and has not answered. */
   readonly wasStale: boolean;
@@ -28,7 +28,7 @@ interface Exchange {
   isDraining: boolean;
 }
 
-/** A body that takes longer than this after its head ends the connection. Its status counts. */
+/** If the body takes longer than this after the headers, the connection is closed. The status is still valid. */
 const ANSWER_BODY_MS = 1000;
 /** TCP probes an idle connection after this time, so that firewalls don't forget it. */
 const PROBE_MS = 30_000;

@@ -85,11 +85,11 @@ class GreetsFirst extends Error {}
 /** The codes of a handshake that has met plain text. Errors of certificates have other codes. */
 const NO_HANDSHAKE = /^(?:ERR_SSL_(?:WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)|EPROTO|ECONNRESET|EPIPE)$/;
 
-/** The header with the id takes so much of the server's `max_payload`. */
+/** The header with the id takes this much of the server's `max_payload`. */
 const HEADER_BYTES = 'NATS/1.0\r\nNats-Msg-Id: \r\n\r\n'.length;
 /** A server begins with one line, which names the other servers of its cluster. */
 const MAX_GREETING_BYTES = 128 << 10;
-/** The sink's own limit comes first. */
+/** The sink's own timeout must fire before the library's timeout. */
 const LIBRARY_TIMEOUT_MS = 2 * SINK_TIMEOUT_MS;
 
 /** `signal` closes the connection at once, in any state. */

@@ -69,7 +69,7 @@ export class NatsSink implements MessageSink {
     }
   }
 
-  /** An update may have replaced the files of a node that runs. That must not end it. */
+  /** An update may have replaced the files of a running node. A failed import must not crash the node. */
   async #load(): Promise<Library> {
     try {
       return (library = await import('./nats-connection.js'));

@@ -22,7 +22,7 @@ export interface NodeSinksOptions {
   readonly allow: readonly string[];
   readonly dataDir: string;
   readonly clock: Clock;
-  /** It has the settings of S3 that a sink lacks. Default: that of the process. */
+  /** Supplies the S3 settings that a sink omits. The default is `process.env`. */
   readonly environment?: Environment;
 }
 

@@ -5,7 +5,7 @@ import { digest } from './digest.js';
 
 /** From this size on, GMAC saves more than it takes to set it up. */
 const GMAC_BYTES = 4096;
-/** A signature that was made ahead counts for so long. Then its timestamp is still that of the attempt. */
+/** A precomputed signature is used for at most this long, so that its timestamp is close to the attempt. */
 const PREPARED_MS = 500;
 const NONCE = new Uint8Array(12);
 

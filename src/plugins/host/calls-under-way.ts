@@ -12,8 +12,8 @@ import { CALL_OUTCOMES, type CallOutcome, type PluginProcess } from '../../ports
 export const MAX_PLUGIN_CALLS = 256;
 export const MAX_PLUGIN_CALL_BYTES = 64 << 20;
 /**
- * A call that nobody waits for still runs, and so keeps its place. It loses it after this time, or
- * handlers that never end would close the plugin for good.
+ * A call whose caller has left keeps running, and still counts against the limits for this long. Without this timeout,
+ * handlers that never return would block the plugin permanently.
  */
 export const ABANDONED_MS = 10_000;
 
@@ -29,7 +29,7 @@ export class CallsUnderWay {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #send: PluginProcess['send'];
-  /** All calls have the same time, so this is the order of their deadlines, and one timer serves them all. */
+  /** All calls have the same timeout, so the map is ordered by deadline and needs only one timer. */
   readonly #waiting = new Map<number, Waiting>();
   readonly #abandoned = new Map<number, { readonly bytes: number; readonly timer: Timer }>();
   #timer: Timer | null = null;

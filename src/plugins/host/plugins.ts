@@ -38,7 +38,7 @@ export class Plugins implements PluginCalls, PluginStatus {
     );
   }
 
-  /** Resolves when all processes have ended. Their calls under way have `timeoutMs`. */
+  /** Resolves when all processes have exited. Calls in flight get `timeoutMs` to finish. */
   async stop(timeoutMs: number): Promise<void> {
     this.#timer?.cancel();
     await Promise.all(Array.from(this.#supervisors.values(), (supervisor) => supervisor.stop(timeoutMs)));

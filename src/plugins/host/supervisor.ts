@@ -1,7 +1,7 @@
-// A plugin may throw, loop, exit or fill its heap, and the node must go on. So each plugin runs in a
-// process of its own, and a supervisor keeps that process alive: it pings it, kills it when it is
-// silent, and starts it again after pauses that grow while it keeps failing. Only a mistake in its
-// options ends a plugin for good, because the node reads the options once.
+// A plugin may throw, loop, exit or fill its heap, and the node must continue. So each plugin runs in a process of its
+// own, and a supervisor keeps that process alive: it pings it, kills it when it is silent, and starts it again after
+// pauses that grow while it keeps failing. Only a mistake in its options ends a plugin permanently, because the node
+// reads the options once.
 
 import type { ServedPlugin, CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
 import { CairnError } from '../../base/errors.js';
@@ -14,11 +14,11 @@ import type { CallOutcome, PluginDefinition, PluginProcess, PluginProcesses } fr
 import { CallsUnderWay } from './calls-under-way.js';
 
 const PING_MS = 1000;
-/** Pings are counted, and not time: a node that was paused itself must not blame its plugins. */
+/** The supervisor counts pings instead of time, so that a pause of the node itself does not kill its plugins. */
 export const MAX_UNANSWERED_PINGS = 10;
 const FIRST_PAUSE_MS = 100;
 const LAST_PAUSE_MS = 30_000;
-/** After a process has run this long, the pauses begin anew. */
+/** The restart backoff is reset after a process has run for this long. */
 const STABLE_MS = 10_000;
 const MAX_ERROR_LENGTH = 1000;
 
@@ -122,7 +122,7 @@ export class Supervisor implements ServedPlugin {
     timer.cancel();
   }
 
-  /** Ends the process at once, and for good. */
+  /** Ends the process at once, and permanently. */
   close(): void {
     this.#beginStop();
     this.#process?.kill();
@@ -152,7 +152,7 @@ export class Supervisor implements ServedPlugin {
 
   #receive(message: FromPlugin): void {
     const { clock, logger } = this.#options;
-    // A loop that logs is still a loop. An answer shows that the process is only busy.
+    // A log line does not prove liveness, because an endless loop can log too.
     if (message.type !== 'log') this.#unansweredPings = 0;
     switch (message.type) {
       case 'answer':
@@ -190,7 +190,7 @@ export class Supervisor implements ServedPlugin {
     this.#process = null;
     this.#fail(reason);
     this.#cause = null;
-    // Nobody knows any more how far they are.
+    // The lag of the triggers is unknown without the process.
     this.#triggers = this.#triggers.map(({ name, revision }) => ({ name, runsHere: false, revision }));
     this.#calls.loseAll();
     if (this.#isStopping) return this.#onStopped?.();

@@ -10,7 +10,7 @@ import { Scorer, triggerNameOf } from './score/scorer.js';
 
 export default async function setUpModels(plugin: Plugin): Promise<void> {
   const { timeoutMs, score } = checkedOptions(plugin.options);
-  // Its threads end with the process, so the calls that are under way at a shutdown get their answers.
+  // The runtime's threads live until the process exits, so calls in flight during a shutdown still complete.
   const runtime = new Runtime(timeoutMs, plugin.log);
   await runtime.start();
   const models = new Models(runtime);

@@ -7,7 +7,7 @@ import type { Runtime } from './runtime/runtime.js';
 import type { StoredVersion } from './store/keys.js';
 import { fitsShape, shapeText, type Tensors, type TensorSpec } from './tensor.js';
 
-/** A request is one. Its signal is made on first use, so only slow paths read it. */
+/** A `RouteRequest` fits this interface. Its signal is created on first use, so only slow paths read the signal. */
 export interface Caller {
   readonly cairn: CairnClient;
   readonly signal: AbortSignal;

@@ -1,5 +1,5 @@
-// Finds the version that a call means, and keeps the files of those that were used last. The cache
-// decides nothing: a call reaches it only with what its own client has just read.
+// Resolves the model version of a call, and caches the most recently used files. The cache never decides on rights or
+// versions: a call looks up only the version that its own client has just read.
 
 import type { CairnClient } from '../../client/index.js';
 import { Model, type Caller, type ModelDescription } from './model.js';
@@ -78,7 +78,7 @@ export class Models {
     if (cached === undefined) return file;
     return cached.catch((error: unknown) => {
       if (isRefusal(error, 'model_damaged')) throw error;
-      // The read may have failed for the token of the caller who began it. It has left the cache.
+      // The shared read may have failed because of another caller's token. The failed read has left the cache.
       return this.#file(caller, name, stored);
     });
   }
@@ -134,7 +134,7 @@ export class VersionReader {
       const known = this.#known.get(key);
       if (known?.revision === entry.revision) return known.stored;
       const version = wanted ?? currentOf(name, entry.value).version;
-      // The third key has no value. Its read refuses a caller who may not read the parts, which another may have cached.
+      // The third key has no value. Reading it checks that this caller may read the parts, which may be cached.
       const [again, value] = await this.#cairn.getMany([key, versionKey(name, version), partsPrefix(name)]);
       if (again?.revision !== entry.revision) continue;
       if (!value) throw damaged(name, `its current version ${version} is missing`);

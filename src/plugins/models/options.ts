@@ -5,7 +5,7 @@ import { OptionsError, type PluginOptions } from '../runtime/index.js';
 import { found, isObject } from './refusal.js';
 import { EXPECTED_NAME, isModelName, MODELS_PREFIX } from './store/keys.js';
 
-/** With the second in the fast lane and the start of a thread, it stays below the default `--request-timeout`. */
+/** This timeout, one second in the fast lane and a thread start together stay below the default `--request-timeout`. */
 const DEFAULT_TIMEOUT_MS = 5000;
 const MIN_TIMEOUT_MS = 100;
 const MAX_TIMEOUT_MS = 600_000;

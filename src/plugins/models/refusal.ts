@@ -21,7 +21,7 @@ const STATUSES = {
 
 export type RefusalCode = keyof typeof STATUSES;
 
-/** An error that the caller can mend. A route answers with it, and a score stores it. */
+/** An error that the caller can correct. A route responds with the error, and a score stores it. */
 export class Refusal extends Error {
   override readonly name = 'Refusal';
   readonly code: RefusalCode;

@@ -15,7 +15,7 @@ const MODEL = '/v2/models/:name';
 const VERSION = `${MODEL}/versions/:version`;
 
 export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime): void {
-  /** A change can leave orphans whether it fails or not. Its answer does not depend on their removal. */
+  /** A change can leave orphaned parts, whether it fails or not. A failure to remove them does not fail the call. */
   const sweeping =
     (change: (request: RouteRequest, name: string) => Promise<unknown>): RouteHandler =>
     async (request) => {

@@ -1,6 +1,6 @@
 import { found, kindOf } from '../../client/found.js';
 
-/** Whatever `JSON.stringify` spoils leaves one of these traces in its text. */
+/** Every value that `JSON.stringify` encodes lossily leaves one of these patterns in the output. */
 const TRACE_OF_LOSS = /null|\{\}|\{"0":|"Buffer"/;
 const KINDS_WITH_JSON: ReadonlySet<string> = new Set(['Object', 'Array', 'Number', 'String', 'Boolean', 'Error']);
 

@@ -102,7 +102,7 @@ function parseQuery(text: string): Query {
   return query;
 }
 
-/** URLSearchParams would turn a wrong escape into U+FFFD without a word. */
+/** URLSearchParams would silently turn an invalid escape into U+FFFD. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll('+', ' '));

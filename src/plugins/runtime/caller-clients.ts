@@ -24,7 +24,7 @@ interface KeptClient {
  */
 export class CallerClients {
   readonly #newClient: (token: string) => SharedClient;
-  /** The one that was used last comes last. */
+  /** The least recently used client comes first. */
   readonly #kept = new Map<string, KeptClient>();
   #lastToken: string | null = null;
 

@@ -13,7 +13,7 @@ export interface Route {
   /** The method and the path as they were added, such as `GET /users/:id`. */
   readonly name: string;
   readonly method: string;
-  /** One that begins with a colon is a parameter. */
+  /** A segment that begins with a colon is a parameter. */
   readonly segments: readonly string[];
   readonly handler: RouteHandler;
 }

@@ -49,7 +49,7 @@ export class BackupKeys {
     return this.#list.keys.find(({ id }) => id === keyId) ?? null;
   }
 
-  /** Throws `backup_refused`: whoever encrypts a node does not expect its data in plain elsewhere. */
+  /** Throws `backup_refused` if this node is encrypted and the plan chooses neither a key nor `plain`. */
   requireChoice(plan: Choice): void {
     if (!this.#isPlainByDefault(plan)) return;
     const choice = `--key ${keyName(this.#list.writingId)} encrypts it, and --key plain does not ("key" in the API)`;
@@ -57,7 +57,7 @@ export class BackupKeys {
     throw new CairnError('backup_refused', text);
   }
 
-  /** Rejects with `backup_refused`. A node that does not answer is no reason to have no backup. */
+  /** Rejects with `backup_refused` if a node lacks the key. An unreachable node does not prevent the backup. */
   async mustBeOnAllNodes(keyId: KeyId): Promise<void> {
     const nodes = await this.#nodesWithout(keyId, START_TIMEOUT_MS);
     if (nodes.length > 0) throw new CairnError('backup_refused', lacking(nodes, keyId));

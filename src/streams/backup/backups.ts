@@ -1,7 +1,7 @@
-// A cluster must back itself up without a second service, and go on when any one node fails. So
-// the backup plan is a cluster setting, and the work is a singleton job: one node, the job owner,
-// runs a `BackupRun`. This file joins the two. It starts and stops the backup, reports its status
-// on any node, and has every node keep old versions until they are in the backup target.
+// A cluster must back itself up without a second service, and continue when any one node fails. So the backup plan is a
+// cluster setting, and the work is a singleton job: one node, the job owner, runs a `BackupRun`. This file joins the
+// two. It starts and stops the backup, reports its status on any node, and has every node keep old versions until they
+// are in the backup target.
 //
 // A mirror keeps no backup. The plan of a fenced source stays, and runs again after its promotion.
 import { CairnError } from '../../base/errors.js';

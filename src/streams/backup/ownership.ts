@@ -1,6 +1,6 @@
-// Two clusters that write to one backup target would mix their histories. So the first one creates
-// a marker file with its ids, and every writer checks that file before it begins. The marker also
-// names the key of an encrypted backup, which stays the same for as long as the target has files.
+// Two clusters that write to one backup target would mix their changes. So the first one creates a marker file with its
+// ids, and every writer checks that file before it begins. The marker also names the key of an encrypted backup, which
+// stays the same for as long as the target has files.
 import { CairnError } from '../../base/errors.js';
 import { keyName, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
@@ -20,7 +20,7 @@ export interface Owner {
 }
 
 export function markerOf({ clusterId, id, keyId = PLAIN }: Owner): Uint8Array {
-  // Earlier releases refuse version 2 and quote the start of the marker, so that says why.
+  // Earlier releases reject version 2 and quote the start of the marker, so `encryption` comes early.
   const format = keyId === PLAIN ? { version: 1 } : { version: 2, encryption: ENCRYPTION, key: keyName(keyId) };
   return Buffer.from(JSON.stringify({ ...format, clusterId, id }));
 }
@@ -48,8 +48,8 @@ export async function refuseOtherFiles(target: BackupTarget, owner: Owner): Prom
 }
 
 /**
- * Throws `backup_refused` if the key of the running backup is not the wanted one. The marker does not
- * suffice: when the target is emptied, the backup goes on writing until it next looks at its lease.
+ * Throws `backup_refused` if the key of the running backup is not the wanted one. The marker does not suffice: when the
+ * target is emptied, the backup continues writing until it next looks at its lease.
  */
 export function refuseOtherRun({ address }: BackupTarget, running: KeyId, wanted: KeyId): void {
   if (running === wanted) return;

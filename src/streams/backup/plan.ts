@@ -38,8 +38,7 @@ export function planAt(features: Features, { key, ...options }: BackupOptions): 
   if (key !== undefined && key !== 'plain') requireFeature(features, 'encrypted-backups', 'an encrypted backup');
   if (features.has('backup-profiles')) return { ...options, version: 2 };
   const { addressing, ...settings } = options.settings;
-  // The command passes the style of a profile on, also if it is the one that every release uses
-  // with an endpoint.
+  // The CLI forwards a profile's addressing style even if it is `path`, the default of all releases with an endpoint.
   const isUsual = addressing === undefined || (addressing === 'path' && settings.endpoint !== undefined);
   if (!isUsual) requireFeature(features, 'backup-profiles', `the addressing style ${addressing}`);
   return { ...options, settings };
@@ -47,7 +46,7 @@ export function planAt(features: Features, { key, ...options }: BackupOptions): 
 
 export function keyIdOf({ key = 'plain' }: Pick<BackupPlan, 'key'>): KeyId {
   const id = parseKeyName(key);
-  // To take it for PLAIN would write in plain what was meant to be encrypted.
+  // Falling back to PLAIN would write unencrypted data that was meant to be encrypted.
   if (id === null) throw new CairnError('invalid_request', 'key: expected the id of a key or plain, found other text');
   return id;
 }
@@ -58,6 +57,6 @@ export const BACKUP_PLAN: SettingDefinition<BackupPlan> = defineSetting<BackupPl
   isValid: ({ id, address, keep, baseEveryMs, key = 'plain' }) =>
     [id, address, keep].every((text) => typeof text === 'string') && baseEveryMs > 0 && parseKeyName(key) !== null,
   defaults: { id: '' },
-  // It has credentials, and a restored cluster must not write to the backup that it came from.
+  // The plan contains credentials, and a restored cluster must not write to the backup that it came from.
   backup: false,
 });

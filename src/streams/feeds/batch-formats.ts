@@ -16,7 +16,7 @@ export interface BatchSpan {
 
 /** How changes become the body of a batch. */
 export interface BatchFormat {
-  /** A body has at most so many bytes besides its changes. */
+  /** A body has at most this many bytes besides its changes. */
   readonly frameBytes: number;
   /** Whether a key that reaches its time to live is a change of its own. */
   readonly hasExpiries: boolean;
@@ -59,7 +59,7 @@ export function messageFormat({ name, id, run, keysOnly }: Feed): BatchFormat {
   };
 }
 
-/** Writes a key of the first state, which only messages have. */
+/** Writes a key of the initial state, which only messages have. */
 export function writeStateElement(writer: ByteWriter, item: ItemView, keysOnly: boolean): void {
   const start = beginElement(writer, 'state');
   writeListItem(writer, item, keysOnly);
@@ -77,7 +77,7 @@ function joinMembers(writer: ByteWriter, start: number): void {
   writer.room(0)[start] = COMMA;
 }
 
-/** The lines of an incremental file of a backup (backup/FORMAT.md). A put says when it expires. */
+/** The lines of an incremental file of a backup (../backup/FORMAT.md). A put says when it expires. */
 export const LINES_FORMAT: BatchFormat = {
   frameBytes: 0,
   hasExpiries: false,

@@ -16,10 +16,10 @@ export interface BatchReaderOptions {
   readonly tuning: FeedTuning;
 }
 
-/** The first state is read in steps of this size. */
+/** The initial state is read in steps of this size. */
 const STATE_ITEMS = 1000;
 const STATE_BYTES = 128 << 10;
-/** So many full batches may wait, to keep the sink busy while a list is read. One always may. */
+/** Limits the full batches that are built ahead to keep the sink busy. One batch is always allowed. */
 const MAX_WAITING = 4;
 const MAX_WAITING_BYTES = 256 << 10;
 
@@ -36,7 +36,7 @@ export class BatchReader {
   readonly #maxWaiting: number;
   readonly #onFull: (body: Uint8Array) => void;
   #watch: Watch | null = null;
-  /** What has ended the watch. The caller gets it after the batches that are complete. */
+  /** The error that ended the watch. The caller gets the complete batches first. */
   #error: CairnError | null = null;
   #isClosed = false;
   /** Before this time, only a full batch is handed out. */
@@ -44,7 +44,7 @@ export class BatchReader {
   #wakeCaller: (() => void) | null = null;
   #wakeReader: (() => void) | null = null;
 
-  /** `onFull` gets the body of a full batch of changes before it is its turn. */
+  /** `onFull` receives the body of each full batch as soon as it is built, so that the sink can prepare the request. */
   constructor(options: BatchReaderOptions, feed: Feed, position: Position, onFull: (body: Uint8Array) => void) {
     this.#onFull = onFull;
     this.#maxWaiting = Math.min(MAX_WAITING, Math.ceil(MAX_WAITING_BYTES / feed.maxBytes));
@@ -127,7 +127,7 @@ export class BatchReader {
     return next;
   }
 
-  /** With `yields`, a batch goes out and the sink's answer comes in before more is built. */
+  /** With `yields`, the event loop can send a batch and receive the sink's response before more batches are built. */
   async #handOver(yields: boolean): Promise<void> {
     this.#wakeCaller?.();
     while (this.#batches.waiting >= this.#maxWaiting && !this.#isClosed) {

@@ -1,10 +1,9 @@
 // Cuts the changes of a watch into batches.
 //
-// The size of a change is known only when it is written, and whether it ends its revision only when
-// the next one comes. So changes are written to one buffer, and a *cut* marks the last place at
-// which a batch may end: between two revisions, or before a key that expires. When the buffer has
-// grown past the limit, what lies before the cut becomes a batch (rule
-// feeds-keep-transactions-whole).
+// The size of a change is known only when it is written, and whether it ends its revision only when the next one comes.
+// So changes are written to one buffer, and a *cut* marks the last offset at which a batch may end: between two
+// revisions, or before a key that expires. When the buffer has grown past the limit, what lies before the cut becomes a
+// batch (rule feeds-keep-transactions-whole).
 import { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import type { Revision } from '../../base/times.js';
@@ -18,13 +17,15 @@ import type { Feed } from './definition.js';
 export interface Batch {
   /** Null if there is nothing to send, and only the position advances. */
   readonly body: Uint8Array | null;
-  /** The revision of each change. All keys of the first state count with the revision of the state. */
+  /** The revision of each change. All keys of the initial state have the revision of that state. */
   readonly revisions: readonly Revision[];
   /** The keys of the first changes, by which the status names a batch that fails. */
   readonly keys: readonly string[];
   /** Where the feed is when the sink has confirmed this batch. */
   readonly position: Position;
-  /** It ends among the keys that expire at one instant. No position can name that place. */
+  /**
+   * True if the batch ends among keys that expire at the same revision. A checkpoint cannot express such a position.
+   */
   readonly isAmid: boolean;
 }
 
@@ -34,23 +35,23 @@ const FIRST_BYTES = 4 << 10;
 export class Batches {
   readonly #feed: Feed;
   readonly #format: BatchFormat;
-  /** The changes of a batch take at most so many bytes, unless they can't be cut. */
+  /** The changes of a batch take at most this many bytes, unless they can't be cut. */
   readonly #roomBytes: number;
   readonly #maxRevisionBytes: number;
   readonly #writer: ByteWriter;
   readonly #full = new Fifo<Batch>();
-  /** The position behind the last batch that was made. */
+  /** The position after the last batch that was built. */
   #position: Position;
   /** The revision of each change in the buffer, and of the last change that was written. */
   readonly #revisions: Revision[] = [];
   #newest: Revision = 0;
-  /** The same before the cut. */
+  /** The size, the number and the newest revision of the changes before the cut. */
   #cutBytes = 0;
   #cutChanges = 0;
   #cutNewest: Revision = 0;
   /** All changes up to this revision lie before the cut. */
   #cutUpTo: Revision;
-  /** The first keys before the cut, and the first changes behind it. Only keys that a batch names are decoded. */
+  /** The first keys before the cut, and the first changes after the cut. Only keys that a batch reports are decoded. */
   readonly #cutKeys: string[] = [];
   readonly #uncut: Change[] = [];
 
@@ -74,30 +75,30 @@ export class Batches {
     return this.#full.length;
   }
 
-  /** Adds a key of the first state. Any of them may begin a batch. */
+  /** Adds a key of the initial state. Any of them may begin a batch. */
   addItem(item: ItemView): void {
     this.#cut(this.#cutUpTo);
     writeStateElement(this.#writer, item, this.#feed.keysOnly);
     this.#revisions.push(this.#cutUpTo);
     if (this.#isOverfull) {
       const stateFrom = keyOfItem(item).toString('hex');
-      // The keys of the state have old revisions, so a receiver would skip the rest behind any other.
+      // The batch reports revision 0. Otherwise a receiver would skip the remaining keys, whose revisions are old.
       this.#full.push(this.#seal({ ...this.#position, stateFrom }, 0, this.#cutUpTo));
     }
     if (this.#cutKeys.length < MAX_NAMED_KEYS) this.#cutKeys.push(keyOfItem(item).toString());
   }
 
-  /** The last batch of the state is sent also if it is empty: it says that the state is complete. */
+  /** The last batch of the state is sent even if it is empty: it says that the state is complete. */
   endState(): void {
     this.#cut(this.#cutUpTo);
     this.#full.push(this.#seal({ ...this.#position, stateFrom: null }, this.#cutUpTo, this.#cutUpTo));
   }
 
-  /** Throws `too_large` if the revision of the change has grown beyond all bounds. */
+  /** Throws `too_large` if the changes of one revision exceed `maxRevisionBytes`. */
   add(change: Change): void {
     const { revision, place } = change;
     if (place !== null && !this.#format.hasExpiries) return;
-    // At one revision, what was written comes before what expires.
+    // Within a revision, writes come before expiries.
     if (revision > this.#newest || place !== null) this.#cut(revision - 1);
     this.#format.write(this.#writer, change);
     this.#revisions.push(revision);
@@ -112,7 +113,7 @@ export class Batches {
     if (revision >= this.#newest) this.#cut(revision);
   }
 
-  /** The next batch, or null. Only with `mayBeShort` is it one that has room for more. */
+  /** Returns the next batch, or null. A batch that is not full is returned only with `mayBeShort`. */
   take(mayBeShort: boolean): Batch | null {
     if (this.#full.length > 0) return this.#full.shift()!;
     if (this.#position.stateFrom !== null) return null;
@@ -142,7 +143,7 @@ export class Batches {
     return this.#seal({ revision: this.#cutUpTo, batchRevision: revision, stateFrom: null }, revision, this.#cutNewest);
   }
 
-  /** Makes a batch of what lies before the cut, and moves the rest to the begin of the buffer. */
+  /** Makes a batch of what lies before the cut, and moves the rest to the start of the buffer. */
   #seal(position: Position, revision: Revision, newest: Revision): Batch {
     const writer = this.#writer;
     const written = writer.view();

@@ -1,10 +1,9 @@
-// How far each feed has got. The checkpoints change every second, so they are a setting of their
-// own, without the filters and secrets of the definitions.
+// How far each feed has got. The checkpoints change every second, so they are a setting of their own, without the
+// filters and secrets of the definitions.
 //
-// A former owner of the job may still report at any time. Its report is true, as the sink has
-// confirmed it, but it may be about a run that a replay has ended, or about a deleted feed of the
-// same name. So a checkpoint names its feed by id and run, counts only for these, and never goes
-// back (rule feeds-are-fenced).
+// A former owner of the job may still report at any time. Its report is true, as the sink has confirmed it, but it may
+// be about a run that a replay has ended, or about a deleted feed of the same name. So a checkpoint names its feed by
+// id and run, applies only to that run, and never goes back (rule feeds-are-fenced).
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
 import type { Feed, FeedDefinitions } from './definition.js';
@@ -15,7 +14,7 @@ export interface Position {
   readonly revision: Revision;
   /** The revision of the last batch. The name of the next file begins with it. */
   readonly batchRevision: Revision;
-  /** The key, in hex, from which the first state is still to be sent. Null if nothing of it is. */
+  /** The next key of the initial state to send, in hex. Null if no state remains to be sent. */
   readonly stateFrom: string | null;
 }
 
@@ -48,7 +47,7 @@ export function checkpointOf<T extends Checkpoint>(feed: Feed, all: readonly T[]
   return all.find(({ id, run }) => id === feed.id && run === feed.run);
 }
 
-/** The furthest position of the feed's current run that any of these lists has, or else its begin. */
+/** Returns the furthest position of the feed's current run in any of the lists, or else the start of the run. */
 export function positionOf(feed: Feed, ...lists: (readonly Checkpoint[] | undefined)[]): Position {
   let furthest: Position = { revision: feed.from, batchRevision: feed.from, stateFrom: feed.initial ? '' : null };
   for (const list of lists) {

@@ -7,7 +7,7 @@ import { isSinkSpec } from './sinks/sink-spec.js';
 
 export const MAX_FEEDS = 32;
 export const DEFAULT_BATCH_BYTES: number = 64 << 10;
-/** Also the default for files, of which smaller batches would make thousands in a minute. */
+/** This is also the default for file sinks, where smaller batches would create thousands of files per minute. */
 export const MAX_BATCH_BYTES: number = 4 << 20;
 export const FEED_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
@@ -19,7 +19,7 @@ export interface FeedStart {
   readonly initial?: boolean | undefined;
 }
 
-/** What a user says about a feed. If the feed exists, a member that is left out stays as it is. */
+/** A request to create or update a feed. An update keeps the members that the request omits. */
 export interface FeedRequest extends FeedStart {
   readonly prefix?: string | undefined;
   /** Parsed JSON, which `parseSink` checks. */
@@ -40,7 +40,7 @@ export interface Halt {
 
 export interface Feed {
   readonly name: string;
-  /** Random. It tells the feed from earlier ones of the same name. */
+  /** A random id that distinguishes the feed from earlier feeds of the same name. */
   readonly id: string;
   /** Random, and new with each change by a user. An owner halts only the version that it ran. */
   readonly version: string;
@@ -51,14 +51,14 @@ export interface Feed {
   readonly maxBytes: number;
   /** Has secrets. */
   readonly sink: SinkSpec;
-  /** As whom it reads. Null if it was made while the cluster had no users. */
+  /** The user whose rights apply to the feed. Null if the feed was created while the cluster had no users. */
   readonly user: Principal | null;
   /**
    * If `user` has roles from the claim of a token: that token, and whether the cluster stored the user
    * at that time. Earlier releases keep this member and ignore it.
    */
   readonly claim?: { readonly tokenId: string; readonly wasUserStored: boolean } | undefined;
-  /** What its first request said. A later one may repeat that. */
+  /** The start options with which the feed was created. An update may repeat them, but not change them. */
   readonly asked: { readonly since: Revision | null; readonly initial: boolean };
   /** Counts from 1, and rises with each replay. */
   readonly run: number;
@@ -73,7 +73,7 @@ export interface FeedDefinitions extends Versioned {
   readonly feeds: readonly Feed[];
 }
 
-/** No backup has it: it has secrets, and a restored copy must not deliver to the original's sinks. */
+/** Backups omit this setting: it contains secrets, and a restored copy must not deliver to the original's sinks. */
 export const FEED_DEFINITIONS: SettingDefinition<FeedDefinitions> = defineSetting<FeedDefinitions>({
   name: 'feeds',
   expected: 'the definitions of feeds',

@@ -53,7 +53,7 @@ export interface Stored {
   readonly secret: string | null;
 }
 
-/** Keeps the history from this revision on until the edit is stored, and returns it. Undefined: now. */
+/** Pins the history from `since` (by default, now) until the edit is stored. Resolves with the pinned revision. */
 type Pin = (since: Revision | undefined) => Promise<Revision>;
 
 const ID_BYTES = 8;
@@ -182,7 +182,7 @@ export class FeedEdits {
     return parseSink(json, { before, random, nowMs: host.clusterClocks.wallMs });
   }
 
-  /** The last step before a feed is stored, as it leaves a mark in a folder. */
+  /** This must be the last step before a feed is stored, because it creates a marker file in a file sink. */
   async #admit(feed: Feed): Promise<void> {
     const { sinks, clusterId, definitions, features } = this.#options;
     const { name, sink } = feed;
@@ -273,11 +273,7 @@ function withinLimits(current: FeedDefinitions | null, name: string, feed: Feed 
   throw new CairnError('feed_refused', `${expected}, found ${bytes}; shorten the filter, or delete a feed`);
 }
 
-/**
- * Checks what a user says about a feed, as far as that needs neither the cluster nor the sink.
- *
- * Throws `invalid_request`, or the errors of a filter.
- */
+/** Validates a request without consulting the cluster or the sink. Throws `invalid_request` or a filter error. */
 function checkRequest(name: string, request: FeedRequest): void {
   const { prefix = '', filter, prev, keysOnly, maxBytes = 1 } = request;
   if (!FEED_NAME.test(name)) {

@@ -40,7 +40,7 @@ export interface FeedRunOptions extends BatchReaderOptions {
   readonly logger: Logger;
 }
 
-/** After so many failures in a row, or before a pause of so many shortest ones, the watch is closed. */
+/** The watch is closed after this many consecutive failures, or before a delay as long as this many first retries. */
 const LONG_OUTAGE_RETRIES = 3;
 const MAX_ERROR_CHARACTERS = 500;
 
@@ -48,7 +48,7 @@ export class FeedRun {
   readonly feed: Feed;
   /** Resolves when no batch is under way any more, after `stop` or a halt. */
   readonly ended: Promise<void>;
-  /** The error that no retry can mend, if one has ended the run. */
+  /** The error that no retry can fix, if one has ended the run. */
   fatal: CairnError | null = null;
   /** The sink has confirmed all that the watch has found. */
   isIdle = false;
@@ -82,7 +82,7 @@ export class FeedRun {
     return { name, id, run, position: this.#position, error: this.#loop.isStopped ? null : this.#error };
   }
 
-  /** What the definition has to say after `fatal`. */
+  /** The halt to store in the feed's definition after a fatal error, or null. */
   get halt(): Halt | null {
     return this.fatal && haltFor(this.fatal, this.feed, this.#position);
   }
@@ -101,7 +101,7 @@ export class FeedRun {
     return true;
   }
 
-  /** A batch that is under way has `graceMs` to be confirmed, which saves its repetition. */
+  /** The sink gets `graceMs` to confirm the batch in flight, so that the batch need not be sent again. */
   stop(graceMs = 0): void {
     const wasStopped = this.#loop.isStopped;
     this.#loop.stop();
@@ -116,7 +116,7 @@ export class FeedRun {
     if (refusal !== null && isDenial(refusal)) this.end(refusal);
   }
 
-  /** Ends the run with an error that no retry can mend. */
+  /** Ends the run with an error that no retry can fix. */
   end(fatal: CairnError): void {
     this.fatal ??= fatal;
     this.stop();
@@ -186,17 +186,17 @@ export class FeedRun {
       logger.warn({ ...this.#logFields, reason }, 'the feed can not deliver, and retries');
     }
     this.#error = reason;
-    // The jitter takes up to a half.
+    // Jitter shortens the delay by up to half, so the base delay is doubled.
     const ownMs = backOffMs(random, 2 * tuning.firstRetryMs, tuning.lastRetryMs, this.#failures);
     const pauseMs = Math.max(ownMs, (error instanceof SinkError && error.retryAfterMs) || 0);
-    // An open watch keeps recent changes in memory, and its state scan pins the history without a
-    // limit. But a new watch would repeat the expiries of an instant from their begin.
+    // A long outage closes the watch, which keeps recent changes in memory and may pin history without a limit. The
+    // watch stays open if the batch ends among the expiries of one revision, because a new watch would repeat them.
     const isLong = this.#failures >= LONG_OUTAGE_RETRIES || pauseMs > LONG_OUTAGE_RETRIES * 2 * tuning.firstRetryMs;
     if (isLong && batch?.isAmid === false) this.#loop.closeSource();
     return pauseMs;
   }
 
-  /** The log has no keys, because its readers need no right to them. */
+  /** Omits the keys, because readers of the log may lack the right to read them. */
   get #logFields(): Record<string, unknown> {
     const { id, firstRevision, lastRevision, changes } = this.#failedBatch ?? {};
     return { feed: this.feed.name, batch: id, firstRevision, lastRevision, changes };
@@ -231,7 +231,7 @@ export function lostAt(feed: Feed, revision: Revision): Halt {
   return { state: 'lost', error: `the history behind revision ${revision} is gone; ${newRunRemedy(feed)}` };
 }
 
-/** Says how the sink gets the current keys after a gap. Files take no first state. */
+/** Says how the sink gets the current keys after a gap. Files take no initial state. */
 function newRunRemedy({ name, sink }: Feed): string {
   if (sink.type !== 'files') return `send all keys again with \`cairn feed resume ${name} --initial\``;
   return `run \`cairn feed resume ${name} --since now\`, and copy the keys with \`cairn export\``;

@@ -70,7 +70,7 @@ export class FeedRuns implements JobRun {
     }
   }
 
-  /** Resolves when the checkpoint behind the batch is stored, so that the next owner does not repeat the batch. */
+  /** Resolves when the checkpoint after the batch is stored, so that the next owner does not repeat the batch. */
   async skip({ feedId, batchId }: SkipRequest): Promise<void> {
     const run = this.#runs.get(feedId);
     if (run?.skip(batchId) === true) return this.#storeCheckpoints();
@@ -104,19 +104,21 @@ export class FeedRuns implements JobRun {
     }
   }
 
-  /** A new owner may start a run before it has read the checkpoint behind a batch that was skipped. */
+  /** A new owner may start a run before it has read the checkpoint after a batch that was skipped. */
   #restartIfPassed(run: FeedRun): void {
     if (!isAhead(positionOf(run.feed, this.#options.checkpoints.current?.feeds), run.checkpoint.position)) return;
     run.stop();
     this.#start(run.feed);
   }
 
-  /** Halts the feed of a run that has ended, unless the run has only failed by what it did not know. */
+  /**
+   * Halts the feed of a failed run. Restarts the run instead if stale rights or a stale checkpoint caused the failure.
+   */
   async #settle(run: FeedRun): Promise<void> {
     const { definitions, checkpoints, access, refusal } = this.#options;
     const { feed, fatal, checkpoint } = run;
     const [stored] = await Promise.all([checkpoints.latest(), access.latest()]);
-    // Another owner has gone on, and the holds have followed it.
+    // Another owner has advanced the checkpoint, and the retention holds have moved with the checkpoint.
     const isOvertaken = isAhead(positionOf(feed, stored?.feeds), checkpoint.position);
     const isVoid = isDenial(fatal) ? !isDenial(refusal(feed)) : isOvertaken;
     if (!isVoid) return this.#halt(feed, run.halt!);
@@ -125,8 +127,8 @@ export class FeedRuns implements JobRun {
   }
 
   /**
-   * A feed that is paused or retries reads nothing, so it would not notice that its history has
-   * gone. While its hold counts, the history that this node lacks may still be on another one.
+   * A paused or retrying feed reads nothing, so it would not notice that its history is gone. While the retention hold
+   * is within its age limit, another node may still have the history that this node lacks.
    */
   #isBeyondSaving(feed: Feed): boolean {
     const { checkpoints, host, engine, others, tuning } = this.#options;

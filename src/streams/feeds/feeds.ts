@@ -1,9 +1,9 @@
-// A feed is a stored watch that the cluster itself delivers to another system, and that goes on
-// when any one node fails. So the definitions and the checkpoints are cluster settings, the
-// delivery is a singleton job, and every node holds the history behind each checkpoint. This file
-// joins them. Until the first feed exists, nothing here runs or has a timer.
+// A feed is a stored watch that the cluster itself delivers to another system, and that continues when any one node
+// fails. So the definitions and the checkpoints are cluster settings, the delivery is a singleton job, and every node
+// retains the history after each checkpoint. This file joins them. Until the first feed exists, nothing here runs or
+// has a timer.
 //
-// A mirror runs no feed. Those of a fenced source keep their checkpoints, and go on after its promotion.
+// A mirror runs no feed. The feeds of a fenced source keep their checkpoints, and continue after its promotion.
 import type { Access } from '../../database/access/access.js';
 import type { Identity } from '../../database/access/identity.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
@@ -52,9 +52,9 @@ export interface PutFeed {
 
 type Job = SingletonJob<Versioned, FeedRuns, FeedsResponse>;
 
-/** The plan of the job is only that there are feeds. */
+/** The job's plan is constant, so that editing a feed does not restart the job. */
 const PLAN: Versioned = { epoch: 1 };
-/** A status waits so long for the owner, and then shows what is stored. */
+/** A status waits this long for the owner, and then shows what is stored. */
 const CALL_TIMEOUT_MS = 1000;
 /**
  * After a start, a node retains history of any age for this share of the age limit: about 15 minutes. A cluster that
@@ -161,7 +161,7 @@ export class Feeds {
     return this.#status(await this.#edits.resume(by, name, start));
   }
 
-  /** Passes the batch that the feed retries, if it has this id. Only the owner has the batch. */
+  /** Skips the batch that the feed is retrying, if the batch has this id. Only the job owner has the batch. */
   async skip(by: Identity | null, name: string, batchId: string): Promise<FeedStatus> {
     const { settings, features, requestTimeoutMs } = this.#options;
     settings.refuseOnMirror('a feed');
@@ -304,7 +304,7 @@ export class Feeds {
     return statusOf(shown, this.#checkpoints.current?.feeds, owner, host.now());
   }
 
-  /** Null if the owner does not answer. */
+  /** Null if the owner does not respond. */
   async #askOwner(): Promise<FeedsResponse | null> {
     const owner = this.#owner;
     if (owner === null) return null;

@@ -41,7 +41,7 @@ export function prefixRefusal(identity: Identity, feed: Pick<Feed, 'prefix'>): C
   return identity.rangeRefusal('read', { start, end });
 }
 
-/** Whether the error is a verdict on the user, which no retry changes. */
+/** Whether the error denies the user access, so that a retry cannot help. */
 export function isDenial(error: CairnError | null): boolean {
   return error?.code === 'forbidden' || error?.code === 'unauthenticated';
 }
@@ -63,8 +63,8 @@ export function mustControl(by: Identity | null, feed: Feed): void {
 }
 
 /**
- * As whom the feed reads after this caller has changed it. Its own user brings the roles of a newer
- * token, and a feed without a user gets one.
+ * Returns the feed's user after an edit by this caller. An edit by the feed's own user refreshes the roles from that
+ * user's token. A feed without a user takes the caller as its user.
  */
 export function userAfter(known: Authenticator, by: Identity | null, feed: FeedUser): FeedUser {
   if (by === null || (feed.user !== null && by.user !== userOf(feed))) return { user: feed.user, claim: feed.claim };

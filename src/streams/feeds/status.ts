@@ -12,9 +12,9 @@ export type FeedState = 'running' | 'retrying' | 'paused' | 'lost';
 /** A feed as users see it. It has no secrets. */
 export interface FeedStatus extends Pick<Feed, 'name' | 'run' | 'prefix' | 'prev' | 'keysOnly' | 'maxBytes'> {
   readonly state: FeedState;
-  /** The sink has confirmed everything up to this revision. 0 until it has the whole first state. */
+  /** The sink has confirmed everything up to this revision. 0 until it has the whole initial state. */
   readonly revision: Revision;
-  /** No change that the sink lacks is older than this. */
+  /** An upper bound on the age of the oldest change that the sink has not confirmed. */
   readonly lagSeconds: number;
   readonly error?: string;
   readonly failedBatch?: FailedBatchJson;
@@ -39,10 +39,10 @@ export interface FeedCounters {
   skipped: number;
 }
 
-/** An idle watch advances in steps, which are no lag unless they are further apart than this. */
+/** An idle watch advances in steps. An idle feed reports no lag unless its last step is older than this. */
 const IDLE_STEP_MS = 3000;
 
-/** Without a report of the owner, the stored checkpoint counts, and the lag grows while it stands. */
+/** Without a report from the job owner, the status and the lag are based on the stored checkpoint. */
 export function statusOf(
   feed: Feed,
   stored: readonly Checkpoint[] | undefined,

@@ -1,19 +1,19 @@
 import { DEFAULT_HOLD_LIMITS, type StoredHoldLimits } from '../../database/watch/consumer.js';
 
-/** Times and sizes that users have no option for; the simulator makes them tiny. */
+/** Internal times and sizes that users cannot configure. The simulator reduces them. */
 export interface FeedTuning extends StoredHoldLimits {
-  /** The checkpoints of all feeds are stored so often, in one entry. */
+  /** The checkpoints of all feeds are stored this often, in one entry. */
   readonly checkpointMs: number;
   /** The shortest and the longest pause before a batch is sent again. */
   readonly firstRetryMs: number;
   readonly lastRetryMs: number;
-  /** A feed that is paused or changed waits so long for the answer to its last batch. */
+  /** A feed that is paused or changed waits this long for the answer to its last batch. */
   readonly graceMs: number;
-  /** A file that is not full is written at most so often. */
+  /** A file that is not full is written at most this often. */
   readonly fileMs: number;
   /** A feed stops at a revision whose changes take more than this. */
   readonly maxRevisionBytes: number;
-  /** While a feed fails, the leader of the meta group looks for a better owner so often. */
+  /** While a feed fails, the leader of the meta group looks for a better owner this often. */
   readonly probeMs: number;
 }
 

@@ -1,13 +1,12 @@
 // Stores changes of the source in one partition, with the source's revisions.
 //
-// A change may come twice: a new follower begins at the mark, and the old one may still be sending.
-// But a row must never go below the newest version of its key. So each partition has a row with the
-// highest source revision in it. A change above that is new. For any other the step reads the key,
-// and skips the change unless it is newer.
+// A change may come twice: a new follower begins at the watermark, and the old one may still be sending. But a row must
+// never go below the newest version of its key. So each partition has a row with the highest source revision in it. A
+// change above that is new. For any other the step reads the key, and skips the change unless it is newer.
 //
-// The same row has a *generation*. A copy and a promotion each begin a new one in all partitions, and
-// from then on the steps of earlier followers are refused. A late step could otherwise bring back a
-// key that the copy has found deleted, or change the data of the new source.
+// The same row has a *generation*. A copy and a promotion each begin a new one in all partitions, and from then on the
+// steps of earlier followers are rejected. A late step could otherwise bring back a key that the copy has found
+// deleted, or change the data of the new source.
 
 import { readUint53, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -126,7 +125,7 @@ function putWithoutExpiryRow(rows: RowWriter, state: State, { key, revision, val
 
 /** Takes as many changes as fit one entry. Without changes it only begins the generation. */
 export class ApplyStep extends Step {
-  /** After the evaluation: where the changes begin that it has left for the next step. */
+  /** After the evaluation: the offset of the first change that is left for the next step. */
   next: number;
   /** After the evaluation: the highest source revision in the partition. */
   highest: Revision = 0;
@@ -173,15 +172,16 @@ export class ApplyStep extends Step {
     return { revision };
   }
 
-  /** Writes at most so many changes, and returns how many it has passed. */
+  /** Writes at most `most` changes, and returns how many were written or skipped. */
   #take({ state, rows, limits }: Evaluation, most: number, storedHighest: Revision): number | NeedsFetch {
     const { partitionCount, copyRevision = 0 } = this.#application;
     const indexes = this.#application.indexSet();
     const doneUpTo = this.#application.doneUpTo();
-    // The values of an added prefix may have any age. Until the mark reaches the copy, no later deletion can exist.
+    // The values of an added prefix may have any age. Until the watermark reaches the copy, no later deletion can
+    // exist.
     const wantedAbove = doneUpTo < copyRevision ? 0 : doneUpTo;
     const maxBytes = Math.min(MAX_STEP_BYTES, limits.maxEntryBytes - SPARE_BYTES);
-    // Index rows follow from the value before the entry, so an indexed key changes once in each.
+    // Index rows are derived from the value before the entry, so an entry may change an indexed key only once.
     const indexed = new Set<string>();
     let isWhole = true;
     let taken = 0;
@@ -199,7 +199,7 @@ export class ApplyStep extends Step {
         if (isIndexed && indexed.size === indexed.add(keyName(key.bytes)).size) break;
         const mayBeOld = revision <= storedHighest;
         const hasExpiry = mayBeOld && copyRevision > 0 && hasExpiryRow(state, change);
-        // As on the source, a value that may replace one with an expiry looks for that in memory.
+        // As on the source, the previous version is looked up in memory, so that its expiry row can be removed.
         const version = mayBeOld || expiresAt > 0 || value === null ? state.read(key) : null;
         if (hasExpiry === 'needs-fetch' || (mayBeOld && version === NOT_HERE)) isWhole = false;
         else if (!mayBeOld || state.lastChange < revision) {

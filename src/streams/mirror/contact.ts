@@ -1,6 +1,6 @@
-// Only the follower talks to the source about time. Every node of the mirror asks the leader of its meta
-// group, where that runs: for the instant of a linearizable read, and now and then for the newest
-// instant and for whether the source answers.
+// Only the follower requests read timestamps from the source, and the follower runs on the leader of the meta group. So
+// every node of the mirror asks that leader for the timestamp of a linearizable read. Each node also polls the leader
+// for the newest timestamp, and for whether the source is reachable.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { Semaphore } from '../../base/semaphore.js';
@@ -32,7 +32,7 @@ const MIRROR_CONTACT = jsonRpc<ContactRequest, ContactResponse>(peerWire.Rpc.MIR
   news: () => true,
 });
 
-/** So many questions are under way at most. Later reads share the next one. */
+/** The maximum number of timestamp requests in flight. Further reads share the next request. */
 const MAX_QUESTIONS = 4;
 const NEWS_MS = 2000;
 
@@ -57,7 +57,7 @@ export class Contact {
     return (this.#next ??= this.#askSoon());
   }
 
-  /** Learns the newest instant, and whether the source answers. It never rejects. */
+  /** Learns the newest read timestamp, and whether the source answers. It never rejects. */
   async refresh(): Promise<void> {
     const { host } = this.#options;
     try {

@@ -1,9 +1,9 @@
-// Rights, schemas and indexes hold on a mirror as they do on its source. They are settings of the
-// source's meta group, which no watch shows. So the source exports them as one JSON text with a
-// tag, and sends the text to a mirror whose tag differs. The leader of the mirror's meta group
-// stores it in the mirror's own settings, from where every node has it, also offline.
+// Rights, schemas and indexes hold on a mirror as they do on its source. They are settings of the source's meta group,
+// which no watch shows. So the source exports them as one JSON text with a tag, and sends the text to a mirror whose
+// tag differs. The leader of the mirror's meta group stores it in the mirror's own settings, from where every node has
+// it, also offline.
 //
-// `access/copied-access.ts` and `schemas/copied-schemas.ts` say what is copied and what stays local.
+// `database/access/copied-access.ts` and `database/schemas/copied-schemas.ts` say what is copied and what stays local.
 import { createHash } from 'node:crypto';
 import type { Access } from '../../database/access/access.js';
 import { AUTH_CONFIG, type AuthConfig } from '../../database/access/auth-config.js';

@@ -1,7 +1,7 @@
-// The leader of the mirror's meta group follows the source. It beats once a second, which tells it the
-// source's history, settings and time, and it has the source's pages stored (page-store.ts). After any
-// failure it connects again and goes on from what the meta group has stored. Only that leader can
-// store anything there, so a follower that was replaced without knowing it moves no mark.
+// The leader of the mirror's meta group follows the source. A heartbeat each second fetches the source's lineage,
+// settings and time, and page-store.ts stores the source's pages. After a failure the follower reconnects, and resumes
+// from the state in the meta group. Only the current leader can change that state, so a follower that was replaced
+// without noticing cannot move the watermark.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
@@ -35,23 +35,23 @@ interface HeartbeatResponse {
   readonly history: Lineage;
   /** See `MirrorState.timeline`. */
   readonly timeline: string | undefined;
-  /** How much the source has of the timeline that the mirror has stored. Null if that has not ended. */
+  /** How far the source has the timeline that the mirror has stored. Null if that timeline has not ended. */
   readonly timelineEnd: Position | null;
   /** See `MirrorState.revisionsAheadMs`. */
   readonly aheadMs: number;
   readonly settingsTag: string;
-  /** Empty if the mirror has them. */
+  /** Empty if the mirror already has the current settings. */
   readonly settings: string;
-  /** The history for which the source is fenced, or ''. */
+  /** The lineage for which the source is fenced, or ''. */
   readonly successorId: string;
-  /** The beat has asked for the settings. */
+  /** The heartbeat has asked for the settings. */
   readonly hasSettings: boolean;
 }
 
 const HEARTBEAT_MS = 1000;
-/** Nobody can write until a promotion has heard of the source's last revision. */
+/** Heartbeats are frequent during a promotion, because writes wait until the source's last revision is known. */
 const FENCING_HEARTBEAT_MS = 50;
-/** Revisions are a few seconds ahead after each crash of the source. That is not worth an entry. */
+/** Each crash of the source moves its revisions a few seconds ahead. Such small changes are not stored. */
 const MIN_AHEAD_CHANGE_MS = 5000;
 const PAUSES_MS = [100, 2000] as const;
 
@@ -74,7 +74,7 @@ export class Follower {
     this.#session?.end(new CairnError('not_leader', 'this node does not follow the source any more'));
   }
 
-  /** Has the source take a read timestamp now. Rejects with `not_ready` while no session has begun. */
+  /** Asks the source for a fresh read timestamp. Rejects with `not_ready` while no session has begun. */
   instant(): Promise<Revision> {
     const session = this.#session;
     if (session?.hasBegun === true) return session.instant();
@@ -114,9 +114,9 @@ export class Follower {
 
 /** Follows over one connection, until something fails. */
 class Session {
-  /** The source has the mirror's history, and the mirror has its settings. */
+  /** The source has the mirror's lineage, and the mirror has its settings. */
   hasBegun = false;
-  /** Ends the pause between two beats. */
+  /** Ends the pause between two heartbeats. */
   wake: () => void = () => {};
   readonly #options: FollowerOptions;
   readonly #connection: SourceConnection;
@@ -194,7 +194,7 @@ class Session {
     const sentMs = clock.monotonicMs();
     const { history, mark, copy } = role.state;
     const neededFrom = copy?.revision || mark?.revision || 0;
-    // The source can't be put back while the connection lasts, so only the first beat needs the check.
+    // The source cannot be rewound while the connection lasts, so only the first heartbeat checks the timeline.
     const timeline = this.hasBegun ? '' : (role.state.timeline ?? '');
     const beat = {
       timeline,
@@ -204,7 +204,8 @@ class Session {
       mark: mark?.revision ?? 0,
       neededFrom,
     };
-    // A beat without settings serves reads, whose clients do not wait. Its failure ends no session.
+    // A heartbeat without settings serves client reads, so it has a fixed timeout. Its failure does not end the
+    // session.
     const extendsTimeout = withSettings;
     const { pulse } = await this.#connection.call(
       { historyId: history?.id ?? '', beat },
@@ -262,7 +263,7 @@ class Session {
     });
   }
 
-  /** Takes the history of a source that is new to this mirror, or stores that the two have diverged. */
+  /** Takes the lineage of a source that is new to this mirror, or stores that the two have diverged. */
   async #adoptLineage({ history, timeline, timelineEnd }: HeartbeatResponse): Promise<void> {
     const { role } = this.#options;
     const own = role.state.history;
@@ -294,7 +295,7 @@ class Session {
     if (divergence !== null) await this.#diverge(divergence);
   }
 
-  /** Shuts out the rows that earlier followers have under way, and returns the highest stored revision. */
+  /** Begins a new generation, which rejects late rows of earlier followers. Returns the highest stored revision. */
   async #highestRevision(): Promise<Revision> {
     await this.#change(({ generation }) => ({ generation: generation + 1 }));
     const sealed = await this.#options.partitions.seal(this.#generation);
@@ -322,7 +323,7 @@ class Session {
 
   readonly #open = (follow: Parameters<SourceConnection['follow']>[2]): PageQueue => {
     if (this.#ending !== null) throw this.#ending;
-    // The stored prefixes count, as the nodes of an edge may have been started with different ones.
+    // The stored prefixes apply, as the nodes of an edge may have been started with different ones.
     const { history, prefixes } = this.#options.role.state;
     return (this.#queue = this.#connection.follow(history!.id, prefixes, follow));
   };

@@ -1,9 +1,9 @@
-// A mirror executes no write. It sends each one to the source, once, with its user and its idempotency
-// key or session. While the source is out of reach, writes are refused and nothing is queued.
+// A mirror executes no write. It sends each one to the source, once, with its user and its idempotency key or session.
+// While the source is out of reach, writes are rejected and nothing is queued.
 //
-// The client must be able to trust the error: `unavailable` means that nothing was executed, and a
-// write that may have arrived is `deadline_exceeded`. What the source has against the mirror itself is
-// `unavailable` too, as the client can do nothing about it but ask another node.
+// The client must be able to trust the error: `unavailable` means that nothing was executed, and a write that may have
+// arrived is `deadline_exceeded`. If the source rejects the mirror itself, the error is `unavailable` too, as the
+// client can do nothing about it but ask another node.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { decodeResponse } from '../../encoding/codec/client-protocol.js';
@@ -23,7 +23,7 @@ export interface ForwardingOptions {
   readonly requestTimeoutMs: number;
 }
 
-/** The writes under way share their connection with the beats, which must not wait long behind them. */
+/** The writes under way share their connection with the heartbeats, which must not wait long behind them. */
 export const MAX_FORWARDED_WRITES = 4096;
 export const MAX_FORWARDED_BYTES: number = 32 << 20;
 /** A write waits this long for a connection at most. */
@@ -72,7 +72,7 @@ export class Forwarding {
     );
   }
 
-  /** A connection that comes too late sends nothing, so the refusal stays true. */
+  /** The write is never sent after the timeout, so `unavailable` reliably means that nothing was executed. */
   #connect(link: Pick<SourceLink, 'connect'>): Promise<SourceConnection> {
     const { clock, requestTimeoutMs } = this.#options;
     const waitMs = Math.min(MAX_CONNECT_WAIT_MS, requestTimeoutMs);
@@ -97,10 +97,7 @@ function decodeOutcome(command: Command, written: Uint8Array | null | undefined)
   }
 }
 
-/**
- * How the source says that it does not accept the client's user. With its true code, the error would
- * end the mirror's connection.
- */
+/** Wraps the source's rejection of a client's user. The code `unauthenticated` would close the mirror's connection. */
 export function ofUnknownClient({ message }: CairnError): CairnError {
   return new CairnError('forbidden', message, { extra: { isUnknownClient: true } });
 }

@@ -1,5 +1,5 @@
-// The source words its refusals for clients, which send a header or log in. The operator of a mirror has
-// options instead, so these errors name them.
+// The source's authentication errors tell clients to send a header or to log in. The operator of a mirror uses
+// command-line options instead, so this file rewrites the errors to name those options.
 
 import { CairnError } from '../../base/errors.js';
 

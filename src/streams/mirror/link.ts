@@ -1,6 +1,6 @@
-// The connection of one node to the source. It speaks the binary protocol of clients, with the request
-// `Mirror`. An edge may list the nodes of both clusters of a pair, so a connection counts only when
-// its node has said that it is a source.
+// The connection of one node to the source. It speaks the binary protocol of clients, with the request `Mirror`. An
+// edge may list the nodes of both clusters of a pair, so a connection is used only after its node has said that it is a
+// source.
 
 import { CairnError } from '../../base/errors.js';
 import { Channel } from '../../client/channel.js';
@@ -22,7 +22,7 @@ export interface MirrorFrom {
   /** Client ports. */
   readonly endpoints: readonly Endpoint[];
   readonly network: Network;
-  /** It is called for each new connection, and gives '' for none. */
+  /** Called for each new connection. Resolves with '' if there is no token. */
   readonly token: () => Promise<string>;
   /** The empty prefix stands for all keys. */
   readonly prefixes: readonly string[];
@@ -36,7 +36,7 @@ export type MirrorFields = NonNullable<RequestFields['mirror']>;
 export type MirrorAnswer = NonNullable<ResponseFields['mirror']>;
 
 const CONNECT_MS = 5000;
-/** An endpoint is tried alone for this long. One in a lost region would cost the whole timeout. */
+/** The next endpoint is tried in parallel after this delay, so that a dead region does not cost the whole timeout. */
 const HEAD_START_MS = 250;
 /** A silent source gets a ping after this time, and is given up after the same time again. */
 const SILENCE_MS = 2500;
@@ -127,7 +127,7 @@ export class SourceLink {
     this.#clientName = `mirror ${from.standby || nodeId}`;
   }
 
-  /** Those of `--mirror-prefix` on this node. */
+  /** The values of `--mirror-prefix` on this node. */
   get prefixes(): readonly string[] {
     return this.#from.prefixes;
   }
@@ -215,7 +215,7 @@ export class SourceLink {
       this.#attempts.add(cancel);
       try {
         const channel = await connecting.channel;
-        // A source with users wants to know its mirror, even while other clients need no token.
+        // A source that has users requires a token from a mirror, even while other clients need no token.
         const caller = { prefixes: [...prefixes], standby, ...(channel.server.hasUser !== true && { token }) };
         connection = new SourceConnection(channel, clock, caller);
         return { connection, answer: await connection.call(first, timeoutMs) };

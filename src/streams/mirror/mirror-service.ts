@@ -1,6 +1,6 @@
-// The service of a node. Any cluster can become a mirror while it runs, and a standby can become a
-// source, so each call asks for the role. On a source it goes on unchanged. On a mirror a read gets
-// a timestamp of the source, the mark or a new one, and a write goes to the source.
+// Routes each request by the role of the cluster, which can change at run time. On a source, requests pass through
+// unchanged. On a mirror, writes are forwarded to the source, stale reads use the watermark, and linearizable reads use
+// a fresh read timestamp of the source.
 
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
@@ -128,7 +128,7 @@ export class MirrorService implements Service {
     return 'found';
   }
 
-  /** Returns the mark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
+  /** Returns the watermark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
   #localWatermark({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Mark | null {
     const { engine, staleness, maxStalenessMs } = this.#options;
     const { mark } = this.#role.state;
@@ -260,7 +260,7 @@ export class MirrorService implements Service {
     return this.#role.isMirror ? { ...status, revision: this.#options.mirrorView.revision } : status;
   }
 
-  /** Why the mark is too old to be read, or null. */
+  /** Why the watermark is too old to be read, or null. */
   stalenessRefusal(): CairnError | null {
     const { staleness, maxStalenessMs, mirrorView } = this.#options;
     if (mirrorView.position.mark === null || staleness.ms <= maxStalenessMs) return null;
@@ -351,12 +351,14 @@ export class MirrorService implements Service {
   }
 }
 
-/** A stale read that names its revision, as a later page does. It admits the age of that revision. */
+/**
+ * True for a stale read at an explicit revision, such as a later page. The response reports how stale that revision is.
+ */
 function isOfPast(at: Revision, { consistency }: ConsistencyOptions): boolean {
   return at !== 0 && consistency === 'stale';
 }
 
-/** A source has every revision, but a replica there may not. So it reads linearizably. */
+/** On a source, a read with `minRevision` becomes linearizable, because the local replica may lack that revision. */
 function atSource<Options extends ConsistencyOptions>(options: Options): Options {
   if (options.minRevision === undefined) return options;
   const { consistency: _, ...linearizable } = options;

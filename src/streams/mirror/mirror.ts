@@ -117,7 +117,7 @@ export class Mirror {
     let hadWatermark = role.state.mark !== null;
     role.onChanged = () => {
       this.#reconcile();
-      // A mirror is ready with its first mark, and must not judge its first requests by its own clock.
+      // A mirror is ready with its first watermark, and must not judge its first requests by its own clock.
       if (hadWatermark !== (role.state.mark !== null)) access.known.tick();
       hadWatermark = role.state.mark !== null;
     };
@@ -160,7 +160,7 @@ export class Mirror {
     return this.#switchover.promote(force);
   }
 
-  /** Ends the hold of a standby on this source's history. Rejects with `name_not_found`. */
+  /** Releases the retention hold of a standby. Rejects with `name_not_found`. */
   forgetStandby(name: string): Promise<void> {
     return this.#options.standbys.forget(name);
   }

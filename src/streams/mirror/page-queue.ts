@@ -51,8 +51,8 @@ export class PageQueue {
   }
 
   /**
-   * Waits for a page, and returns it with the following ones that have come. They end with the last
-   * page of a copy. Throws the error that has ended the stream.
+   * Waits for a page, and returns it with further pages that have arrived, but none after the last page of a copy.
+   * Throws the error that ended the stream.
    */
   async take(): Promise<readonly Page[]> {
     while (this.#pages.length === 0) {

@@ -13,7 +13,10 @@ const PAGE_BYTES = 256 << 10;
 const PAGE_KEYS = 4000;
 
 export class PageSource {
-  /** The copy is later than the source's last write, so with this token the mirror would take a restart for a rewind. */
+  /**
+   * A timeline token that the mirror must not get. The copy is newer than the source's last write, so with this token
+   * the mirror would mistake a restart of the source for a rewind.
+   */
   withheldTimeline: string | null = null;
   readonly #watch: Watch;
   readonly #valuesAbove: Revision;
@@ -38,7 +41,7 @@ export class PageSource {
   /** Waits for the next page, whose rows last until the next call. Null after `close`. Rejects as `Watch.next` does. */
   async next(): Promise<Page | null> {
     const page = await this.#nextPage();
-    // A watch goes on across a promotion. A mirror that took those changes for the old history's would diverge.
+    // A watch survives a promotion. A mirror that stored the later changes under the old lineage would diverge.
     if (page === null || this.#isOfLineage()) return page;
     throw new CairnError('unavailable', 'the source has begun a new history');
   }
@@ -69,7 +72,7 @@ export class PageSource {
     return [...pages, { kind: 'changes', rows: bytes.subarray(start), revision: upTo }];
   }
 
-  /** The mirror waits for this revision, so it hears at once when everything up to there was sent. */
+  /** The mirror is waiting for this revision, so the watch reports progress as soon as it reaches the revision. */
   hurry(revision: Revision): void {
     this.#watch.hurry(revision);
   }
@@ -85,7 +88,7 @@ export class PageSource {
       const record = revision > this.#valuesAbove ? bytes.subarray(start, start + length) : NO_ROWS;
       rows.add(key.subarray(keyStart, keyStart + keyLength), revision, record);
     });
-    // A closed scan calls itself done.
+    // A closed scan also reports `done`, which must not be mistaken for the end of the copy.
     if (this.#watch.isClosed) return this.#watch.next().then(() => null);
     this.#isCopying = state !== null && !state.done;
     return { kind: this.#isCopying ? 'copy' : 'copy-end', rows: rows.bytes, revision: from };

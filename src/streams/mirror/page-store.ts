@@ -1,12 +1,11 @@
-// Stores the pages of the source, and moves the mark behind them (rule mirrors-show-the-source).
+// Stores the pages of the source, and moves the watermark past them (rule mirrors-show-the-source).
 //
-// Rows are committed in their partitions first. Only then does the mark name their revision, with the
-// log indexes that have them. A crash in between leaves rows above the mark, which nobody sees, and
-// which come again.
+// Rows are committed in their partitions first. Only then does the watermark name their revision, with the log indexes
+// that have them. A crash in between leaves rows above the watermark, which nobody sees, and which come again.
 //
-// Without the history behind its mark, the mirror copies the source's state at one revision R. Reads go
-// on at the old mark meanwhile. The rows of a copy are not in the order of revisions, so it never turns
-// back into a watch: it goes on behind its last key, or begins again at a later R.
+// Without the history after its watermark, the mirror copies the source's state at one revision R. Reads continue at
+// the old watermark meanwhile. The rows of a copy are not in the order of revisions, so it never turns back into a
+// watch: it resumes after its last key, or begins again at a later R.
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
@@ -36,7 +35,7 @@ export interface PageStoreOptions extends Pick<ClusterContext, 'host' | 'clock' 
   readonly onFollowing: () => void;
 }
 
-/** Each mark is an entry that all nodes apply and parse. */
+/** Each watermark is an entry that all nodes apply and parse. */
 const MIN_WATERMARK_INTERVAL_MS = 20;
 
 export class PageStore {
@@ -80,13 +79,13 @@ export class PageStore {
     const { role, change, partitions, generation } = this.#options;
     await change((state) => ({ generation: state.generation + 1, copy: { revision: 0, from: '', isComparing: true } }));
     const sealed = await partitions.seal(generation());
-    // Only a comparing copy stores values that are older than the mark.
+    // Only a comparing copy stores values that are older than the watermark.
     if (role.state.prefixChange !== undefined) return;
     if (sealed.some(({ highest }) => highest > 0)) return;
     await change(({ copy }) => ({ copy: { ...copy!, isComparing: false } }));
   }
 
-  /** Resolves with the stream when the copy has ended. The changes behind it follow there. */
+  /** Resolves with the stream when the copy is complete. The same stream then delivers the later changes. */
   async #copy(): Promise<PageQueue> {
     const { role, change, partitions, generation, clock } = this.#options;
     const { mark, copy, prefixChange } = role.state;
@@ -135,7 +134,7 @@ export class PageStore {
       const lists = pages.map(({ rows }) => rows);
       this.#note(await partitions.apply(generation(), lists), pages.at(-1)!.revision);
       this.#stored();
-      // Progress alone is worth an entry only when somebody has asked the source for its time, or for its end.
+      // Without new rows, the watermark is stored only if a read timestamp or a promotion is waiting for it.
       const { mark, promotion } = role.state;
       const isAwaited = (staleness.newest?.revision ?? 0) > mark!.revision || promotion?.stage === 'fencing';
       if (this.#hasUnmarkedRows || isAwaited) this.#marking ??= this.#storeWatermarks();
@@ -153,7 +152,7 @@ export class PageStore {
     this.#isFollowing = true;
   }
 
-  /** Runs beside the next pages, until the mark has caught up. */
+  /** Runs beside the next pages, until the watermark has caught up. */
   async #storeWatermarks(): Promise<void> {
     const { role, change, clock, fail } = this.#options;
     try {
@@ -172,7 +171,7 @@ export class PageStore {
   }
 
   #watermarkAt(revision: Revision, indexes: readonly number[], { mark, copy }: MirrorState): StoredWatermark {
-    // The last mark of an earlier session may have been committed after this one began.
+    // The last watermark of an earlier session may have been committed after this one began.
     if (mark !== null && mark.revision > revision) return mark;
     const { staleness, clock } = this.#options;
     const currentAtMs = staleness.wallMsOf(revision) ?? copy?.currentAtMs ?? mark?.currentAtMs ?? clock.wallMs();

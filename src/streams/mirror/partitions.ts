@@ -163,7 +163,7 @@ export class Partitions {
       above: Math.max(checkRows(changes), above, highest),
       highest,
       term,
-      // A snapshot may bring a floor above the mark that this node knows.
+      // A snapshot may bring a floor above the watermark that this node knows.
       doneUpTo: () => Math.max(mirrorView.revision, engine.historyFloor),
       copyRevision: request.whole?.revision ?? 0,
       indexSet,
@@ -194,11 +194,11 @@ function base64(bytes: Uint8Array): string {
 const MAX_DELETION_BYTES = 256 << 10;
 
 /**
- * After a long absence, the source no longer knows which keys it has deleted. So a copy names all keys
- * that a range has, and each partition of the mirror finds those that it has beside them.
+ * After a long absence, the source no longer knows which keys it has deleted. So a copy names all keys that a range
+ * has, and each partition of the mirror deletes its other keys in that range.
  *
- * Yields deletions at `revision` for the keys of the range that `rows` do not name. It looks at the
- * newest versions, as those above the mark will be visible after the copy. This node leads the group.
+ * Yields deletions at `revision` for the keys of the range that `rows` do not name. It looks at the newest versions, as
+ * those above the watermark will be visible after the copy. This node leads the group.
  */
 async function* missingKeys(
   { engine, clock }: Pick<ClusterContext, 'engine' | 'clock'>,

@@ -1,11 +1,11 @@
 // An edge takes other prefixes in the data directory that it has (rule edges-serve-whole-prefixes). Before
 // its first copy it only stores them. Later the change has three stages, and each survives a crash:
 //
-// 1. `dropping`: a copy of the new prefixes deletes all other keys. Reads go on at the old mark.
+// 1. `dropping`: a copy of the new prefixes deletes all other keys. Reads go on at the old watermark.
 // 2. `purging`: each node compacts the deleted keys away. Their tombstones are newer than the source's
 //    values, and no row may go below the newest version of its key. So they would keep a prefix from
 //    being added again.
-// 3. `adding`: a copy fetches the values of any age. The added prefixes are served from its mark on.
+// 3. `adding`: a copy fetches the values of any age. The added prefixes are served from its watermark on.
 //
 // This file computes the states. prefix-changer.ts begins a change, and does the purge.
 
@@ -35,7 +35,7 @@ export async function takePrefixes(role: Role, partitions: Partitions, prefixes:
     });
   const generation = role.state.generation + 1;
   await change(generation - 1, { generation });
-  // Only the partitions know for certain that there is no row, and they take none of earlier followers now.
+  // Only the partitions know for certain whether rows exist. After the seal they reject rows of earlier followers.
   if ((await partitions.seal(generation)).some(({ highest }) => highest > 0)) return;
   await change(generation, { prefixes, prefixChange: undefined });
 }
@@ -57,7 +57,7 @@ export function withPrefixChange(state: MirrorState, prefixes: readonly string[]
   );
 }
 
-/** The members that change together with the mark at the end of a copy. */
+/** The members that change together with the watermark at the end of a copy. */
 export function prefixesAfterCopy({ prefixChange }: MirrorState): Partial<MirrorState> {
   if (prefixChange === undefined) return {};
   if (prefixChange.stage === 'adding') return { prefixChange: undefined };
@@ -70,7 +70,7 @@ export function afterPurge(state: MirrorState): MirrorState {
   return withNewCopy(state, { stage: 'adding', served: kept, kept });
 }
 
-/** The new generation keeps the running follower from moving the mark. */
+/** The new generation keeps the running follower from moving the watermark. */
 function withNewCopy(state: MirrorState, prefixChange: PrefixChange): MirrorState {
   const copy = { revision: 0, from: '', isComparing: true };
   return { ...state, prefixChange, copy, generation: state.generation + 1 };

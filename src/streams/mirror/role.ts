@@ -1,5 +1,5 @@
-// Whether this cluster is a source or a mirror, as this node knows it, and what follows from that for
-// the layers below: a mirror takes no writes, reads at its mark, and keeps the history around it.
+// Whether this cluster is a source or a mirror, as this node knows it, and what follows from that for the layers below:
+// a mirror takes no writes, reads at its watermark, and keeps the history around it.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
@@ -28,7 +28,7 @@ export interface RoleOptions extends ClusterContext {
 }
 
 const RETRY_MS = 100;
-/** Callers repeat a write after this code. It may have come from a node that knows of a promotion already. */
+/** Callers retry a write after `not_ready`. The write may come from a node that already knows of a promotion. */
 const NO_WRITES = new CairnError('not_ready', 'this cluster is a mirror, and stores only the changes of its source');
 
 export class Role {
@@ -39,7 +39,7 @@ export class Role {
   isKnown = true;
   /** The cluster is known to be a source. Each request reads this. */
   isSource = false;
-  /** Is called after each change of the state. */
+  /** Called after each change of the state. */
   onChanged: () => void = () => {};
   /** `Mirror` sets it before any job starts. */
   jobHold: JobHold = NO_JOB_HOLD;
@@ -61,8 +61,8 @@ export class Role {
     role.#setting = setting;
     // A damaged log must not stop the writes of a cluster that has never had a mirror.
     role.isKnown = !isSettingInTail(meta, MIRROR_STATE) || (meta.raft.repairing && setting.current === null);
-    // A node of a former source that has lost the setting would take writes, and drop the history at the
-    // mark. Its snapshots would then take that history from the other replicas too.
+    // A node of a former source that has lost the setting would take writes, and drop the history at the watermark. Its
+    // snapshots would then take that history from the other replicas too.
     if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
     role.#take(role.state);
     return role;
@@ -161,10 +161,10 @@ export function shownRole(role: Role, engine: Pick<Engine, 'read'>): MirrorRole 
     changeRefusal: (what) =>
       role.isMirror ? new CairnError('read_only', `this cluster is a mirror, so ${what} must go to its source`) : null,
     async highestRevision(group) {
-      // A former source has rows that no step has counted. Its mark is stored after all partitions have learnt of them.
+      // A former source has rows that no `ApplyStep` stored. It gets a watermark after all partitions account for them.
       const { mark, copy } = role.state;
       if (mark === null && copy === null) return null;
-      // A compaction here may have dropped values that expired before the mark, which other replicas still have.
+      // A compaction here may have dropped values that expired before the watermark, which other replicas still have.
       return Math.max(await highestRevisionIn(engine, group), role.state.mark?.revision ?? 0);
     },
   };

@@ -1,6 +1,6 @@
-// Changes travel from a source to the partitions of its mirror as lists of rows, in the format of
-// log entries (groups/rows.ts). Each row has its own revision, and its record as it is stored. In a
-// copy, a row without a record says that the key has a value that the mirror has already.
+// Changes travel from a source to the partitions of its mirror as lists of rows, in the format of log entries
+// (replication/groups/rows.ts). Each row has its own revision, and its record as it is stored. In a copy, a row without
+// a record says that the key has a value that the mirror has already.
 
 import { xxHash32 } from '../../base/hash.js';
 import { partitionOf } from '../../base/placement.js';

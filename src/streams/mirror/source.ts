@@ -1,5 +1,5 @@
-// What a source does for its mirrors. It keeps nothing for an edge but its open stream. All beats of a
-// second share one instant and one read of the settings, so many edges cost little more than one.
+// What a source does for its mirrors. It keeps nothing for an edge but its open stream. All heartbeats of a second
+// share one read timestamp and one read of the settings, so many edges cost little more than one.
 
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
@@ -55,7 +55,7 @@ export interface MirrorCaller {
   readonly prefixes: readonly string[];
   /** The name of a standby, or '' for an edge. */
   readonly standby: string;
-  /** The history that the mirror has, or ''. */
+  /** The lineage that the mirror has, or ''. */
   readonly historyId: string;
 }
 
@@ -92,7 +92,7 @@ export class Source {
   get store(): { readonly beganAt: Revision; readonly isMirrored: boolean } {
     const { role, historyBegin } = this.#options;
     const { history } = role.state;
-    // A new mirror has not heard of its source's begin yet, and a node that has joined may not know its role.
+    // A new mirror does not know yet when its source began, and a node that has just joined may not know its role.
     const mayBeMirror = !role.isSource;
     const beganAt = history?.beganAt ?? (mayBeMirror ? 0 : historyBegin.revision);
     return { beganAt, isMirrored: history !== null || mayBeMirror };
@@ -102,7 +102,7 @@ export class Source {
   admit(connected: Identity | null, { token, prefixes, standby, historyId }: MirrorFields): MirrorCaller {
     const { known, features } = this.#options;
     requireFeature(features, 'mirrors', 'a mirror of this cluster');
-    // A mirror gets the users and roles, so it needs a user as soon as there is one.
+    // A mirror receives all users and roles, so it must authenticate as soon as the cluster has a user.
     const identity = connected ?? (known.needsUser(true) ? known.identify(token ?? '') : null);
     const caller = { identity, prefixes: prefixes ?? [], standby: standby ?? '', historyId: historyId ?? '' };
     const isRightOfStandby = caller.standby !== '' || identity?.clusterRefusal('standby') === null;
@@ -111,7 +111,7 @@ export class Source {
     return caller;
   }
 
-  /** Resolves with the history of this source. Rejects with `read_only` on a mirror. */
+  /** Resolves with the lineage of this source. Rejects with `read_only` on a mirror. */
   async history(): Promise<Lineage> {
     const { role, random, historyBegin } = this.#options;
     if (!role.isKnown) await role.latest();
@@ -158,7 +158,7 @@ export class Source {
     return { pulse: { ...pulse, timeline: timelines.token, timelineEnd } };
   }
 
-  /** The mark of a standby is not trusted while the standby may have changes that this source has lost. */
+  /** The watermark of a standby is not trusted while the standby may have changes that this source has lost. */
   async #answerHeartbeat(
     caller: MirrorCaller,
     beat: NonNullable<MirrorFields['beat']>,
@@ -238,7 +238,7 @@ export class Source {
     }
   }
 
-  /** Rejects unless this cluster is the source of the caller's history. */
+  /** Rejects unless this cluster is the source of the caller's lineage. */
   async mustHaveHistory({ standby, historyId }: MirrorCaller): Promise<void> {
     // After `read_only` the successor would end the connection on which it takes the last changes.
     if (this.#isFencedFor(standby, historyId)) {
@@ -259,7 +259,7 @@ function pulseOf(
   return { historyId, beganAt, ancestors: [...ancestors], ...changed };
 }
 
-/** Mirrors go on following a source that can't write. */
+/** Mirrors continue following a source that can't write. */
 function unlessDiskFull(error: unknown): void {
   if (errorOrThrow(error).code !== 'disk_full') throw error;
 }

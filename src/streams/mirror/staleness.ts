@@ -1,6 +1,6 @@
-// Bounds the age of the mark without comparing the clocks of two clusters. The source names an instant
-// that it has taken after the mirror's request was sent, or a known time before. Once the mark has
-// reached that instant, the mirror has everything that the source had then.
+// Bounds the age of the watermark without comparing the clocks of two clusters. The source names a read timestamp that
+// it has taken after the mirror's request was sent, or a known time before. Once the watermark has reached that read
+// timestamp, the mirror has everything that the source had then.
 
 import { type Revision, revisionToMs } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
@@ -12,16 +12,16 @@ export interface SourceTimestamp {
   readonly asOfMs: number;
 }
 
-/** A mirror that is far behind keeps no more instants. Its bound is then only less tight. */
+/** A lagging mirror keeps at most this many timestamps. Dropping some only makes the staleness bound less tight. */
 const MAX_PENDING = 1000;
 
 export class Staleness {
   readonly #clock: Clock;
   readonly #startedMs: number;
-  /** The instants above the mark, oldest first. */
+  /** The read timestamps above the watermark, oldest first. */
   #pending: SourceTimestamp[] = [];
   #reached: SourceTimestamp = { revision: 0, asOfMs: -Infinity };
-  /** The time of the mark by the wall clock. It counts only until the source has named an instant. */
+  /** When the watermark was current, estimated from the wall clock. Used until a source timestamp is reached. */
   #estimatedMs = -Infinity;
   #watermark: Revision = 0;
 
@@ -30,23 +30,23 @@ export class Staleness {
     this.#startedMs = clock.monotonicMs();
   }
 
-  /** The age of the mark. It is meaningless without one. */
+  /** The age of the watermark. The value is meaningless while there is no watermark. */
   get ms(): number {
     return this.msAt(this.#clock.monotonicMs());
   }
 
-  /** The same at a time of the monotonic clock in this loop turn. */
+  /** The age of the watermark at `nowMs`, a monotonic time from the current loop turn. */
   msAt(nowMs: number): number {
     const { asOfMs } = this.#reached;
     return Math.ceil(nowMs - (asOfMs === -Infinity ? this.#estimatedMs : asOfMs));
   }
 
-  /** The newest instant that the source has named. Null if there is none. */
+  /** The newest read timestamp that the source has named. Null if there is none. */
   get newest(): SourceTimestamp | null {
     return this.#pending.at(-1) ?? (this.#reached.asOfMs === -Infinity ? null : this.#reached);
   }
 
-  /** The wall clock at the newest instant up to this revision, or null. */
+  /** The wall clock at the newest read timestamp up to this revision, or null. */
   wallMsOf(revision: Revision): number | null {
     const { asOfMs } = this.#pending.findLast((instant) => instant.revision <= revision) ?? this.#reached;
     return asOfMs === -Infinity ? null : Math.floor(this.#clock.wallMs() - (this.#clock.monotonicMs() - asOfMs));
@@ -59,9 +59,9 @@ export class Staleness {
     this.#advance();
   }
 
-  /** Null: the cluster has no mark, or is a source. */
+  /** Null: the cluster has no watermark, or is a source. */
   marked(mark: StoredWatermark | null, hasDiverged: boolean): void {
-    // The instants of a diverged mirror may come from a source that had been replaced already.
+    // The read timestamps of a diverged mirror may come from a source that had been replaced already.
     if (hasDiverged || (mark === null && this.#watermark > 0)) {
       this.#pending = [];
       this.#reached = { revision: 0, asOfMs: -Infinity };
@@ -81,19 +81,18 @@ export class Staleness {
   }
 }
 
-/** A younger instant is about to be replaced, so a step of the wall clock need not end any token. */
+/** The wall clock is ignored for a younger timestamp, so that a clock step on a connected mirror expires no token. */
 const OFFLINE_MS = 5000;
 
 /**
- * A token expires at a time of the source's clock, and the mirror's clock may be a day off. Revisions
- * are times of the source, so the newest instant and its age tell what that clock shows now. The time
- * must go on while the mirror is offline, or no token would ever end there. Where the age is in doubt,
- * the longer one counts.
+ * Estimates the source's wall clock. Tokens expire by that clock, and the mirror's own clock may be far off. Revisions
+ * are times of the source, so the estimate is the newest read timestamp plus its age. The estimate keeps advancing
+ * while the mirror is offline, so that tokens still expire. If two clocks disagree on the age, the greater age applies.
  */
 export class SourceTime {
   readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
   readonly #staleness: Pick<Staleness, 'newest' | 'ms'>;
-  /** The newest instant, with its time by the wall clock when it was first seen here. */
+  /** The newest read timestamp, with its time by the wall clock when it was first seen here. */
   #seen: { readonly revision: Revision; readonly wallMs: number } | null = null;
 
   constructor(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>, staleness: Pick<Staleness, 'newest' | 'ms'>) {
@@ -102,8 +101,8 @@ export class SourceTime {
   }
 
   /**
-   * The wall clock of the source. Null on a source, and on a mirror that has never heard of its source.
-   * That includes a fenced source: its mark is a revision of its own, which may be far from any clock.
+   * The wall clock of the source. Null on a source, and on a mirror that has never heard of its source. That includes a
+   * fenced source: its watermark is a revision of its own, which may be far from any clock.
    */
   nowMs({ role, mark, fence, revisionsAheadMs = 0 }: MirrorState): number | null {
     if (role !== 'mirror' || fence !== undefined) return null;

@@ -1,5 +1,5 @@
-// All that a cluster knows of its role is one cluster setting. So a mark, a copy and a promotion
-// change together or not at all, and a restart undoes none of them.
+// All that a cluster knows of its role is one cluster setting. So a watermark, a copy and a promotion change together
+// or not at all, and a restart undoes none of them.
 
 import { disjoint, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
@@ -7,25 +7,28 @@ import { defineSetting, type SettingDefinition, type Versioned } from '../../rep
 import type { Mark } from '../../database/reads/mirror-view.js';
 import type { Fence, FormerSource, Promotion } from './standby/stages.js';
 
-/** Names one sequence of changes. A source that is built again, or a promoted standby, begins another. */
+/**
+ * Identifies one sequence of changes. A rebuilt source or a promoted standby begins a new lineage. Stored data and the
+ * protocol use the names `history` and `historyId` for a lineage, and `mark` for a watermark.
+ */
 export interface Lineage {
   readonly id: string;
   /** `HistoryBegin.revision` of the first source. */
   readonly beganAt: Revision;
-  /** The histories that this one continues, the latest one last. */
+  /** The lineages that this lineage continues, oldest first. */
   readonly ancestors: readonly Ancestor[];
 }
 
 export interface Ancestor {
   readonly id: string;
-  /** Its changes up to this revision are part of the later history, and no others. */
+  /** The next lineage includes exactly the ancestor's changes up to this revision. */
   readonly lastRevision: Revision;
-  /** The changes of the next history are at or above this revision. */
+  /** The changes of the next lineage are at or above this revision. */
   readonly nextRevision: Revision;
 }
 
 export interface StoredWatermark extends Mark {
-  /** By the mirror's wall clock: when the source had nothing above the mark. Only a restart uses it. */
+  /** By the mirror's wall clock: when the source had nothing above the watermark. Only a restart uses it. */
   readonly currentAtMs: number;
 }
 
@@ -33,9 +36,11 @@ export interface StoredWatermark extends Mark {
 export interface Copy {
   /** 0 until the source has named it. */
   readonly revision: Revision;
-  /** As in `StoredWatermark`, for `revision`. A follower that resumes the copy has heard of no instant that old. */
+  /**
+   * As in `StoredWatermark`, for `revision`. A follower that resumes the copy has heard of no read timestamp that old.
+   */
   readonly currentAtMs?: number;
-  /** The keys before this one are done. It is in base64. */
+  /** The next key to copy, in base64. */
   readonly from: string;
   /** The mirror had keys before, so some may have to be deleted. */
   readonly isComparing: boolean;
@@ -44,7 +49,9 @@ export interface Copy {
 /** An edge is changing its prefixes. prefix-change.ts explains the stages. */
 export interface PrefixChange {
   readonly stage: 'dropping' | 'purging' | 'adding';
-  /** The prefixes that are complete at the mark. `MirrorState.prefixes` has the new ones, which the edge follows. */
+  /**
+   * The prefixes that are complete at the watermark. `MirrorState.prefixes` has the new ones, which the edge follows.
+   */
   readonly served: readonly string[];
   /** The part of the new prefixes that the edge has followed without a gap. */
   readonly kept: readonly string[];
@@ -61,7 +68,7 @@ export interface MirrorState extends Versioned {
   readonly isSourceEncrypted?: boolean | undefined;
   /** Null until a mirror has met its source, or a source its first mirror. */
   readonly history: Lineage | null;
-  /** The token by which the source can tell whether it still has what was copied (cluster/timelines.ts). */
+  /** The token by which the source can tell whether it still has what was copied (replication/cluster/timelines.ts). */
   readonly timeline?: string | undefined;
   /** Rises when the steps of earlier followers must no longer take effect (apply-step.ts). */
   readonly generation: number;
@@ -70,13 +77,13 @@ export interface MirrorState extends Versioned {
   readonly copy: Copy | null;
   /** Why the mirror can't follow its source any more, or null. */
   readonly divergence: string | null;
-  /** By this much the source's revisions are ahead of its wall clocks, because one of those was once wrong. */
+  /** How far the source's revisions are ahead of its wall clocks, because a clock was once wrong. */
   readonly revisionsAheadMs?: number | undefined;
-  /** This mirror was the source of its history. */
+  /** This mirror was the source of its lineage. */
   readonly fence?: Fence | undefined;
   /** The last promotion of this cluster, until it is fenced itself. */
   readonly promotion?: Promotion | undefined;
-  /** This cluster tries to fence them, whichever role it has meanwhile. */
+  /** The former sources that this cluster keeps trying to fence, whatever its own role is. */
   readonly unfenced?: readonly FormerSource[] | undefined;
 }
 

@@ -1,6 +1,6 @@
-// A mirror meets a source with another history after a promotion, or when the source was built again.
-// It may go on only if all that it has is also part of that history. The same holds when the source
-// has begun a new timeline, as it may have started from an older copy of its data directory.
+// A mirror meets a source with another lineage after a promotion, or when the source was built again. It may continue
+// only if all that it has is also part of that lineage. The same holds when the source has begun a new timeline, as it
+// may have started from an older copy of its data directory.
 
 import { REWOUND } from '../../base/mirror-json.js';
 import { shellWord } from '../../base/shell-word.js';
@@ -8,7 +8,9 @@ import { revisionToMs, type Revision } from '../../base/times.js';
 import { isBeyond, type Position } from '../../replication/cluster/timelines.js';
 import { type Lineage, type MirrorState, type StoredWatermark, servedPrefixes } from './state.js';
 
-/** How the divergence from an unrelated cluster begins. Only its text is stored, so this must not change. */
+/**
+ * The start of the divergence message for an unrelated cluster. Only the message is stored, so this must not change.
+ */
 export const UNRELATED = 'expected a source with history';
 /** A revision clock that is ahead of the wall clock runs at 15/16 of real time. */
 const MAX_TIME_PER_REVISION_TIME = 16 / 15;
@@ -43,7 +45,7 @@ export function whyDiverged(state: MirrorState, found: Lineage, highest: Revisio
 /** A mirror that has followed a replaced source lacks the successor's writes since the promotion. */
 export function divergedWatermark({ mark, history, fence }: MirrorState, found: Lineage): StoredWatermark | null {
   const ancestor = found.ancestors.find(({ id }) => id === history!.id);
-  // The mark of a fenced source has that age already.
+  // The watermark of a fenced source has that age already.
   if (mark === null || ancestor === undefined || fence !== undefined) return mark;
   const beyondMs = Math.max(0, revisionToMs(mark.revision) - revisionToMs(ancestor.lastRevision));
   return { ...mark, currentAtMs: mark.currentAtMs - Math.ceil(beyondMs * MAX_TIME_PER_REVISION_TIME) };

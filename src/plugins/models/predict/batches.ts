@@ -9,7 +9,7 @@ import { found, invalidInput, isRefusal, Refusal } from '../refusal.js';
 import { elementCount, elementsOf, shapeText, tensorOfRows, type Tensor, type Tensors } from '../tensor.js';
 import type { Row } from './features.js';
 
-/** It bounds the padding of a batch, and the JSON of all outputs of one call. */
+/** Limits the padding of a batch, and the JSON of all outputs of one call. */
 const MAX_ELEMENTS = 2_000_000;
 
 /** Resolves with an outcome for each row. Throws what is not the fault of one row. */

@@ -11,7 +11,7 @@ export interface StoredValue {
   readonly revision: number;
 }
 
-/** Runs a model on stored values. One that does not fit gets an error, and the others go on. */
+/** Runs a model on stored values. A value that does not fit the model gets an error, without failing the others. */
 export async function outcomesOf(
   cairn: CairnClient,
   model: Model,
@@ -40,7 +40,7 @@ export async function outcomesOf(
 async function withAllDigits(cairn: CairnClient, { key, value, revision }: StoredValue): Promise<Source> {
   let raw = await cairn.getRaw(key);
   if (raw?.revision !== revision) {
-    // The key has changed meanwhile. If its history is gone too, the rounded integer is refused.
+    // The key has changed meanwhile. If its history is gone too, the rounded integer is rejected.
     raw = await cairn.getRaw(key, { at: revision }).catch(() => null);
   }
   return raw === null ? { value } : { value, exact: parseExact(Buffer.from(raw.bytes).toString()) };

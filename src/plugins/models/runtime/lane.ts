@@ -36,7 +36,7 @@ export interface Job {
 
 export interface LaneOptions {
   readonly limitMs: number;
-  /** It gets the job that has passed the limit. The lane has forgotten that job. */
+  /** Receives the job that exceeded the time limit. The lane has already removed that job. */
   readonly onOverrun: (job: Job) => void;
   /** A lane with this option sends one job at a time, and ends its thread after this time without a job. */
   readonly idleMs?: number;
@@ -44,7 +44,7 @@ export interface LaneOptions {
 
 interface Thread extends ThreadData {
   readonly worker: Worker;
-  /** The ids of its models. The one that was used last comes last. */
+  /** The ids of the thread's loaded models, least recently used first. */
   readonly loaded: Set<string>;
   readonly ready: Promise<void>;
   isReady: boolean;
@@ -79,7 +79,7 @@ export class Lane {
     this.#planSend();
   }
 
-  /** Takes jobs out of the lane that its thread does not have. */
+  /** Removes the matching jobs that have not been sent to the thread yet. */
   take(isWanted: (job: Job) => boolean): Job[] {
     const taken = this.#waiting.filter(isWanted);
     this.#waiting = this.#waiting.filter((job) => !isWanted(job));

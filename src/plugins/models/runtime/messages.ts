@@ -5,7 +5,7 @@ import type { Tensor, TensorSpec } from '../tensor.js';
 
 export type NamedTensors = readonly (readonly [name: string, tensor: Tensor])[];
 
-/** What a file declares. The last two have a sentence for each input or output that can't be served. */
+/** The inputs and outputs that a file declares. The last two members explain the unsupported inputs and outputs. */
 export interface Signature {
   readonly inputs: readonly TensorSpec[];
   readonly outputs: readonly TensorSpec[];

@@ -1,7 +1,7 @@
-// A model can run for ever, and the calls of other models must go on. All models begin in the fast
-// lane. One that holds it for a second moves to the slow lane, and stays there. Only the slow lane
-// fails a run, at the time limit. So an endless model delays the fast models once, however often it
-// is called, and the second thread exists only while there is such a model.
+// A model can run for ever, and the calls of other models must continue. All models begin in the fast lane. One that
+// holds it for a second moves to the slow lane, and stays there. Only the slow lane fails a run, at the time limit. So
+// an endless model delays the fast models once, however often it is called, and the second thread exists only while
+// there is such a model.
 
 import type { PluginLogger } from '../../runtime/types.js';
 import { Refusal } from '../refusal.js';
@@ -60,7 +60,7 @@ export class Runtime {
     this.#log.warn({ model: job.file.id }, 'a model is slow, and runs in the thread of slow models from now on');
     this.#slowFiles.add(job.file);
     for (const each of [job, ...this.#fast.take(({ file }) => file === job.file)]) this.#addSlow(each);
-    // The start of a thread takes a while, so it does not wait for the next call. That call reports an error.
+    // Starting a thread is slow, so the lane restarts now. If the start fails, the next call reports the error.
     this.#fast.start().catch(() => {});
   }
 

@@ -72,7 +72,7 @@ function withinLimit(result: NamedTensors): Answer {
   return { failure: { code: 'too_large', message, isFatal: false } };
 }
 
-/** The runtime reports what it has foreseen as a plain Error. Anything else has left its memory in an unknown state. */
+/** The runtime reports expected failures as a plain Error. After any other error its memory is in an unknown state. */
 function failureOf(code: Failure['code'], error: unknown): Failure {
   const text = error instanceof Error ? error.message : 'the runtime has aborted';
   const isFatal = !(error instanceof Error) || error.name !== 'Error' || /bad_alloc|failed to allocate/i.test(text);

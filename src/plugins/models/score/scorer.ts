@@ -89,7 +89,7 @@ export class Scorer {
     await this.#cairn.txn({ compare: [{ key: source, exists: false }], success: [{ delete: this.#scoreKey(source) }] });
   }
 
-  /** The state does not tell the deletions that were missed. Values that are no scores stay. */
+  /** The state does not include missed deletions, so this looks for orphaned scores. Other values are left alone. */
   async #deleteScoresWithoutSource(): Promise<void> {
     const sources: Uint8Array[] = [];
     const sweep = async (keys: readonly Uint8Array[]): Promise<void> => {

@@ -51,7 +51,7 @@ export function useVersion(cairn: CairnClient, name: string, version: number): P
   });
 }
 
-/** Its parts are orphans afterwards. */
+/** Leaves the parts of the version as orphans. */
 export function deleteVersion(cairn: CairnClient, name: string, version: number): Promise<void> {
   return cairn.transaction(async (tx) => {
     const [current, stored] = await tx.getMany([currentKey(name), versionKey(name, version)]);

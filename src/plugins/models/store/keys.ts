@@ -20,7 +20,7 @@ export interface Current {
 
 /** The value of `versions/{n}`. */
 export interface StoredVersion extends VersionJson {
-  /** It names the parts. Each push has its own, also after the model was deleted. */
+  /** The id in the keys of the parts. Each push has a unique id, even after the model was deleted. */
   readonly upload: string;
 }
 

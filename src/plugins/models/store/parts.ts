@@ -42,7 +42,7 @@ export async function deleteOrphanParts(cairn: CairnClient, name: string): Promi
   const uploadsPrefix = uploadKey(name, '');
   for await (const { key } of cairn.range({ prefix: uploadsPrefix })) orphans.delete(key.slice(uploadsPrefix.length));
   for await (const { value } of cairn.range({ prefix: versionsPrefix(name) })) {
-    // Any of the parts may belong to a description that somebody has damaged, and can still mend.
+    // Any of the parts may belong to a description that somebody has damaged, and can still fix.
     if (!isStoredVersion(value)) return;
     orphans.delete(value.upload);
   }

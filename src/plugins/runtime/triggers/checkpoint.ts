@@ -1,23 +1,23 @@
-// The checkpoint of a trigger says what its handler has had. Two nodes may both believe that they
-// run the trigger, and an operator may delete the checkpoint at any time. So each save compares
-// the token of the lock and the revision of the checkpoint's key.
+// The checkpoint of a trigger records what its handler has processed. Two nodes may both believe that they run the
+// trigger, and an operator may delete the checkpoint at any time. So each save compares the token of the lock and the
+// revision of the checkpoint's key.
 
 import type { HeldLock } from '../../../client/results.js';
 import type { TriggerContext } from './context.js';
 
 export interface Position {
-  /** The handler has had every change up to this revision. The rest of the state is read at it. */
+  /** The handler has processed every change up to this revision. The remaining state is read at this revision. */
   readonly revision: number;
-  /** It is absent when the handler has had the whole state. */
+  /** Absent once the handler has processed the whole initial state. */
   readonly state?: StatePosition;
 }
 
 export interface StatePosition {
   /** The revision at which the state began. */
   readonly began: number;
-  /** The handler has had the keys below this one. It is in base64, as a key need not be UTF-8. */
+  /** The next key of the state to deliver. It is in base64, because a key need not be UTF-8. */
   readonly from: string;
-  /** The handler has still to get the `reset`. */
+  /** True until the `reset` event has been passed to the handler. */
   readonly reset: boolean;
 }
 

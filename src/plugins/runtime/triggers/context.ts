@@ -38,11 +38,11 @@ export function pauseAfter(failures: number, context: TriggerContext, signal: Ab
 }
 
 export interface TriggerTimings {
-  /** Another node takes over this long after the last sign of life. */
+  /** Another node takes over this long after the last renewal of the lock. */
   readonly lockTtlMs: number;
-  /** The checkpoint is saved this often while changes come, and else read this often. */
+  /** The interval at which the checkpoint is saved while changes arrive, and checked while none arrive. */
   readonly checkpointMs: number;
-  /** Without changes it is still saved this often, so that it stays inside the history window. */
+  /** An idle trigger saves its checkpoint at this interval, so that the checkpoint stays inside the history window. */
   readonly idleCheckpointMs: number;
   /** The deadline of a save. A handler may block the thread for 10 seconds while the answer waits. */
   readonly saveMs: number;

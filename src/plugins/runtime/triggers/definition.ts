@@ -26,7 +26,7 @@ export class Definition {
   /** As JSON text. The author's object may change later. */
   readonly filter: Uint8Array | undefined;
   readonly maxChanges: number;
-  /** Differs for another prefix or filter. A filter can be too long to save it every second. */
+  /** A hash of the prefix and the filter. The filter itself can be too long to save every second. */
   readonly selection: string;
   /** The rights that the user of the plugin must have, as a sentence. */
   readonly neededRights: string;

@@ -1,11 +1,9 @@
-// Reads the state and the changes behind a position, and gives them to the handler. It reads only
-// as fast as the handler takes them, and moves the position only behind what the handler has taken
-// (rule triggers-miss-nothing).
+// Reads the state and the changes after a position, and passes them to the handler. Reading is only as fast as the
+// handler, and the position advances only past what the handler has processed (rule triggers-miss-nothing).
 //
-// A large state can take longer than the history window. If it were read at one revision, the
-// changes since then would be gone at its end, and it would begin again for ever. So it is read in
-// slices. Between two slices the handler gets the changes so far, and the next slice is read at the
-// revision that they have reached.
+// Reading a large state can take longer than the history window. If the state were read at one revision, the changes
+// since that revision would be gone at the end, and the trigger would restart forever. So the state is read in slices.
+// Between two slices the handler gets the changes so far, and the next slice is read at the revision reached.
 
 import { keyBehind } from '../../../base/key-ranges.js';
 import { revisionToMs } from '../../../base/times.js';
@@ -14,7 +12,7 @@ import type { TriggerContext } from './context.js';
 import { isBookkeeping } from './definition.js';
 import type { HandlerCalls, RawChange } from './handler-calls.js';
 
-/** `hasHandled` is false if the position has only followed the time. */
+/** `hasHandled` is false if the position advanced only because time passed without changes. */
 export type OnAdvance = (position: Position, hasHandled: boolean) => void;
 
 export class Delivery {
@@ -99,7 +97,7 @@ export class Delivery {
       }
       while (pending.overflows) {
         const list = pending.takeWholeRevisions();
-        // A watch goes on behind a revision, so the position stays below one that has changes left.
+        // A watch resumes above a revision, so the position must stay below a revision with undelivered changes.
         const whole = pending.first!.revision - 1;
         await this.#deliver(list, reaching(whole));
       }
@@ -125,7 +123,7 @@ export async function presentRevision({ cairn, definition }: TriggerContext, sig
   throw new Error('a watch ended without an error');
 }
 
-/** As much as a transaction may write. A larger value comes alone. */
+/** The size limit of a transaction. A larger value is delivered in a list of its own. */
 const MAX_LIST_BYTES = 4 << 20;
 
 /** The changes that have arrived and are in no list yet: at most one list and one more change. */
@@ -142,7 +140,7 @@ export class PendingChanges {
     return this.#changes[0];
   }
 
-  /** True if they are too many for one list. */
+  /** True if the pending changes exceed the limits of one list. */
   get overflows(): boolean {
     const { length } = this.#changes;
     return length > this.#maxChanges || (length > 1 && this.#bytes > MAX_LIST_BYTES);
@@ -153,7 +151,7 @@ export class PendingChanges {
     this.#bytes += bytesOf(change);
   }
 
-  /** Takes a list while they overflow. It ends between two revisions if it has more than one. */
+  /** Call this only while `overflows` is true. The list splits a revision only if that revision alone is too large. */
   takeWholeRevisions(): RawChange[] {
     const { revision } = this.#changes.at(-1)!;
     const list = this.takeUpTo(revision - 1);

@@ -13,13 +13,13 @@ export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
 }
 
 const MAX_ERROR_CHARACTERS = 500;
-/** After the thread was busy for so long, it is left to other work for `YIELD_MS`. */
+/** After the thread was busy for this long, it is left to other work for `YIELD_MS`. */
 const BUSY_MS = 1000;
 const YIELD_MS = 50;
 const HOLD_POLL_MS = 100;
 
 export class HandlerCalls {
-  /** Why the handler has not taken its list yet. */
+  /** Why the handler has not processed the current list yet, or null. */
   problem: string | null = null;
   readonly #context: TriggerContext;
   readonly #handler: TriggerHandler;
@@ -80,7 +80,7 @@ export class HandlerCalls {
     } while (busyMs >= BUSY_MS);
   }
 
-  /** Nothing can end a call. One that takes too long is left behind, and its result is ignored. */
+  /** A handler cannot be interrupted. A call that times out is abandoned, and its result is ignored. */
   async #call(list: readonly RawChange[]): Promise<void> {
     const { clock, log, stop, timings } = this.#context;
     const beganMs = clock.monotonicMs();

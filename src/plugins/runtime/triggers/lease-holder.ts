@@ -1,6 +1,6 @@
-// What a node does while it holds the lock of a trigger. The delivery moves a position in memory,
-// and a second loop saves that position now and then. So a list costs no write, and a deleted
-// checkpoint is noticed also while the handler fails.
+// Runs a trigger while this node holds its lease, which is a lock with a TTL. The delivery advances a position in
+// memory, and a second loop saves that position periodically. So a list of changes costs no write, and a deleted
+// checkpoint is noticed even while the handler fails.
 
 import { HistoryGoneError } from '../../../client/errors.js';
 import type { HeldLock } from '../../../client/results.js';
@@ -10,7 +10,7 @@ import { Delivery, presentRevision } from './delivery.js';
 import type { HandlerCalls } from './handler-calls.js';
 
 export interface LeaseListener {
-  /** Whether this process has ever seen a checkpoint. Then an absent one was deleted. */
+  /** Whether this process has ever seen a checkpoint. If so, a missing checkpoint means that somebody deleted it. */
   hasSeenCheckpoint(): boolean;
   /** The delivery begins at this position. */
   began(position: Position): void;
@@ -57,8 +57,8 @@ export class LeaseHolder {
   }
 
   /**
-   * Saves the position before the handler gets anything. So whoever takes over a state knows that
-   * the handler has a part of it, and from which revision on it must hear of deletions.
+   * Saves the position before the handler gets anything. A node that takes over then knows that the handler may have a
+   * part of the state, and from which revision it must deliver deletions.
    */
   async #begin(isHistoryGone: boolean): Promise<Position> {
     const { definition, log, timings } = this.#context;

@@ -95,7 +95,7 @@ export class Trigger {
     return {
       name: this.#name,
       runsHere: this.#runsHere,
-      // Until the state is whole, the handler has not had all that was written up to any revision.
+      // Until the state is complete, there is no revision up to which the handler has processed everything.
       revision: position === null || position.state !== undefined ? 0 : position.revision,
       ...(position !== null && { lagSeconds: this.#ageSeconds(position.state?.began ?? position.revision) }),
       ...(error !== null && { error }),
@@ -110,7 +110,7 @@ export class Trigger {
     return Math.max(0, this.#context.clock.wallMs() - revisionToMs(revision)) / 1000;
   }
 
-  /** A failure releases the lock, as another node may be able to go on. */
+  /** A failure releases the lock, as another node may be able to continue. */
   async #contend(): Promise<void> {
     const { definition, log, stop, timings } = this.#context;
     const options: LockOptions = {

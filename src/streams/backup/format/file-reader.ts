@@ -23,7 +23,7 @@ export async function* readFiles(
   for (const { name } of files) {
     while (next < files.length && ahead.length < maxAhead) {
       const packed = readFile(files[next++]!.name, options);
-      // It is awaited later. Until then its error must not count as unhandled.
+      // The promise is awaited later. This handler prevents an unhandled rejection until then.
       packed.catch(() => undefined);
       ahead.push(packed);
     }
@@ -32,7 +32,7 @@ export async function* readFiles(
   }
 }
 
-/** The key of the last line. Reads no other, as a node does this on its main thread. */
+/** Returns the key of the last line. No other line is parsed, because this runs on a node's main thread. */
 export async function lastKeyOf(name: string, options: ReaderOptions): Promise<Uint8Array> {
   const bytes = await unpack(name, await readFile(name, options), options);
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

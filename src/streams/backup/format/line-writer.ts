@@ -9,7 +9,7 @@ import type { Change } from '../../../database/watch/change.js';
 
 const FIRST_BYTES = 1 << 20;
 
-/** A change as an item, for the function that writes those. */
+/** Presents a change as an item, for `writeListItem`. */
 class ChangedItem extends RecordView implements ItemView {
   key: Uint8Array = new Uint8Array(0);
   keyStart = 0;

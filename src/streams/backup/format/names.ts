@@ -51,7 +51,7 @@ export function partName(full: FullBackupRevisions, part: number): string {
   return fullBackupFile(full, digits(part, PART_DIGITS), LINES);
 }
 
-/** Names the parts that an interrupted full backup had when it went on at `revision`. */
+/** Names the parts that an interrupted full backup had when it resumed at `revision`. */
 export function earlierName(full: FullBackupRevisions): string {
   return fullBackupFile(full, 'earlier', '.json');
 }
@@ -73,7 +73,7 @@ export function settingsRevision(name: string): number {
   return Number(/(\d+)\.json$/.exec(name)?.[1] ?? Number.NaN);
 }
 
-/** Sorts by revision, and ignores other files. An interrupted one counts with its last revision. */
+/** Returns the full backups by revision, and ignores other files. An interrupted backup sorts by its last revision. */
 export function fullBackupsOf(files: readonly BackupFile[]): FullBackup[] {
   const found = new Map<number, { whole: number[]; last: number; parts: BackupFile[]; earlier: string[] }>();
   for (const file of files) {
@@ -89,7 +89,7 @@ export function fullBackupsOf(files: readonly BackupFile[]): FullBackup[] {
   }
   const fullBackups = Array.from(found, ([begun, { whole, last, parts, earlier }]): FullBackup => {
     const isComplete = whole.length > 0;
-    // Two nodes may have gone on with it.
+    // Two nodes may have resumed the same full backup.
     const revision = isComplete ? Math.min(...whole) : last;
     const lists = [...whole.map((each) => completeName({ begun, revision: each })), ...earlier];
     return { begun, revision, isComplete, parts, lists };
@@ -147,7 +147,7 @@ export function restorable(fullBackups: readonly FullBackup[], changes: readonly
   return spans;
 }
 
-/** An interrupted full backup is worth nothing without all changes since it was begun. */
+/** An interrupted full backup can be restored only together with all changes since it began. */
 export function canBeRestored({ isComplete, begun, revision }: FullBackup, changes: readonly ChangesFile[]): boolean {
   return isComplete && (begun === revision || reachOf(changes, begun) >= revision);
 }

@@ -7,7 +7,7 @@ export interface PresentKey {
   readonly revision: number;
 }
 
-/** What a key had then, and the revision that it has now; 0: there is no such key now. */
+/** The past value of a key, and its current revision. The revision is 0 if the key does not exist now. */
 export interface Difference {
   readonly past: PastItem;
   readonly nowRevision: number;

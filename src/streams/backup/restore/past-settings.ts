@@ -10,7 +10,7 @@ export interface PastIndex extends IndexDefinitionJson {
 
 /** Schemas, indexes, users and roles of a backup (FORMAT.md). */
 export interface PastSettings {
-  /** False if the backup has lost the files with them. Then there are none here. */
+  /** False if the backup has lost its settings files. The other members are then empty. */
   readonly isKnown: boolean;
   readonly schemas: readonly { readonly prefix: string; readonly mode: string; readonly schema: string }[];
   readonly indexes: readonly PastIndex[];
@@ -28,8 +28,8 @@ const MEMBERS = {
 } as const;
 
 /**
- * As they were at a revision. The first file also counts for the time before it, as it is written
- * soon after the first full backup. Throws `corruption`.
+ * Reads the settings at a revision. The first settings file also applies to earlier revisions, because it is written
+ * shortly after the first full backup. Throws `corruption`.
  */
 export async function settingsAt(target: BackupTarget, revision: number): Promise<PastSettings> {
   const none = { isKnown: false, schemas: [], indexes: [], users: [], roles: [], others: {} };

@@ -11,12 +11,9 @@ import type { LinePut, OperationLine } from '../format/line-reader.js';
 import type { RestorePlan } from './restore-plan.js';
 
 const PARTS_AHEAD = 2;
-/**
- * There is an incremental file for every few seconds, most are small, and a store may take long for
- * each.
- */
+/** How many incremental files are read ahead. The files are many and small, and a store may have a high latency. */
 const CHANGES_AHEAD = 16;
-/** So many changed keys take some 500 MB. A Map has room for 16.7 million. */
+/** This many changed keys take some 500 MB. A Map has room for 16.7 million. */
 const MAX_CHANGED = 5_000_000;
 const SAMPLES = 1000;
 
@@ -82,7 +79,7 @@ export class PastState {
     return new PastState(plan, options, wanted, end, changed);
   }
 
-  /** The state of the keys after this span; null if it ends where it was wanted. */
+  /** Returns the state of the keys after this span, or null if the span covers all requested keys. */
   async rest(): Promise<PastState | null> {
     const { endKey } = this.span;
     if (endKey === null || endKey === this.#wanted.endKey) return null;
@@ -135,7 +132,7 @@ export class PastState {
     }
   }
 
-  /** The last part that begins at or below the key. Reads few parts, as they are in order. */
+  /** Finds the last part that begins at or below the key. The parts are sorted, so only a few are read. */
   async #partWith(key: Uint8Array): Promise<number> {
     let [low, high] = [0, this.plan.parts.length];
     while (high - low > 1) {
@@ -155,10 +152,7 @@ export class PastState {
   }
 }
 
-/**
- * Returns the lowest key that it has removed. The lowest key of all stays, so that the rest gets
- * smaller.
- */
+/** Returns the lowest removed key. The lowest key of the map always stays, so that each pass makes progress. */
 function removeUpperHalf(changed: Map<string, number>): Buffer {
   const step = Math.ceil(changed.size / SAMPLES);
   const sample: Buffer[] = [];
@@ -171,7 +165,7 @@ function removeUpperHalf(changed: Map<string, number>): Buffer {
   return middle;
 }
 
-/** Yields each change after the full backup once, also if two writers have written it. */
+/** Yields each change after the full backup once, even if two writers have written it. */
 async function* changesWithin(
   { changes, fullRevision, revision }: RestorePlan,
   options: ReaderOptions,

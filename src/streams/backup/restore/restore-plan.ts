@@ -14,10 +14,7 @@ import {
   type Restorable,
 } from '../format/names.js';
 
-/**
- * A revision, or a time. That means all changes within its millisecond too, as times in a list are
- * cut off.
- */
+/** A revision or a time. A time includes all changes of its millisecond, because listings truncate times. */
 export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
 
 /** The files that have the state at one revision. */
@@ -52,7 +49,7 @@ export async function planRestore(target: BackupTarget, when: RestoreTarget): Pr
     try {
       return await planFrom(target, full, changes, revision);
     } catch (error) {
-      // An earlier full backup and the changes after it have the same.
+      // An earlier full backup with the changes after it can restore the same state.
       if (!(error instanceof CairnError) || error.code !== 'corruption') throw error;
       problem ??= error;
     }
@@ -93,9 +90,7 @@ async function planFrom(
   };
 }
 
-/**
- * The names of the parts that an interrupted full backup had when it went on. Throws `corruption`.
- */
+/** The names of the parts that an interrupted full backup had when it resumed. Throws `corruption`. */
 export async function readEarlier(
   target: Pick<BackupTarget, 'read'>,
   full: FullBackupRevisions,

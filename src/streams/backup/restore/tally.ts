@@ -14,8 +14,8 @@ function plus(a: Sum, b: Sum): Sum {
 }
 
 /**
- * A count and a checksum of keys and values, in any order. What expires has sums of its own for
- * each minute, as it may be gone when the other side is read.
+ * An order-independent count and checksum of keys and values. Expiring keys are summed separately for each minute of
+ * expiry, because they may have expired when the other side of the comparison is read.
  */
 export class Tally {
   readonly #sums = new Map<number, Sum>();

@@ -1,8 +1,8 @@
-// Point-in-time recovery needs a full backup and every change after it, without a gap, while the
-// target, the node or a partition may fail at any moment. So a run keeps no position of its own:
-// each attempt takes the lease, lists the files in the target, and goes on where they end. Four
-// tasks then run side by side: incremental files, full backups, the lease, and retention. The first
-// task that ends stops the others, and the next attempt begins with the files again.
+// Point-in-time recovery needs a full backup and every change after it, without a gap, while the target, the node or a
+// partition may fail at any moment. So a run keeps no position of its own: each attempt takes the lease, lists the
+// files in the target, and continues where they end. Four tasks then run side by side: incremental files, full backups,
+// the lease, and retention. The first task that ends stops the others, and the next attempt begins with the files
+// again.
 import { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { revisionToMs } from '../../../base/times.js';
@@ -25,7 +25,7 @@ export interface BackupRunOptions extends Omit<CopierOptions, 'onError'>, Owner 
   /** Returns the current cluster settings. */
   readonly settings: () => Settings;
   readonly logger: Logger;
-  /** The lease on the target. The simulator passes null for a second writer that is not fenced. */
+  /** The lease on the target. The simulator passes null for a second writer that ignores the lease. */
   readonly lease: Pick<LeasedTarget, 'take' | 'keep' | 'isLost'> | null;
 }
 
@@ -84,7 +84,7 @@ export class BackupRun {
   /** Resolves after `stop`. Rejects with `backup_refused` if another cluster uses the target. */
   async run(): Promise<void> {
     const { clock, tuning } = this.#options;
-    // A change of the settings gets its own time, also while the target does not answer.
+    // A change of the settings is recorded with its revision even while the target does not respond.
     this.#settings.note();
     const noting = every(clock, POLL_INTERVAL_MS, () => this.#isStopped || this.#settings.note());
     try {
@@ -149,7 +149,7 @@ export class BackupRun {
     const files = await listBackup(target);
     integrity.earlierReach = files.spans.at(-1)?.to ?? null;
     const rest = continuationOf(files.fullBackups, files.changes, this.#lostAt);
-    // After a gap, the time before it can still be restored, and so can that after a full backup.
+    // A gap in the changes needs a new full backup. The time before the gap can still be restored.
     const first = rest?.whole ? null : await FullBackupCopier.begin(this.#options, rest === null ? Infinity : 0);
     const last = first?.revisions ?? rest!.whole!;
     integrity.fullRevision = first === null ? last.revision : null;
@@ -207,7 +207,7 @@ export class BackupRun {
     }
   }
 
-  /** A bucket may have a rule that deletes old files, and these two are written only once. */
+  /** A bucket's lifecycle rule may delete the marker and the settings file, which are otherwise written only once. */
   async #rewriteDeleted(): Promise<void> {
     // Without the lease file it may be another folder, because a mount is missing.
     if ((await this.#options.target.read(LEASE)) === null) return;
@@ -240,7 +240,7 @@ export class BackupRun {
   }
 
   /**
-   * A target that hangs gives an error only now and then, and a partition without a majority none.
+   * Also reports a stall, because a hanging target rarely causes an error, and a partition without a quorum never does.
    */
   #shownError(): string | null {
     const { clock, tuning } = this.#options;

@@ -16,10 +16,7 @@ export interface CopyKeysInput {
   readonly scan: SharedScan;
   /** A part ends when its lines have this size before compression. */
   readonly partBytes: number;
-  /**
-   * Receives the part if it fits. Memory that came with each part would make V8 collect garbage all
-   * the time.
-   */
+  /** Receives the part if it fits. Allocating memory for each part would cause constant garbage collection. */
   readonly room: SharedArrayBuffer;
 }
 

@@ -14,9 +14,9 @@ import { earlierName, partName, completeName, type FullBackupRevisions } from '.
 const PAGE_BYTES = 256 << 10;
 /** Most parts are smaller when they are compressed. */
 const BUFFER_BYTES = 9 << 20;
-/** After a page, the main thread pauses so many times as long as it has read, to serve clients. */
+/** After each page the main thread pauses for this multiple of the read time, to serve clients. */
 const SHARE = 2;
-/** A gentle copy pauses so many times as long as it works. So few requests meet it. */
+/** A throttled copy pauses for this multiple of its working time, so that it delays few requests. */
 const THROTTLE_FACTOR = 15;
 /** Other nodes pin the read timestamp of a reader for a minute after its last request. */
 const LONGEST_PAUSE_MS = 20_000;
@@ -86,7 +86,7 @@ export class FullBackupCopier {
     }
   }
 
-  /** Old versions need not be kept for it any more. */
+  /** Releases the old versions that this full backup has pinned. */
   close(): void {
     this.#tables.close();
   }
@@ -123,7 +123,8 @@ export class FullBackupCopier {
       const runs = await this.#tables.runs(startKey, partBytes);
       return runs === null ? null : await executor.run('joinRuns', { runs, room }, 'background');
     } catch (error) {
-      // Another node can have what is damaged here. It may also not know the RPC for runs.
+      // The caller falls back to a scan: a local table may be damaged, or another node may not support the RPC for
+      // runs.
       if (error instanceof CairnError) return null;
       throw error;
     } finally {
@@ -131,7 +132,7 @@ export class FullBackupCopier {
     }
   }
 
-  /** Does the same with the reads of the cluster, on the main thread. */
+  /** The fallback for `#copyPart`: reads the part with a cluster-wide scan, on the main thread. */
   async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
     const { clock, service, tuning, compressor } = this.#options;
     const range = { startKey, endKey: null, reverse: false, keysOnly: false };
@@ -166,7 +167,7 @@ export class FullBackupCopier {
     const name = partName(this.revisions, ++this.#parts);
     this.count += count;
     this.#writing = this.#untilWritten(() => target.write(name, packed));
-    // It is awaited later. Until then its error must not count as unhandled.
+    // The promise is awaited later. This handler prevents an unhandled rejection until then.
     this.#writing.catch(() => undefined);
   }
 
@@ -180,7 +181,7 @@ export class FullBackupCopier {
       } catch (error) {
         if (!consumer.hasRoom || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
         this.#options.onError(error as Error);
-        // The target may still read the memory, and write it when it can.
+        // The failed write may still be reading its buffer, so the buffers must not be reused.
         if (isFirst) this.#buffers = newBuffers();
         await sleep(clock, tuning.pauseMs);
       }

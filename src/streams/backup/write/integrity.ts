@@ -72,7 +72,7 @@ export class Integrity {
     return 0;
   }
 
-  /** Resolves with null also if the target does not answer. */
+  /** Resolves with null even if the target does not respond. */
   async #missingPart(): Promise<CairnError | null> {
     try {
       if (this.reach !== null) await planRestore(this.#options.target, this.reach);

@@ -34,8 +34,7 @@ export async function findInterruption(
   const { target } = options;
   const full = interruptedOf(fullBackupsOf(await target.list(FULL_BACKUPS)));
   if (full === null || full.begun < since) return null;
-  // A node that was behind has read its keys at an earlier read timestamp, and can't go on with
-  // later ones.
+  // A node whose read timestamp is older than the existing parts cannot resume the full backup.
   if (now <= full.revision || now - full.revision > LATEST) return null;
   try {
     const parts = await partsOf(full, options);

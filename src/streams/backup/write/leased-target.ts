@@ -1,9 +1,8 @@
-// A copy of a cluster's data directories, or a cluster that was set back to an earlier time, has
-// the same ids as the original but other changes. If it wrote to the same backup target, the backup
-// would mix two histories. So a writer holds a lease: a file with its random id and a counter. It
-// stores each new count in the meta group first, and then in the target. A cluster that finds a
-// count in the target that its meta group does not know is a copy, and is fenced for good. The
-// same lease fences an old job owner: it finds the id of its successor, and stops writing.
+// A copy of a cluster's data directories, or a cluster that was set back to an earlier time, has the same ids as the
+// original but other changes. If it wrote to the same backup target, the backup would mix two lineages. So a writer
+// holds a lease: a file with its random id and a counter. It stores each new count in the meta group first, and then in
+// the target. A cluster that finds a count in the target that its meta group does not know is a copy, and is locked out
+// permanently. The same lease stops an old job owner: it finds the id of its successor, and stops writing.
 import { CairnError } from '../../../base/errors.js';
 import type { JobHold } from '../../../replication/cluster/mirror-role.js';
 import type { Revision } from '../../../base/times.js';
@@ -86,7 +85,7 @@ export class LeasedTarget implements BackupTarget {
 
   async remove(name: string): Promise<void> {
     await this.keep().catch((error: unknown) => {
-      // Otherwise a full target could never get room again.
+      // Removal must work without a renewal, or a full target could never regain space.
       if (this.isLost || !(error instanceof CairnError) || error.code !== 'disk_full') throw error;
     });
     await this.#options.target.remove(name);
@@ -152,8 +151,7 @@ export class LeasedTarget implements BackupTarget {
     try {
       this.#own = await this.#options.next(this.#before);
     } catch (error) {
-      // The cluster has no room for writes. Then its backup matters all the more, and the lease is
-      // still there.
+      // The cluster cannot store a renewal. The lease in the target is still ours, so the backup continues.
       if (this.#own === null || !(error instanceof CairnError) || !NO_ROOM.has(error.code)) throw error;
       this.#heldMs = startedMs;
       return;

@@ -10,9 +10,9 @@ export interface MergeOptions extends Pick<CopierOptions, 'target' | 'compressor
   readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'recheckMs'>;
 }
 
-/** The main thread copies a merged file at once, which must take a few milliseconds only. */
+/** A merged file is this many times smaller than `fileBytes`, because the main thread copies it in one step. */
 const COPIED_SHARE = 4;
-/** Earlier hours were merged before, as far as they can be, unless they have so many files. */
+/** Only this many recent hours are merged. An older hour is merged only if it has more than `MANY_FILES` files. */
 const HOURS = 3;
 const MANY_FILES = 100;
 
@@ -22,9 +22,9 @@ export interface Damage {
 }
 
 /**
- * Merges the incremental files of an hour into one, so that a restore reads few. The others stay
- * for a while, as somebody may be reading them (retention.ts). `now` is a revision. Resolves with
- * the last damage that it has found twice.
+ * Merges the incremental files of each hour, so that a restore reads fewer files. The original files stay for a while,
+ * because a restore may be reading them (retention.ts). `now` is a revision. Resolves with the last damaged file that a
+ * second read has confirmed, or null.
  */
 export async function mergeChanges(options: MergeOptions, now: number, mustEnd: () => boolean): Promise<Damage | null> {
   const { target, clock, tuning } = options;

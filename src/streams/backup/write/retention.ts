@@ -14,15 +14,13 @@ import {
 } from '../format/names.js';
 
 const DAY_MS = 24 * 3_600_000;
-/** Another node may still be copying an incomplete full backup for so long, and needs its parts. */
+/** Another node may still be copying an incomplete full backup for this long, and needs its parts. */
 const LONGEST_COPY_MS = 2 * DAY_MS;
 /** Somebody may still read files that are no longer needed. */
 const LONGEST_RESTORE_MS = DAY_MS;
 const UNITS: Readonly<Record<string, number>> = { d: DAY_MS, w: 7 * DAY_MS, m: 30 * DAY_MS };
 
-/**
- * What of a backup is kept: every second for `everythingMs`, then one full backup for each step.
- */
+/** The retention policy: every point in time within `everythingMs`, and then one full backup for each step. */
 export interface Keep {
   readonly everythingMs: number;
   /** For example one a week, four of them. */
@@ -54,9 +52,9 @@ export function outdated(
   nowMs: number,
 ): { readonly fullBackups: readonly FullBackup[]; readonly changes: readonly ChangesFile[] } {
   const whole = fullBackups.filter((full) => canBeRestored(full, changes));
-  // A restore may have begun when the time to keep was still an earlier one.
+  // A running restore may need files that have left the retention window since the restore began.
   const fromMs = nowMs - everythingMs - LONGEST_RESTORE_MS;
-  // The changes need the last full backup before the time of which everything is kept.
+  // The changes in the retention window need the last full backup before that window.
   const first = whole.findLast(({ revision }) => revisionToMs(revision) <= fromMs) ?? whole[0];
   if (first === undefined) return { fullBackups: [], changes: [] };
   const kept = new Set(whole.filter(({ revision }) => revision >= first.revision));

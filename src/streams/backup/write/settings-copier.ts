@@ -5,7 +5,7 @@ import { SETTINGS, settingsName } from '../format/names.js';
 export interface Settings {
   /** Schemas, users and roles as JSON. */
   readonly text: string;
-  /** Since when they hold. */
+  /** The revision from which these settings apply. */
   readonly revision: number;
 }
 
@@ -27,9 +27,7 @@ export class SettingsCopier {
     this.#now = now;
   }
 
-  /**
-   * Notes the settings if they have changed. The name of their file must say since when they hold.
-   */
+  /** Queues the settings if they have changed, with the revision that names their file. */
   note(): void {
     const { text, revision } = this.#now();
     if (text === (this.#waiting.at(-1) ?? this.#copied)?.text) return;
@@ -58,7 +56,7 @@ export class SettingsCopier {
     if (this.#copied !== null) await this.#target.create(this.#copied.name, Buffer.from(this.#copied.text));
   }
 
-  /** By another process, or before the last start. */
+  /** Reads the newest settings file in the target, which another process may have written. */
   async #lastCopied(): Promise<{ readonly name: string; readonly text: string } | null> {
     const last = (await this.#target.list(SETTINGS)).at(-1);
     const bytes = last === undefined ? null : await this.#target.read(last.name).catch(nullIfDamaged);

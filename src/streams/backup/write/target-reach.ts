@@ -65,7 +65,7 @@ export class TargetReach {
     throw new CairnError('backup_refused', `${where}${error.message}`, { cause: error });
   }
 
-  /** Any node may have to take over. One that does not answer is no reason to have no backup. */
+  /** Any node may have to take over, so all nodes must find the target. An unreachable node only causes a warning. */
   async mustBeFoundByOthers(plan: BackupOptions, id: string): Promise<void> {
     const { others, ask, logger } = this.#options;
     const refusalOf = async (peer: string): Promise<string[]> => {

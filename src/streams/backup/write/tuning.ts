@@ -1,38 +1,38 @@
 import { DEFAULT_HOLD_LIMITS, type HoldLimits } from '../../../database/watch/consumer.js';
 
-/** Times and sizes that users have no option for; the simulator makes them tiny. */
+/** Internal times and sizes that users cannot configure. The simulator reduces them. */
 export interface BackupTuning extends HoldLimits {
-  /** An incremental file has at most the changes of this time. */
+  /** The maximum time for which changes are collected into one incremental file. */
   readonly fileMs: number;
-  /** While nothing changes, an empty incremental file is written so often. */
+  /** While nothing changes, an empty incremental file is written this often. */
   readonly quietMs: number;
-  /** An incremental file with so many bytes before compression is written at once. */
+  /** An incremental file with this many bytes before compression is written at once. */
   readonly fileBytes: number;
   /** A part of a full backup has about this size before compression. */
   readonly partBytes: number;
-  /** The main thread reads so many keys at once for a full backup. */
+  /** The main thread reads this many keys at once for a full backup. */
   readonly pageItems: number;
-  /** A full backup that follows a complete one pauses for so long. Old versions stay meanwhile. */
+  /** A full backup is throttled for at most this long if an earlier one exists. Old versions are retained meanwhile. */
   readonly throttleMs: number;
   /** A failed write to the target is retried after this pause. */
   readonly pauseMs: number;
-  /** A backup that has not read further for so long is failing. */
+  /** A backup that has not read further for this long is failing. */
   readonly stalledMs: number;
   /** A failed attempt, and the search for a better job owner, are repeated after this pause. */
   readonly restartMs: number;
   /** A bad file counts as lost if it is still bad after this time. It must exceed `leaseRenewalMs`. */
   readonly recheckMs: number;
-  /** Retention, merging and the integrity check run so often. */
+  /** Retention, merging and the integrity check run this often. */
   readonly maintenanceMs: number;
-  /** The marker and the settings file are checked so often, and written again if they are gone. */
+  /** The marker and the settings file are checked this often, and written again if they are gone. */
   readonly markerCheckMs: number;
-  /** The incremental files of so much time are merged when they are older than that. */
+  /** The incremental files of this much time are merged when they are older than that. */
   readonly mergeMs: number;
   /** A merged file has at most this size, compressed. */
   readonly mergedBytes: number;
-  /** The writer renews its lease at least so often. */
+  /** The writer renews its lease at least this often. */
   readonly leaseRenewalMs: number;
-  /** A lease that has not been renewed for so long has expired. */
+  /** A lease that has not been renewed for this long has expired. */
   readonly leaseTimeoutMs: number;
 }
 

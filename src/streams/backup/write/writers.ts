@@ -1,8 +1,6 @@
 import { defineSetting, type Setting, type SettingDefinition } from '../../../replication/cluster/settings.js';
 
-/**
- * Who writes to a target. The number rises all the time, and never begins anew for another target.
- */
+/** Identifies the writer of a target. `beat` counts its renewals, and does not restart for another target. */
 export interface Lease {
   /** The random id of a process. */
   readonly writer: string;
@@ -10,8 +8,8 @@ export interface Lease {
 }
 
 /**
- * This setting lists the processes of this cluster that have written backups, with their last
- * beats. A copy of the cluster's data lacks what came later, and so knows that it is a copy.
+ * This setting lists the processes of this cluster that have written backups, with their latest renewal counts. A copy
+ * of the cluster's data lacks what came later, and so knows that it is a copy.
  */
 export interface BackupWriters {
   /** Rises by one with each change. */
@@ -25,12 +23,9 @@ interface KnownLease extends Lease {
   readonly place?: string;
 }
 
-/** Some of the newest ones may still come to write. */
+/** This many recent writers are always kept, because they may still write to their targets. */
 const RECENT_WRITERS = 50;
-/**
- * The last one may have ended before it could write. Then the target still has the lease of the one
- * before.
- */
+/** The last writer may have exited before it wrote its lease. The target then still has the previous writer's lease. */
 const KEPT_PER_TARGET = 2;
 /** The oldest targets are forgotten. A cluster that returns to them needs another target. */
 const MAX_LEASES = 100;

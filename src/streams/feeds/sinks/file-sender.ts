@@ -1,8 +1,7 @@
-// A feed to files writes the incremental files of a backup (backup/FORMAT.md), for its own keys.
-// Their names say nothing about the keys. So a restore would take them for all changes, and two
-// feeds in one folder would overwrite each other's files. Therefore a feed creates the backup's
-// marker file, with a content that no backup accepts: of all who want a folder, only one gets it.
-// The marker also tells the folder from the empty one that a missing mount leaves.
+// A file sink uses the format of a backup's incremental files (../../backup/FORMAT.md), but only for the feed's keys.
+// The file names do not identify the keys. So a restore could mistake the files for a complete backup, and two feeds in
+// one folder would overwrite each other. To claim the folder, a feed creates the backup's marker file with content that
+// no backup accepts. A missing marker also reveals a missing mount.
 import { objectIn } from '../../backup/format/file-reader.js';
 import { changesName, MARKER } from '../../backup/format/names.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
@@ -111,10 +110,10 @@ const NEWEST_CHANGE_FILE = 'cairn-feed.json';
 type Selection = Pick<Feed, 'prefix' | 'filter'>;
 
 /**
- * When a data directory is put back to an older copy, the checkpoints of feeds go back with it, and
- * only the sink knows of the lost changes. So a folder records the revision of its newest change. A
- * feed that passes this revision again, as after a takeover or in a replay, must find a change there.
- * If it finds none, the files and the cluster have diverged (rule feeds-notice-a-rewind).
+ * When a data directory is rewound to an older copy, the checkpoints of feeds go back with it, and only the sink knows
+ * of the lost changes. So a folder records the revision of its newest change. A feed that passes this revision again,
+ * as after a takeover or in a replay, must find a change there. If it finds none, the files and the cluster have
+ * diverged (rule feeds-notice-a-rewind).
  */
 class NewestChange {
   readonly #sink: FileSink;

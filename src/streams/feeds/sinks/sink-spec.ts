@@ -27,7 +27,7 @@ export interface ParsedSink {
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** After a change of a webhook's secret, the old one signs too for so long. */
+/** After a webhook's secret is rotated, requests are also signed with the old secret for this long. */
 export const ROTATION_MS = 86_400_000;
 const MAX_TEXT_LENGTH = 4096;
 /** Standard Webhooks sets these bounds. */
@@ -93,7 +93,7 @@ function webhookOf(json: Json, before: WebhookSpec | null, { random, nowMs }: Si
   };
 }
 
-/** A value as answers show it stands for the value in `kept`. Returns undefined for no headers. */
+/** A redacted value, as responses show it, stands for the value in `kept`. Returns undefined for no headers. */
 function headersOf(json: unknown, kept: WebhookSpec['headers']): WebhookSpec['headers'] {
   if (!isObject(json)) throw wrong('.headers', 'an object such as {"authorization":"Bearer ..."}', kindOf(json));
   const headers = new Map<string, string>();
@@ -144,7 +144,7 @@ function natsOf(json: Json, before: NatsSpec | null): NatsSpec {
   return { type: 'nats', url, subject, token };
 }
 
-/** The form that answers show stands for the stored URL, so a client can send back what it has read. */
+/** The redacted URL that responses show stands for the stored URL, so a client can send back what it has read. */
 function urlOf(json: Json, before: { url: string } | null, kind: SinkAddress['kind'], expected: string): string {
   const url = requiredText(json, 'url');
   if (before !== null && url === shownAddress(before.url)) return before.url;

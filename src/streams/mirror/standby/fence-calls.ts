@@ -19,12 +19,12 @@ export interface FenceAnswer {
 }
 
 const OUTCOMES = Object.keys(FENCE_OUTCOMES) as FenceOutcome[];
-/** Only the source of the history answers these. */
+/** Only the source of the caller's lineage responds with these outcomes. */
 const OF_THE_SOURCE: ReadonlySet<FenceOutcome> = new Set(['ready', 'fenced', 'taken']);
 
 /**
- * Resolves with the first answer of the source of this history. If there is none, it resolves with what
- * each endpoint has said.
+ * Resolves with the first answer of the source of this lineage. If there is none, it resolves with what each endpoint
+ * has said.
  */
 export function callFence(
   link: Pick<SourceLink, 'callEach'>,
@@ -59,7 +59,7 @@ export function answerWith(
   );
 }
 
-/** No endpoint belongs to a cluster that has the history. */
+/** No endpoint belongs to a cluster that has the lineage. */
 export function isLineageOver(answers: readonly (FenceAnswer | CairnError)[]): boolean {
   return answers.every((each) => answerWith([each], 'superseded', 'unrelated') !== null);
 }

@@ -1,12 +1,12 @@
 // The source's side of a promotion (rule planned-promotion-loses-nothing).
 //
-// A standby must not take writes while its source does, and must know the source's last revision. So
-// it *fences* the source: one compare-and-swap makes that a mirror, and names its successor. The leader
-// of the meta group then waits until all nodes know this, chooses a last revision above their clocks,
-// seals the partitions there, and makes it the mark. The successor learns it from its next beat.
+// A standby must not take writes while its source does, and must know the source's last revision. So it *fences* the
+// source: one compare-and-swap turns the source into a mirror, and names its successor. The leader of the meta group
+// then waits until all nodes know this, chooses a last revision above their clocks, seals the partitions there, and
+// makes it the watermark. The successor learns it from its next heartbeat.
 //
-// Whatever can make a planned fence wait is checked by an earlier call that changes nothing. The fence
-// itself is refused only for reasons that last, so a late copy of a refused request fences nothing.
+// Whatever can make a planned fence wait is checked by an earlier call that changes nothing. The fence itself is
+// rejected only for permanent reasons, so a late copy of a refused request fences nothing.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { revisionToMs, type Revision } from '../../../base/times.js';
@@ -74,7 +74,7 @@ export class Fences {
       );
     const { lastRevision: revision, isForced } = fence!;
     if (revision === 0) {
-      // All seals must name one revision, also those of a leader that was replaced. So it is stored first.
+      // The revision is stored first, so that all seals use the same revision, even across a leader change.
       const chosen = await this.#lastRevision(isForced);
       await change((stored) => ({ fence: { ...stored, lastRevision: stored.lastRevision || chosen } }));
       return;
@@ -86,7 +86,7 @@ export class Fences {
     logger.info({ revision }, 'the fenced source has ended its last writes');
   }
 
-  /** A forced fence may arrive days after the promotion. This is the last time that is known to be before it. */
+  /** Returns the latest time known to precede the promotion. A forced fence may arrive days after the promotion. */
   #lastFollowedMs(successor: string): number {
     const { role, standbys } = this.#options;
     const listed = standbys.all.find(({ name }) => name === successor);
@@ -97,7 +97,7 @@ export class Fences {
     const { liveness, timestamps, host } = this.#options;
     const { clock, silent } = await liveness.run();
     if (!isForced) mustBeNone(silent, 'unavailable');
-    // A read that began before the roll call may have moved a leader's clock after that had answered.
+    // A read that began before the liveness check may have advanced a leader's clock after that leader responded.
     return Math.max(clock, await timestamps.latestClock(host.groups.map(({ partition }) => partition)));
   }
 
@@ -137,7 +137,7 @@ function outcomeOf(
   successorId: string,
 ): FenceOutcome {
   if (history?.id !== historyId) {
-    // This standby may still begin that history, so the caller must ask again.
+    // This standby may still begin that lineage, so the caller must ask again.
     if (promotion?.id === historyId && promotion.stage !== 'refused') return 'mirror';
     return history?.ancestors.some(({ id }) => id === historyId) === true ? 'superseded' : 'unrelated';
   }

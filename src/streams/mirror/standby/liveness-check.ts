@@ -1,5 +1,5 @@
-// Each node decides by its own copy of the role whether it takes writes and answers reads. A roll call
-// has every node read the role anew, and collects their clocks.
+// Each node decides by its own copy of the role whether it takes writes and answers reads. A liveness check has every
+// node read the role anew, and collects their clocks.
 
 import type { Revision } from '../../../base/times.js';
 import { barrier } from '../../../replication/cluster/barrier.js';
@@ -37,7 +37,7 @@ export class LivenessCheck {
     });
   }
 
-  /** All nodes but the `silent` ones know what was stored before this call. `clock` is their highest one since. */
+  /** All nodes except the `silent` nodes now know the role stored before this call. `clock` is their highest clock. */
   async run(): Promise<{ readonly clock: Revision; readonly silent: readonly string[] }> {
     const { nodeId, others, clock, roundTrips } = this.#options;
     const nodes = [nodeId, ...others()];

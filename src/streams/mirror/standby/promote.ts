@@ -1,6 +1,6 @@
-// The operator's call, on any node of a standby. It checks all that it can without harm to the source,
-// stores that a promotion has begun, and waits for its end. The work is done by the leader of the meta
-// group (promoter.ts), also if this node or the caller is gone.
+// The operator's call, on any node of a standby. It checks all that it can without harm to the source, stores that a
+// promotion has begun, and waits for its end. The work is done by the leader of the meta group (promoter.ts), even if
+// this node or the caller is gone.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { PromotionJson } from '../../../base/promotion-json.js';
@@ -32,11 +32,11 @@ export interface PromoteOptions extends Pick<ClusterContext, 'host' | 'clock' | 
   readonly failure: () => string | null;
 }
 
-/** The call waits so long for a promotion that has begun. */
+/** The call waits this long for a promotion that has begun. */
 const MAX_WAIT_MS = 15_000;
 /** A follower that has just lost or changed its source connects again within this time. */
 const RECONNECT_MS = 3000;
-/** A source that may be lost gets so long to say that it has another successor. */
+/** A source that may be lost gets this long to say that it has another successor. */
 const SUCCESSOR_MS = 1000;
 const PAUSES_MS = [5, 50] as const;
 const FORCE = '`cairn mirror promote --force` does without the source, and loses what this standby lacks';
@@ -44,7 +44,7 @@ const TWO_SOURCES = 'A forced promotion would make two sources, unless that clus
 const WAY_BACK =
   'To switch back, save the writes that the source lacks, start this cluster with empty data directories, and promote it when it follows';
 
-/** Rejects with `mirror_refused` if nothing was changed. After `unavailable` the promotion may go on. */
+/** Rejects with `mirror_refused` if nothing was changed. After `unavailable` the promotion may continue. */
 export async function promote(options: PromoteOptions, isForced: boolean): Promise<PromotionJson> {
   const { role, liveness } = options;
   if (isForced && (await role.latest()).fence) await completeFence(options);
@@ -55,7 +55,7 @@ export async function promote(options: PromoteOptions, isForced: boolean): Promi
   }
   const promoted = await untilPromoted(options);
   const { lastRevision: revision, firstRevision, inexactPartitions } = promoted;
-  // The answer means that writes work through any node that runs.
+  // A successful response promises that every running node accepts writes.
   await liveness.run();
   const time = isoTime(revisionToMs(revision));
   return {
@@ -79,7 +79,7 @@ async function beginPlanned(options: PromoteOptions, before: MirrorState): Promi
   if (isUnderWay(before)) return;
   const id = randomHex(random, 16);
   const checked = await check(options, id).catch(errorOrThrow);
-  // Another call may have begun one meanwhile, which makes these checks fail.
+  // Another call may have begun a promotion meanwhile, which makes these checks fail.
   if (isUnderWay(await role.latest())) return;
   if (checked instanceof CairnError)
     throw refused(`${checked.message}. Nothing was changed. ${adviceFor(role.state, checked)}`);
@@ -131,7 +131,7 @@ async function check(
   return { parentId: history!.id, standbys: ready.standbys };
 }
 
-/** A fenced source has a mark only when its fence is complete. */
+/** A fenced source has a watermark only when its fence is complete. */
 async function completeFence(options: PromoteOptions): Promise<void> {
   await options.role.setting.update((state) => forced(state!));
   await until(options, ({ mark, fence }) => (mark !== null || !fence ? true : null));

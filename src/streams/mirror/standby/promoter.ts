@@ -21,11 +21,11 @@ export interface PromoterOptions extends Pick<ClusterContext, 'host' | 'logger' 
   readonly partitions: Partitions;
   readonly standbys: StandbyList;
   readonly undo: Undo;
-  /** Has the follower on this node send its next beat at once. */
+  /** Has the follower on this node send its next heartbeat at once. */
   readonly sendHeartbeat: () => void;
 }
 
-/** Each beat carries the ancestors. A mirror that has missed more promotions has to start empty. */
+/** Each heartbeat carries the ancestors. A mirror that has missed more promotions has to start empty. */
 const MAX_ANCESTORS = 32;
 
 export class Promoter {
@@ -35,7 +35,7 @@ export class Promoter {
     this.#options = options;
   }
 
-  /** Has the source fenced. The follower then stores its last revision. */
+  /** Asks the source to fence itself. The follower then stores the source's last revision. */
   async fence(fencing: Fencing): Promise<void> {
     const { link, requestTimeoutMs, sendHeartbeat } = this.#options;
     if (link === null)
@@ -53,7 +53,7 @@ export class Promoter {
     return this.#advance(fencing, () => ({ promotion: { stage: 'refused', id: fencing.id, reason } }));
   }
 
-  /** The mark has reached the last revision of the fenced source. */
+  /** The watermark has reached the last revision of the fenced source. */
   stopFollowing(fencing: Fencing): Promise<void> {
     const attempt = { id: fencing.id, standbys: fencing.standbys, unfencedId: null };
     return this.#advance(fencing, (state) => sealing(state, 'closing', attempt, this.#options.host.now()));
@@ -86,7 +86,7 @@ export class Promoter {
       return {
         role: 'source',
         history: { id, beganAt: history!.beganAt, ancestors },
-        // Below that revision the history has rows that no longer count.
+        // After a forced promotion, the history below `firstRevision` contains rows that were undone.
         historyFrom: isForced ? firstRevision - 1 : historyFrom,
         mark: null,
         copy: null,
@@ -109,7 +109,7 @@ export class Promoter {
   }
 }
 
-/** Stops at the mark: the new generation ends the follower. `now` is a revision of this cluster. */
+/** Stops at the watermark: the new generation ends the follower. `now` is a revision of this cluster. */
 export function sealing(
   { generation, mark, divergence }: MirrorState,
   stage: Sealing['stage'],
@@ -117,9 +117,9 @@ export function sealing(
   now: Revision,
 ): Pick<MirrorState, 'generation' | 'promotion'> {
   const lastRevision = mark!.revision;
-  // The later the new history begins, the more mirrors of the old one can go on.
+  // The later the new lineage begins, the more mirrors of the old one can continue.
   const firstRevision = Math.max(lastRevision, now) + 1;
-  // But a mirror that has followed a rewound source beyond this mark lacks the writes that the source has lost.
+  // But a mirror that has followed a rewound source beyond this watermark lacks the writes that the source has lost.
   const nextRevision = isSourceRewound({ divergence }) ? lastRevision + 1 : firstRevision;
   const revisions = { lastRevision, nextRevision, firstRevision };
   return { generation: generation + 1, promotion: { ...attempt, ...revisions, stage, isForced: stage === 'undoing' } };

@@ -1,11 +1,11 @@
-// A source that was down, paused or cut off can't know whether a standby was promoted by force meanwhile.
-// Its feeds, backup and triggers would publish data that no longer counts, such as the expiry of a lease
-// that was renewed at the new source (rule former-sources-hold-their-jobs).
+// A source that was down, paused or cut off can't know whether a standby was promoted by force meanwhile. Its feeds,
+// backup and triggers would publish obsolete data, such as the expiry of a lease that was renewed at the new source
+// (rule former-sources-hold-their-jobs).
 //
-// So after such an absence each node holds these jobs until all listed standbys follow again. A standby
-// may be dead, so the hold has a timeout, which is long enough for the fence of a promoted standby to
-// arrive. While a standby does not follow, a node with `--mirror-from` also asks those addresses. If a
-// cluster there continues this source's history, the hold has no timeout.
+// So after such an absence each node holds these jobs until all listed standbys follow again. A standby may be dead, so
+// the hold has a timeout, which is long enough for the fence of a promoted standby to arrive. While a standby does not
+// follow, a node with `--mirror-from` also asks those addresses. If a cluster there continues this source's lineage,
+// the hold has no timeout.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
@@ -31,13 +31,13 @@ const POLL_MS = 100;
 const MIN_ABSENCE_MS = 3000;
 /** A promoted standby repeats its fence every second, but an attempt to connect may last 5 seconds. */
 const MAX_HOLD_MS = 8000;
-/** A standby counts as following while its listed mark is at most this old. */
+/** A standby counts as following while its listed watermark is at most this old. */
 const MAX_LAG_MS = 5000;
 /** A retry waits this long for the answers of the standbys. */
 const ANSWER_TIMEOUT_MS = 1000;
 /** A standby that answers is only behind, and would send its fence itself. So it is asked less often. */
 const ASK_AGAIN_MS = 10_000;
-/** This request changes nothing, and tells whether a cluster continues the caller's history. */
+/** This request changes nothing, and tells whether a cluster continues the caller's lineage. */
 const QUESTION = { successorId: '0', isCheck: true };
 
 export class SourceCheck implements JobHold {
@@ -48,7 +48,7 @@ export class SourceCheck implements JobHold {
   /** The end of the last absence. */
   #returned = { revision: 0, atMs: -Infinity };
   #answeredMs = -Infinity;
-  /** The address of a cluster that continues this source's history. */
+  /** The address of a cluster that continues this source's lineage. */
   #successor: string | null = null;
   #isRunning = false;
 
@@ -63,7 +63,7 @@ export class SourceCheck implements JobHold {
       this.#timer?.cancel();
       this.#timer = this.#successor = null;
     } else if (this.#timer === null) {
-      // A promotion or a first standby is no absence. A start is, also if the list comes from the log later.
+      // A promotion or a first standby is not an absence. A node start is an absence, even if the list is loaded later.
       if (this.#isRunning) this.#presentAt = host.now();
       this.#timer = every(clock, TICK_MS, () => this.#tick());
     }

@@ -4,15 +4,15 @@
 import type { Revision } from '../../../base/times.js';
 import type { ListedStandby } from './standby-list.js';
 
-/** A source has become a mirror for the sake of a standby. It ends when the cluster takes another history. */
+/** Records that a source was demoted for a standby. The fence ends when the cluster adopts another lineage. */
 export interface Fence {
   /** The name of that standby. */
   readonly successor: string;
-  /** The history that it begins. Two standbys may have one name, but never one id. */
+  /** The lineage that the standby begins. Two standbys may share a name, but never this id. */
   readonly successorId: string;
   /** The fence does not wait for nodes that are silent. */
   readonly isForced: boolean;
-  /** The source has no write above this revision. It is 0 until it is chosen, and then becomes the mark. */
+  /** The source has no write above this revision. It is 0 until it is chosen, and then becomes the watermark. */
   readonly lastRevision: Revision;
   /** By the wall clock: the successor took no write before this time. Release 0.2.0 does not store it. */
   readonly currentAtMs?: number;
@@ -21,25 +21,25 @@ export interface Fence {
 /** A source that a forced promotion of this cluster has left behind, and that may still take writes. */
 export interface FormerSource {
   readonly historyId: string;
-  /** The history that the promotion has begun. */
+  /** The lineage that the promotion has begun. */
   readonly successorId: string;
 }
 
 export type Promotion = Fencing | Refused | Sealing | Promoted;
 
 interface Attempt {
-  /** The history that the promotion begins. */
+  /** The lineage that the promotion begins. */
   readonly id: string;
 }
 
 /** The source is fenced or about to be, and the follower takes its last changes. */
 export interface Fencing extends Attempt {
   readonly stage: 'fencing';
-  /** The history of the source. */
+  /** The lineage of the source. */
   readonly parentId: string;
   /** The last revision of the source. It is 0 until this cluster has the source's last settings. */
   readonly lastRevision: Revision;
-  /** Those that will follow this cluster. */
+  /** The standbys that will follow this cluster. */
   readonly standbys: readonly ListedStandby[];
 }
 
@@ -51,7 +51,7 @@ interface Refused extends Attempt {
 
 interface Succession extends Attempt {
   readonly isForced: boolean;
-  /** The mark at which this cluster has stopped to follow. */
+  /** The watermark at which this cluster has stopped to follow. */
   readonly lastRevision: Revision;
   /** All users' writes get at least this revision. */
   readonly firstRevision: Revision;
@@ -59,12 +59,12 @@ interface Succession extends Attempt {
   readonly inexactPartitions?: readonly number[] | undefined;
 }
 
-/** Nothing follows any more. `undoing` puts back the values at the mark, and only `--force` needs it. */
+/** The follower has stopped. The stage `undoing` restores the values at the watermark, and runs only with `--force`. */
 export interface Sealing extends Succession {
   readonly stage: 'undoing' | 'closing';
   /** As in `Ancestor`. */
   readonly nextRevision: Revision;
-  /** The history of a source that may still take writes, or null. */
+  /** The lineage of a source that may still take writes, or null. */
   readonly unfencedId: string | null;
   readonly standbys: readonly ListedStandby[];
 }

@@ -1,7 +1,7 @@
-// A standby that was away for longer than the history window would have to copy everything again, and
-// a source that is lost meanwhile would take all those changes with it. So a source lists its standbys
-// in a setting, with the mark of their last heartbeat, and each node holds the history from there on, within
-// the limits of feeds (rule consumers-keep-their-history).
+// A standby that was away for longer than the history window would have to copy everything again, and a source that is
+// lost meanwhile would take all those changes with it. So a source lists its standbys in a setting, with the watermark
+// of their last heartbeat, and each node holds the history from there on, within the limits of feeds (rule
+// consumers-keep-their-history).
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { StandbyJson } from '../../../base/mirror-json.js';
@@ -17,24 +17,24 @@ import {
 } from '../../../database/watch/consumer.js';
 
 const MAX_STANDBYS = 8;
-/** A mark is stored at most so often. That is a little less than the time between two beats. */
+/** A watermark is stored at most this often. That is a little less than the time between two heartbeats. */
 const STORE_MS = 900;
 
-/** The clock of this node may be a little behind a mark that has come from another one. */
+/** The clock of this node may be a little behind a watermark that has come from another one. */
 const MAX_AHEAD_MS = 1000;
 
 export interface ListedStandby {
   readonly name: string;
-  /** Its mark. 0 during its first copy. */
+  /** The standby's watermark, or 0 during its first copy. */
   readonly revision: Revision;
-  /** The mark, or a later revision from which a copy needs the history. */
+  /** The watermark, or a later revision from which a copy needs the history. */
   readonly heldFrom: Revision;
-  /** The time of the mark by the source's wall clock, which revisions may be ahead of. It may be absent. */
+  /** The time of the watermark by the source's wall clock, which revisions may be ahead of. It may be absent. */
   readonly markedAtMs?: number;
 }
 
 interface StoredList extends Versioned {
-  /** The list counts only while the cluster has this history, so a former source holds nothing. */
+  /** The list is valid only while the cluster has this lineage, so a former source retains no history for standbys. */
   readonly historyId: string;
   readonly standbys: readonly ListedStandby[];
 }
@@ -54,19 +54,19 @@ function isListedStandby({ name, revision, heldFrom }: ListedStandby): boolean {
 export interface StandbyListOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock' | 'logger'> {
   readonly settings: Settings;
   readonly consumers: Consumers;
-  /** The id of this cluster's history, or null if it has none. */
+  /** The id of this cluster's lineage, or null if it has none. */
   readonly historyId: () => string | null;
   readonly tuning?: { readonly feeds?: Partial<StoredHoldLimits> };
 }
 
 export class StandbyList {
-  /** Is called after each change of the list. */
+  /** Called after each change of the list. */
   onChanged: () => void = () => {};
   readonly #options: StandbyListOptions;
   readonly #limits: StoredHoldLimits;
   readonly #limitedFromMs: number;
   readonly #holds: StoredHolds;
-  /** By name: when this node began to store a mark last. */
+  /** By name: when this node began to store a watermark last. */
   readonly #storedMs = new Map<string, number>();
   #setting!: Setting<StoredList>;
   #stored: StoredList | null = null;
@@ -102,9 +102,9 @@ export class StandbyList {
   }
 
   /**
-   * Notes the mark of a heartbeat. It waits only for a standby that is not listed yet, and rejects with
-   * `mirror_refused` if the list is full. The held revision never falls, so one that the source has not
-   * reached is `invalid_request`. `takeTimestamp` takes a read timestamp of all partitions.
+   * Records the watermark from a heartbeat. The call waits for the write only if the standby is new, and rejects with
+   * `mirror_refused` if the list is full. A retention hold never moves back, so a revision that the source has not
+   * reached is rejected with `invalid_request`. `takeTimestamp` takes a read timestamp of all partitions.
    */
   async heard(claimed: ListedStandby, takeTimestamp: () => Promise<Revision>): Promise<void> {
     const { host, clock, logger } = this.#options;
@@ -127,7 +127,7 @@ export class StandbyList {
     });
   }
 
-  /** Begins the list of a history that is about to begin, so that its standbys need no copy. */
+  /** Begins the list of a lineage that is about to begin, so that its standbys need no copy. */
   async inherit(historyId: string, standbys: readonly ListedStandby[]): Promise<void> {
     await this.#setting.change((stored) =>
       stored?.historyId === historyId ? null : { historyId, standbys: standbys.slice(0, MAX_STANDBYS) },
@@ -145,7 +145,7 @@ export class StandbyList {
     );
   }
 
-  /** A lower revision only holds more history. */
+  /** Caps the revisions at this node's clock. That is safe, because a lower revision only retains more history. */
   #notAhead({ name, revision, heldFrom }: ListedStandby): ListedStandby {
     const now = this.#options.host.now();
     return { name, revision: Math.min(revision, now), heldFrom: Math.min(heldFrom, now) };
@@ -173,14 +173,14 @@ export class StandbyList {
   #moved(listed: ListedStandby, heartbeat: ListedStandby): ListedStandby {
     const wanted = Math.max(listed.heldFrom, heartbeat.heldFrom);
     const heldFrom = wanted > 0 && this.#isWithinLimit(wanted) ? wanted : this.#options.host.now();
-    // The mark falls if the standby was emptied, or put back to an older copy.
+    // The watermark falls if the standby was emptied, or rewound to an older copy.
     const { revision } = heartbeat;
     if (heldFrom === listed.heldFrom && revision === listed.revision) return listed;
     const markedAtMs = this.#options.clock.wallMs() - this.#ageMs(revision || heldFrom);
     return { ...listed, revision, heldFrom, markedAtMs };
   }
 
-  /** The holds of a list that does not count are off, and stay until the list is replaced. */
+  /** The retention holds of a list from another lineage are inactive. They are dropped when the list is replaced. */
   #adjustHolds({ standbys }: StoredList): void {
     const names = standbys.map(({ name }) => name);
     for (const name of this.#storedMs.keys()) if (!names.includes(name)) this.#storedMs.delete(name);
@@ -198,8 +198,8 @@ export class StandbyList {
   }
 
   /**
-   * If the standby was promoted by force, this history has the lost writes. So the time for which the node
-   * was down does not count, and the limit does not apply while such a promotion is suspected or known.
+   * After a forced promotion of the standby, only this history has the lost writes. So the node's downtime does not
+   * count toward the age limit, and the limit does not apply while such a promotion is suspected or known.
    */
   #isWithinLimit(revision: Revision): boolean {
     const { clock, engine, settings } = this.#options;

@@ -28,7 +28,7 @@ export class Switchover {
   readonly #promoter: Promoter;
   readonly #liveness: LivenessCheck;
   readonly #steps: TaskRunner;
-  /** It has a runner of its own, as it goes on during later fences and promotions. */
+  /** Fences former sources. This work has its own runner, because it continues during later fences and promotions. */
   readonly #fencing: TaskRunner;
 
   constructor(options: SwitchoverOptions) {
@@ -78,15 +78,15 @@ export class Switchover {
     const { lastRevision } = promotion;
     const hasAll = lastRevision > 0 && mark!.revision >= lastRevision;
     if (hasAll) return task('stop following', () => promoter.stopFollowing(promotion));
-    // It is repeated to learn whether the source has been promoted itself.
+    // The fence request is repeated, to learn whether the source has been promoted again itself.
     return task('fence', () => promoter.fence(promotion), FENCE_AGAIN_MS);
   }
 }
 
 /**
- * A forced promotion leaves a source behind that may still take writes. The promoted cluster stores that,
- * shows it to operators, and sends a fence until one arrives. It goes on also after it has handed its
- * role to another cluster, as nobody else knows of that source.
+ * A forced promotion leaves a source behind that may still take writes. The promoted cluster stores that, shows it to
+ * operators, and sends a fence until one arrives. It continues even after it has handed its role to another cluster, as
+ * nobody else knows of that source.
  */
 class FormerSources {
   readonly #options: SwitchoverOptions;
@@ -95,7 +95,7 @@ class FormerSources {
     this.#options = options;
   }
 
-  /** Runs on the leader of the meta group. Rejects while one of them may still take writes. */
+  /** Runs on the leader of the meta group. Rejects while any former source may still accept writes. */
   async fence(all: readonly FormerSource[]): Promise<void> {
     const failures = await Promise.all(all.map((each) => this.#fence(each).catch(errorOrThrow)));
     const failure = failures.find((each) => each instanceof CairnError);
@@ -104,7 +104,7 @@ class FormerSources {
     throw new CairnError('unavailable', text);
   }
 
-  /** An operator says that they are gone for good. Rejects with `name_not_found` if there is none. */
+  /** Forgets the former sources, which an operator declares gone. Rejects with `name_not_found` if there is none. */
   async forget(): Promise<void> {
     const { role } = this.#options;
     const { unfenced = [] } = await role.latest();

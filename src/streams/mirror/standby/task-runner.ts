@@ -9,7 +9,7 @@ import type { Timer } from '../../../ports/clock.js';
 export interface Task {
   /** Tasks with one name do the same work. */
   readonly name: string;
-  /** It begins again so long after its last begin, until the state asks for something else. */
+  /** The minimum time between two starts of the task. */
   readonly intervalMs: number;
   readonly run: () => Promise<void>;
 }
@@ -22,7 +22,9 @@ export class TaskRunner {
   readonly #options: TaskRunnerOptions;
   readonly #wanted: () => Task | null;
   #timer: Timer | null = null;
-  /** A task that still runs does not delay another one: it may wait for a source that is gone. */
+  /**
+   * The last task that was started. It does not delay a different task, because it may be waiting for a dead source.
+   */
   #last: { readonly name: string; readonly againMs: number; isBusy: boolean; failure: string | null } | null = null;
 
   constructor(options: TaskRunnerOptions, wanted: () => Task | null) {

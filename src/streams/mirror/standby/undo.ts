@@ -1,11 +1,11 @@
-// A standby that loses its source may have rows above its mark: parts of transactions, or of a copy. A
-// mirror hides them, but a source shows its newest rows. So a forced promotion writes the value at the
-// mark again for each such key, all at one revision above the rows, as if the source had done that.
-// Repeating this does no harm, as the values at the mark stay the same.
+// A standby that loses its source may have rows above its watermark: parts of transactions, or of a copy. A mirror
+// hides them, but a source shows its newest rows. So a forced promotion writes the value at the watermark again for
+// each such key, all at one revision above the rows, as if the source had done that. Repeating this does no harm, as
+// the values at the watermark stay the same.
 //
-// This is the disaster path, so it must end. Each node holds the history at the mark (role.ts), and one
-// replica that has it is enough. If none has, a partition with rows above the mark goes back as far as
-// its history allows, and the promotion says so.
+// This is the disaster path, so it must end. Each node holds the history at the watermark (role.ts), and one replica
+// that has it is enough. If none has, a partition with rows above the watermark goes back as far as its history allows,
+// and the promotion says so.
 
 import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
@@ -39,7 +39,7 @@ export interface UndoPlan {
 export interface Undone {
   /** How many keys were written. */
   readonly keys: number;
-  /** These may keep changes above the mark, as no replica had the history there. */
+  /** These may keep changes above the watermark, as no replica had the history there. */
   readonly inexactPartitions: readonly number[];
 }
 
@@ -50,7 +50,7 @@ interface Progress {
   keys: number;
   /** The node that has answered last. It is asked first, so that a silent one delays only one page. */
   node: string | null;
-  /** Since when no replica that answers has the history at the mark, by the monotonic clock. */
+  /** Since when no replica that answers has the history at the watermark, by the monotonic clock. */
   goneSinceMs: number | null;
   isInexact: boolean;
 }
@@ -62,7 +62,7 @@ interface UndoRequest extends UndoPlan {
   readonly index: number;
   /** The first key to look at, in base64. */
   readonly from: string;
-  /** A replica without the history at the mark reads at its history floor. */
+  /** A replica without the history at the watermark reads at its history floor. */
   readonly isInexact: boolean;
 }
 
@@ -82,14 +82,16 @@ const MAX_PAGE_KEYS = 512;
 const MAX_PAGE_VERSIONS = 100_000;
 const MAX_PAGE_BYTES = 1 << 20;
 const PARTITIONS_AT_ONCE = 8;
-/** A replica that does not answer may be the last one with the history at the mark. It gets so long to return. */
+/**
+ * A replica that does not respond may be the last one with the history at the watermark. It gets this long to return.
+ */
 const SILENT_REPLICA_MS = 30_000;
 const NOT_BEGUN: Readonly<Progress> = { from: '', keys: 0, node: null, goneSinceMs: null, isInexact: false };
 
 export class Undo {
   readonly #options: UndoOptions;
   readonly #endpoint: RpcEndpoint<UndoRequest, UndoResponse>;
-  /** A run that has failed leaves this to the next one. Otherwise a long undo might never end between two faults. */
+  /** The progress survives a failed run. Otherwise frequent faults could keep a long undo from ever finishing. */
   #begun: { readonly generation: number; readonly partitions: Map<number, Progress> } | null = null;
 
   constructor(options: UndoOptions) {
@@ -99,13 +101,13 @@ export class Undo {
     );
   }
 
-  /** After a rejection it must be called again, and goes on where it was. No request is under way then. */
+  /** Call this again after a rejection to resume the undo. No request is still in flight when the call rejects. */
   async run(plan: UndoPlan, sealed: readonly Applied[]): Promise<Undone> {
     if (this.#begun?.generation !== plan.generation) {
       this.#begun = { generation: plan.generation, partitions: new Map() };
     }
     const { partitions } = this.#begun;
-    // Any other partition shows the mark as it is, and needs no history.
+    // Any other partition shows the watermark as it is, and needs no history.
     const left = sealed.filter(({ highest }) => highest > plan.mark);
     const failures: CairnError[] = [];
     const permits = new Semaphore(PARTITIONS_AT_ONCE);
@@ -201,7 +203,7 @@ export class Undo {
     return { keys: count, next: next && Buffer.from(next).toString('base64') };
   }
 
-  /** The first keys from `from` on that have a version above the mark, and where the next page begins. */
+  /** The first keys from `from` on that have a version above the watermark, and where the next page begins. */
   async #keysAbove(
     space: number,
     mark: Revision,
