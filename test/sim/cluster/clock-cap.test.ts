@@ -130,3 +130,21 @@ test('two wrong clocks of five do not set the time of a partition, and all parti
   assert.equal((await world.run(cluster.client().scan(range))).kind, 'snapshot');
   cluster.stopAll();
 });
+
+test('a node serves scans after a crash, although all wall clocks were set back by a day', async () => {
+  const world = new StagedCluster(1, { nodes: 5, groups: 1 });
+  await world.start();
+  const { cluster, scheduler } = world;
+  await scheduler.runFor(2000);
+  for (const { machine } of cluster.hosts) machine.clock.jumpWall(-DAY_MS);
+  await scheduler.runFor(2000);
+  // This node has no replica, so no Raft message passes the lead of its crash on to the leader.
+  const reader = cluster.hosts.find((host) => !world.group(host, 0).isPresent && host !== world.metaLeader())!;
+  const { host } = reader.running!.node;
+  await world.run(Promise.resolve(host.rely(host.now())));
+  cluster.kill(reader, 'power-loss');
+  await world.run(cluster.start(reader));
+  const range = { startKey: '', endKey: null, at: null, pageLimit: 100 };
+  assert.equal((await world.run(cluster.client(reader.name).scan(range))).kind, 'snapshot');
+  cluster.stopAll();
+});

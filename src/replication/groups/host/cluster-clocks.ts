@@ -14,6 +14,11 @@ export const AHEAD = 500 * REVISIONS_PER_MS;
  */
 const TRUSTED = 60_000 * REVISIONS_PER_MS;
 /**
+ * A timestamp is also trusted this far above the local revision clock. After all wall clocks were set back, the
+ * revision clocks are beyond `TRUSTED`, and still differ by 3 s for each crash.
+ */
+const TRUSTED_ABOVE_OWN = TRUSTED / 2;
+/**
  * How often the median is computed again, as wall clocks jump and drift. In between it moves with
  * the monotonic clock.
  */
@@ -108,9 +113,7 @@ export class ClusterClocks {
   latestTrusted(now: Revision): Revision {
     const cap = this.capAt(this.#clock.monotonicMs());
     if (!Number.isFinite(cap)) return now + TRUSTED;
-    // If the clocks of the nodes are further ahead already, nodes must still accept each other's
-    // timestamps.
-    return Math.max(cap + TRUSTED, now + 2 * AHEAD);
+    return Math.max(cap + TRUSTED, now + TRUSTED_ABOVE_OWN);
   }
 
   /**
