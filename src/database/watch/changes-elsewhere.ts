@@ -119,7 +119,8 @@ export class ChangesElsewhere {
     this.#feed!.remember(partitions);
     const replicas = {
       applied: groups.map(({ appliedIndex }) => appliedIndex),
-      newest: Math.max(...groups.map(({ appliedRevision }) => appliedRevision)),
+      // No heartbeat brings the leaders' clocks to a node without a replica, and keys expire by those clocks.
+      newest: Math.max(...groups.map(({ appliedRevision, raft }) => Math.max(appliedRevision, raft.confirmedClock))),
     };
     if (!keysOnly) return { ...(await this.#reader!.readHere(request)), ...replicas };
     const { resolver } = this.#feed!;

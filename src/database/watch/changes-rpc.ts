@@ -16,7 +16,7 @@ export interface ChangesPoll extends ChangesRequest {
 export interface ChangesResponse extends ChangeList {
   /** The applied index of the replica, for each partition. */
   readonly applied: readonly number[];
-  /** The newest revision that these replicas had applied; 0 if the node does not send it. */
+  /** The newest applied revision or confirmed read timestamp of these replicas; 0 if the node does not send it. */
   readonly newest: Revision;
 }
 

@@ -78,7 +78,7 @@ export class Followed {
 }
 
 export class Resolver {
-  /** The newest change on other nodes. The clocks of their leaders may be ahead of this one. */
+  /** The newest timestamp of the polled replicas. The clocks of their leaders may be ahead of the local clock. */
   newestElsewhere: Revision = 0;
   readonly #options: ResolverOptions;
 

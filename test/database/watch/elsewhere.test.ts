@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { StagedWatch } from '../../sim/cluster/staged-watch.js';
@@ -65,5 +66,23 @@ test('Rule watches-miss-nothing: a node that was cut off ends its watches when t
     after.events.map(({ value }) => value),
     ['d'],
   );
+  cluster.stopAll();
+});
+
+test('a node without a replica delivers an expiry in time, although its clock is behind that of the leader', async () => {
+  const world = new StagedCluster(1, { nodes: 5, groups: 1 });
+  await world.start();
+  const { cluster, scheduler } = world;
+  await scheduler.runFor(2_000);
+  const watch = await world.run(StagedWatch.open(cluster.hosts.find((host) => !world.group(host, 0).isPresent)!));
+  const leader = cluster.leaderOf(0)!;
+  // Several crashes in a row give a revision clock such a lead.
+  const leadMs = 12_000;
+  const { revisionClock } = leader.running!.node;
+  cluster.clocks.crashed(leadMs);
+  revisionClock.raise(revisionClock.now() + leadMs * REVISIONS_PER_MS);
+  assert.equal(await world.run(world.put(leader, 'session', 'open', 1)), 'ok');
+  await scheduler.runFor(2_000);
+  assert.deepEqual(watch.story, ['session=open', 'session!']);
   cluster.stopAll();
 });
