@@ -64,18 +64,35 @@ export class TimestampPins {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
     if (this.#mirrorView?.position.isOn === true) return this.#pinAtMirror(this.#mirrorView, at, partitions);
     const timestamps = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
-    if (at === 0 && timestamps !== null) return timestamps.take(partitions);
+    if (at === 0 && timestamps !== null) {
+      return this.#unlessFenced(await timestamps.take(partitions), at, partitions);
+    }
     const now = this.#host.now();
     if (at > now) await this.untilPast('at', at, partitions);
     const revision = at === 0 ? now : at;
     const pin = pinHistory(this.#engine, revision);
+    let indexes: CompleteIndexes;
     try {
-      const indexes = await (timestamps?.closeTimestamp(revision, partitions) ?? this.#closeAlone(revision));
-      return { revision, release: () => pin.release(), indexes };
+      indexes = await (timestamps?.closeTimestamp(revision, partitions) ?? this.#closeAlone(revision));
     } catch (error) {
       pin.release();
       throw error;
     }
+    return this.#unlessFenced({ revision, release: () => pin.release(), indexes }, at, partitions);
+  }
+
+  /**
+   * A standby may fence this source while the leaders are asked. The timestamp may then be above the source's last
+   * revision, where the new source writes. So the read begins again (rule mirrors-show-the-source).
+   */
+  #unlessFenced(
+    pinned: PinnedTimestamp,
+    at: Revision,
+    partitions: readonly number[],
+  ): PinnedTimestamp | Promise<PinnedTimestamp> {
+    if (this.#mirrorView?.position.isOn !== true) return pinned;
+    pinned.release();
+    return this.pin(at, partitions);
   }
 
   async #pinAtMirror(view: MirrorView, at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {

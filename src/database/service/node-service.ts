@@ -1,5 +1,5 @@
 import { compareBytes, copyBytes } from '../../base/bytes.js';
-import type { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
@@ -236,6 +236,10 @@ export class NodeService implements LocalService {
     const at = Math.max(now, version.revision);
     // With several voters, the round itself has bound their clocks to its timestamp.
     const isExpired = recordExpiresAt(version.record, 0) !== 0 && isAbsentAt(version.record, 0, at);
+    // The source was fenced during this read. The key may still be alive by the clock of the new source.
+    if (isExpired && this.#mirrorView?.position.isOn === true) {
+      throw new CairnError('unavailable', 'this cluster has just become a mirror; retry');
+    }
     if (alone && isExpired) await this.#host.rely(at);
     return show(version, at);
   }

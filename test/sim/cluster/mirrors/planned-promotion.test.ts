@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
+import { ALL_KEYS } from '../../../../src/base/key-ranges.js';
+import { hashKey } from '../../../../src/database/commands/key.js';
 import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
 import { RowList } from '../../../../src/streams/mirror/row-list.js';
 import { FENCE_OUTCOMES } from '../../../../src/streams/mirror/standby/fence-calls.js';
@@ -58,6 +60,37 @@ for (const [clocks, skewMs] of Object.entries({ ahead: DAY_MS, behind: -DAY_MS }
       );
     }));
 }
+
+test('Rule mirrors-show-the-source: a watch that opens during the fence begins at no revision above the mark', () =>
+  staged({ ...PAIR, sourceNodes: 3 }, async (world) => {
+    const { service, timestamps, mirror } = world.a.node;
+    // The read timestamp comes late, as it does when the first attempts fail.
+    const take = timestamps.take.bind(timestamps);
+    let resume!: () => void;
+    timestamps.take = (partitions) => {
+      timestamps.take = take;
+      return new Promise<void>((resolve) => (resume = resolve)).then(() => take(partitions));
+    };
+    const opening = service.openWatch({ ranges: [ALL_KEYS], since: 0, withState: true, withPrevious: false });
+    await world.promote();
+    resume();
+    const watch = await world.run(opening);
+    assert.ok(watch.from <= mirror.status().revision);
+    watch.close();
+  }));
+
+test('Rule mirrors-show-the-source: a get that arrives after the fence judges no expiry by the local clock', () =>
+  staged({ ...PAIR, sourceNodes: 3 }, async (world) => {
+    await world.put('a/session', 'open', { ttlSeconds: 5 });
+    await world.promote();
+    world.b.kill('exit');
+    await world.pass(6000);
+    // A node that routed this get before the fence calls the local service.
+    const { localService } = world.a.node;
+    const key = hashKey(Buffer.from('a/session'), localService.partitionCount);
+    await assert.rejects(world.run(localService.get(key, { at: 0 })), { code: 'unavailable' });
+    await world.run(world.b.start());
+  }));
 
 const STAGES: Record<string, (world: MirrorWorld) => boolean> = {
   'the promotion is stored': ({ b }) => stateOf(b).promotion !== undefined,
