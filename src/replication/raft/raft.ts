@@ -97,7 +97,8 @@ export class Raft implements Transitions {
       if (hasRival && givesWay(core, message)) this.becomeFollower(core.term, NO_MEMBER);
       return;
     }
-    if (isFromLeader(type)) this.#meetLeader(from);
+    if (type === 'snapshot') this.#meetSnapshotSender(from);
+    else if (isFromLeader(type)) this.#meetLeader(from);
     this.#role.step(message);
   }
 
@@ -526,6 +527,17 @@ export class Raft implements Transitions {
     core.isNew = false;
     if (core.electionTimeout < core.options.electionTicks) core.resetElectionTimer();
     core.electionElapsed = 0;
+  }
+
+  /**
+   * A snapshot reaches the core when its import has ended, which may be seconds after it was sent. So it does not show
+   * that the leader is alive, and must not make this member ignore candidates (rule pre-vote-and-check-quorum).
+   */
+  #meetSnapshotSender(from: MemberId): void {
+    const core = this.#core;
+    const silentTicks = core.leader === from ? core.electionElapsed : core.options.electionTicks;
+    this.#meetLeader(from);
+    core.electionElapsed = silentTicks;
   }
 }
 

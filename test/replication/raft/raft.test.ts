@@ -263,6 +263,26 @@ for (const where of ['everywhere', 'on disk'] as const) {
   });
 }
 
+for (const [role, silentTicks] of [
+  ['follower', 15],
+  ['pre_candidate', 20],
+] as const) {
+  test(`Rule pre-vote-and-check-quorum: a late snapshot of a lost leader does not keep a ${role} from voting`, () => {
+    const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+    const lost = leaderWithoutEntriesFor(hosts, 'everywhere');
+    refusedSnapshots(hosts, 1);
+    const [, complete, behind] = hosts as [MemoryHost, MemoryHost, MemoryHost];
+    for (let i = 0; i < silentTicks; i++) behind.raft.tick();
+    settle([behind]);
+    assert.equal(behind.raft.role, role);
+    const snapshot = lost.snapshotMeta();
+    behind.receive({ type: 'snapshot', group: GROUP, from: 1, to: 3, term: lost.raft.term, snapshot }, lost.machine);
+    for (let i = silentTicks; i < DEFAULT_RAFT_OPTIONS.electionTicks; i++) behind.raft.tick();
+    settle([behind]);
+    assert.equal(elect([complete, behind]), complete);
+  });
+}
+
 test('a member that was away for an election timeout is sent a snapshot as soon as it is back', () => {
   const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
   leaderWithoutEntriesFor(hosts, 'everywhere');
