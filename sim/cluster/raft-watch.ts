@@ -230,6 +230,7 @@ export class RaftWatch {
       const call = raft[name]!.bind(raft);
       raft[name] = (...parameters) => {
         const result = call(...parameters);
+        if (this.#isReplaced(seen)) return result;
         this.#check(() => {
           if (name === 'compact') this.#compacted(seen);
           if (name === 'persisted') seen.disk.completed(Number(parameters[0]));
@@ -244,6 +245,14 @@ export class RaftWatch {
       };
     }
     this.#current.set(group, seen);
+  }
+
+  /**
+   * A killed process stays in memory, and a client that closes a range there can resume its promises. It reaches no
+   * disk and no network, so its steps must not count as those of the member's next process.
+   */
+  #isReplaced({ group, name, raft }: Seen): boolean {
+    return this.#coresOf(group).get(name) !== raft;
   }
 
   #look(seen: Seen): void {

@@ -34,3 +34,28 @@ test('Rule old-versions-stay-covered: a slow reader holds up a snapshot for some
   scan.close();
   cluster.stopAll();
 });
+
+test('the checker of Raft ignores a snapshot that a killed process installs when its last reader leaves', async () => {
+  const world = new StagedCluster(1, { nodes: 3, groups: 1, limits: { ...ROOMY, snapshotAfterEntries: 5 } });
+  await world.start();
+  const { cluster, scheduler } = world;
+  await scheduler.runFor(2000);
+  const leader = cluster.leaderOf(0)!;
+  const follower = cluster.hosts.find((host) => host !== leader)!;
+  const { engine, host } = follower.running!.node;
+  const pin = engine.pinRevision(host.now());
+  world.cutOff(follower);
+  await scheduler.runFor(6000);
+  for (let i = 0; i < 200; i++) assert.equal(await world.run(world.put(leader, 'key', 'x'.repeat(2800))), 'ok');
+  await world.run(leader.running!.node.engine.compact());
+  cluster.healAll();
+  await world.until('the snapshot waits for the reader', () => engine.historyFloor > pin.revision);
+  cluster.kill(follower, 'exit');
+  await world.run(cluster.start(follower));
+  await scheduler.runFor(3000);
+  assert.equal(host.snapshots.received, 0);
+  pin.release();
+  await scheduler.runFor(100);
+  assert.equal(host.snapshots.received, 1);
+  cluster.stopAll();
+});
