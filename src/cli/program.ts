@@ -10,8 +10,7 @@ import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
 import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
 import { commandInsteadOf, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
-import { colour, say, warn, type Terminal } from './terminal/output.js';
-import { guardTerminal } from './terminal/terminal-guard.js';
+import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.js';
 import { repeatedFlagWarnings, trackRepeatedFlags } from './input/repeated-flags.js';
 
 const MANIFEST = new URL('../../../package.json', import.meta.url);

@@ -43,3 +43,8 @@ export function repeatedFlagWarnings(command: Command): string[] {
 function keepsEarlierValues(command: Command, option: Option, text: string | undefined): boolean {
   return option instanceof ListOption ? text !== '' : Array.isArray(command.getOptionValue(option.attributeName()));
 }
+
+/** A parser for an option that may be repeated. */
+export function repeated<T>(parse: (text: string) => T): (text: string, before?: readonly T[]) => T[] {
+  return (text, before = []) => [...before, parse(text)];
+}

@@ -2,12 +2,10 @@ import { isUtf8 } from 'node:buffer';
 import { inspect } from 'node:util';
 import { revisionToMs } from '../../base/times.js';
 import type { RawEntry } from '../../client/index.js';
-import { ownSequence } from './terminal-guard.js';
+import { guard, ownSequence, type Stream } from './terminal-guard.js';
 
 export const OUTPUT_FORMATS = ['json', 'table', 'raw'] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
-
-type Stream = NodeJS.WritableStream & { readonly isTTY?: boolean };
 
 /** Data goes to stdout, messages to people go to stderr. */
 export interface Terminal {
@@ -178,4 +176,30 @@ export function valueCell(entry: RawEntry): string {
   return entry.contentType === 'application/json'
     ? textOf(entry.bytes)
     : `${entry.bytes.length} bytes of ${entry.contentType}`;
+}
+
+/** Works like `rawRows`, but shows tabs and line breaks within a cell as dots. */
+export function tabbed(rows: readonly (readonly string[])[]): string {
+  return rows.map((row) => `${row.map(printable).join('\t')}\n`).join('');
+}
+
+/** Formats a line for each label and its text, with the texts aligned. */
+export function labelled(facts: readonly (readonly [label: string, text: string])[]): string {
+  const width = Math.max(...facts.map(([label]) => label.length));
+  return facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join('');
+}
+
+/** Reports a change with a message. `-o json` also prints the response, which is JSON text. */
+export async function writeOutcome(
+  terminal: Terminal,
+  output: OutputFormat,
+  json: string,
+  message: string,
+): Promise<void> {
+  if (output === 'json') await write(terminal, `${json}\n`);
+  say(terminal, message);
+}
+
+export function guardTerminal(terminal: Terminal): Terminal {
+  return { ...terminal, stdout: guard(terminal.stdout), stderr: guard(terminal.stderr) };
 }

@@ -7,19 +7,14 @@
  * The command's own sequences, such as colours, pass because they have a secret in place of ESC.
  */
 import { randomUUID } from 'node:crypto';
-import type { Terminal } from './output.js';
 
-type Stream = Terminal['stdout'];
+export type Stream = NodeJS.WritableStream & { readonly isTTY?: boolean };
 
 const ESC = '\x1b';
 const OWN_ESC = randomUUID();
 /** Tabs and the ends of lines are harmless. */
 const HARMFUL = /(?![\t\n]|\r\n)[\p{Cc}\p{Bidi_Control}]/gu;
 const UNGUARDED = new WeakMap<Stream, Stream>();
-
-export function guardTerminal(terminal: Terminal): Terminal {
-  return { ...terminal, stdout: guard(terminal.stdout), stderr: guard(terminal.stderr) };
-}
 
 export function harmless(text: string): string {
   return text.replaceAll(HARMFUL, (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`);
@@ -49,7 +44,7 @@ function cleaned(text: string): string {
   return harmless(text).replaceAll(OWN_ESC, ESC);
 }
 
-function guard(stream: Stream): Stream {
+export function guard(stream: Stream): Stream {
   if (stream.isTTY !== true) return stream;
   const write = (data: string | Uint8Array, ...rest: never[]): boolean => {
     // Bytes that are not UTF-8 are replaced here: some terminals take them as controls.

@@ -11,6 +11,7 @@ import * as calls from '../../../client/management/calls.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { UsageError } from '../../exit-code.js';
 import { checkJson, readJson } from '../../input/json-input.js';
+import { repeated } from '../../input/repeated-flags.js';
 import { write, writeRows, type Terminal } from '../../terminal/output.js';
 import { changeAccess } from './access-call.js';
 
@@ -50,8 +51,8 @@ Examples:
     .option('--allow <json>', 'what it allows, as JSON')
     .option('--read <prefix>', 'read and watch keys with this prefix; may be repeated', prefix)
     .option('--write <prefix>', 'write keys with this prefix; may be repeated', prefix)
-    .option('--read-key <key>', 'read and watch one key; may be repeated', appended)
-    .option('--write-key <key>', 'write one key; may be repeated', appended)
+    .option('--read-key <key>', 'read and watch one key; may be repeated', repeated(String))
+    .option('--write-key <key>', 'write one key; may be repeated', repeated(String))
     .option('--cluster <rights>', `${CLUSTER_RIGHTS.join(', ')}; separated by commas`, clusterRights)
     .option(
       '--rate-limit <requests>',
@@ -63,13 +64,9 @@ Examples:
   );
 }
 
-function appended(text: string, before: readonly string[] = []): string[] {
-  return [...before, text];
-}
-
 /** Rejects an empty prefix, so that an unset shell variable does not allow all keys. */
 function prefix(text: string, before: readonly string[] = []): string[] {
-  if (text !== '') return appended(text, before);
+  if (text !== '') return [...before, text];
   const all = `--allow '[{"prefix":"","rights":["read"]}]'`;
   throw new InvalidArgumentError(`expected a prefix, found nothing; for all keys: ${all}`);
 }

@@ -16,7 +16,7 @@ import type { Terminal } from '../../terminal/output.js';
 import { announce } from './serve/announce.js';
 import { openNodeLog } from './serve/node-log.js';
 import { tellSizes } from './serve/tell-sizes.js';
-import { ListOption, repeatedFlagWarnings } from '../../input/repeated-flags.js';
+import { ListOption, repeated, repeatedFlagWarnings } from '../../input/repeated-flags.js';
 
 /**
  * The playground sets this variable for its nodes. They stop when their IPC channel to the
@@ -34,8 +34,7 @@ export function defineServe(serve: Command, terminal: Terminal): void {
     const shown = defaultText === '' || isSwitch ? '' : ` (default: ${defaultText})`;
     const usage = `--${repeatedFlag ?? flag} ${placeholder}`.trimEnd();
     const description = `${help}${shown} [env: ${environmentName(flag)}]`;
-    if (repeatedFlag !== undefined)
-      serve.option(usage, description, (text, before?: string[]) => [...(before ?? []), text]);
+    if (repeatedFlag !== undefined) serve.option(usage, description, repeated(String));
     else if (isList && !CLUSTER_FLAGS.includes(flag)) serve.addOption(new ListOption(usage, description));
     else serve.option(usage, description);
   }

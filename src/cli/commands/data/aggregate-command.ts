@@ -5,14 +5,9 @@ import { addConnectionOptions, addOutputOption } from '../../connect/connection-
 import { UsageError } from '../../exit-code.js';
 import { positiveNumber, wholeNumber } from '../../input/numbers.js';
 import { warnOfOddPaths } from '../../input/path-warnings.js';
+import { repeated } from '../../input/repeated-flags.js';
 import { table, textOf, write, type Terminal } from '../../terminal/output.js';
-import {
-  addSelectionOptions,
-  printExplanation,
-  repeated,
-  withSelection,
-  type SelectionFlags,
-} from './query-options.js';
+import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
 
 type Options = SelectionFlags & {
   readonly filter?: string;

@@ -2,14 +2,9 @@ import type { Command } from 'commander';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { warnOfOddPaths } from '../../input/path-warnings.js';
+import { repeated } from '../../input/repeated-flags.js';
 import type { Terminal } from '../../terminal/output.js';
-import {
-  addSelectionOptions,
-  printExplanation,
-  repeated,
-  withSelection,
-  type SelectionFlags,
-} from './query-options.js';
+import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
 import { printItems } from './range-command.js';
 
 type Options = SelectionFlags & {

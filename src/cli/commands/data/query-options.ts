@@ -39,11 +39,6 @@ export function addSelectionOptions(command: Command): Command {
     );
 }
 
-/** A parser for an option that may be repeated. */
-export function repeated<T>(parse: (text: string) => T): (text: string, before?: readonly T[]) => T[] {
-  return (text, before = []) => [...before, parse(text)];
-}
-
 /** Connects and runs `work`. `filter` is JSON text, or `-` for standard input. */
 export async function withSelection(
   terminal: Terminal,

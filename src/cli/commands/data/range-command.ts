@@ -10,6 +10,7 @@ import {
 import { UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
+import { repeated } from '../../input/repeated-flags.js';
 import { listGroups } from './list-groups.js';
 import { wholeNumber } from '../../input/numbers.js';
 import {
@@ -84,7 +85,7 @@ Examples:
 export function defineList(ls: Command, terminal: Terminal): void {
   addConsistencyOptions(ls)
     .option('-d, --delimiter <text>', 'ends the name of a group', '/')
-    .option('--also <text>', 'a further delimiter; may be repeated', (text, more?: string[]) => [...(more ?? []), text])
+    .option('--also <text>', 'a further delimiter; may be repeated', repeated(String))
     .option('--limit <count>', 'print at most this many lines', wholeNumber(1))
     .option('--reverse', 'print the list backward')
     .addOption(momentOption('--at', 'list the keys as they were then'))

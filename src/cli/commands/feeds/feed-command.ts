@@ -16,7 +16,7 @@ import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-cod
 import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { printable, say, timeOf, warn, write, type Terminal } from '../../terminal/output.js';
+import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.js';
 import { batchText, printFeed, printList, sinkText, type FeedAnswer } from './print-feeds.js';
 import { addSinkOptions, changesSink, hasSecret, sinkOf, type SinkOptions } from './sink-options.js';
 
@@ -108,8 +108,10 @@ Examples:
     .addHelpText('after', SKIP_HELP)
     .action((name: string, options: SkipOptions) => skip(terminal, name, options));
   add('delete <name>', 'delete a feed; exit code 3 if there is none').action(
-    async (name: string, options: ManagementOptions) =>
-      report(terminal, options, await callFeed(options, name, calls.deleteFeed(name)), `deleted the feed ${name}`),
+    async (name: string, options: ManagementOptions) => {
+      const { text } = await callFeed(options, name, calls.deleteFeed(name));
+      await writeOutcome(terminal, options.output, text, `deleted the feed ${name}`);
+    },
   );
 }
 
@@ -193,14 +195,19 @@ async function pause(terminal: Terminal, name: string, options: ManagementOption
   const answer = await callFeed(options, name, calls.pauseFeed(name));
   const cost = 'the nodes keep the old versions of all keys for it, for at most 24 hours';
   const isLost = answer.json.state === 'lost';
-  await report(terminal, options, answer, `the feed ${name} is ${isLost ? 'lost' : `paused; ${cost}`}`);
+  await writeOutcome(
+    terminal,
+    options.output,
+    answer.text,
+    `the feed ${name} is ${isLost ? 'lost' : `paused; ${cost}`}`,
+  );
 }
 
 async function resume(terminal: Terminal, name: string, options: StartOptions): Promise<void> {
   const answer = await callFeed(options, name, calls.resumeFeed(name, startOf(options)));
   const { run, revision } = answer.json;
   const begin = options.initial || revision === 0 ? 'with the state of its keys' : `after ${timeOf(revision)}`;
-  await report(terminal, options, answer, `the feed ${name} goes on ${begin}, in run ${run}`);
+  await writeOutcome(terminal, options.output, answer.text, `the feed ${name} goes on ${begin}, in run ${run}`);
 }
 
 async function skip(terminal: Terminal, name: string, options: SkipOptions): Promise<void> {
@@ -210,7 +217,12 @@ async function skip(terminal: Terminal, name: string, options: SkipOptions): Pro
     throw new ConflictError('feed_refused', text, 'refused');
   }
   const answer = await callFeed(options, name, calls.skipBatch(name, options.batch ?? failedBatch.id));
-  await report(terminal, options, answer, `the feed ${name} has skipped the batch ${batchText(failedBatch)}`);
+  await writeOutcome(
+    terminal,
+    options.output,
+    answer.text,
+    `the feed ${name} has skipped the batch ${batchText(failedBatch)}`,
+  );
 }
 
 /** Sends a time as a time. A time before the creation of the store is valid, but its revision would be rejected. */
@@ -229,15 +241,5 @@ async function reportStored(
   const next = state === 'paused' || state === 'lost' ? `; it is ${state} until \`cairn feed resume\`` : '';
   const once = secret === undefined ? '' : '\nThe secret signs its batches. It is not shown again.';
   const message = `the feed ${name} delivers to ${printable(sinkText(sink))}${next}${once}`;
-  await report(terminal, options, answer, message);
-}
-
-async function report(
-  terminal: Terminal,
-  { output }: ManagementOptions,
-  { text }: Pick<FeedAnswer, 'text'>,
-  message: string,
-): Promise<void> {
-  if (output === 'json') await write(terminal, `${text}\n`);
-  say(terminal, message);
+  await writeOutcome(terminal, options.output, answer.text, message);
 }

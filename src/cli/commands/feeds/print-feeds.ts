@@ -7,9 +7,11 @@ import type {
 } from '../../../base/feed-json.js';
 import { UPGRADE_REMEDY, type Answer } from '../../connect/call-management.js';
 import {
+  labelled,
   lagText,
   printable,
   say,
+  tabbed,
   table,
   timeOf,
   warn,
@@ -60,9 +62,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
     user,
     node,
   }).filter((fact): fact is [string, string] => typeof fact[1] === 'string');
-  if (output === 'raw') return write(terminal, tabbed(facts));
-  const width = Math.max(...facts.map(([label]) => label.length));
-  return write(terminal, facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join(''));
+  return write(terminal, output === 'raw' ? tabbed(facts) : labelled(facts));
 }
 
 export function troubleText({ name, state, lagSeconds, error }: FeedJson): string {
@@ -86,9 +86,4 @@ function batchKeysText({ keys, changes }: FailedBatchJson): string | undefined {
 export function sinkText(sink: ShownSinkJson): string {
   if (sink.type === 'nats') return `${sink.url} ${sink.subject}`;
   return sink.type === 'files' && sink.endpoint !== undefined ? `${sink.address} at ${sink.endpoint}` : addressOf(sink);
-}
-
-/** A prefix may have tabs and line breaks, which would break the rows. */
-function tabbed(rows: readonly (readonly string[])[]): string {
-  return rows.map((row) => `${row.map(printable).join('\t')}\n`).join('');
 }

@@ -1,5 +1,14 @@
 import type { MirrorStatusJson } from '../../../base/mirror-json.js';
-import { lagText, printable, table, timeOf, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import {
+  labelled,
+  lagText,
+  tabbed,
+  table,
+  timeOf,
+  write,
+  type OutputFormat,
+  type Terminal,
+} from '../../terminal/output.js';
 
 const UNFENCED = 'the old source is not fenced yet, and may take writes: keep clients away from it';
 
@@ -22,8 +31,7 @@ function factsText(status: MirrorStatusJson): string {
     warning: unfencedSource === true ? UNFENCED : undefined,
   }).filter((fact): fact is [string, string] => fact[1] !== undefined);
   for (const warning of warnings) facts.push(['warning', warning]);
-  const width = Math.max(...facts.map(([label]) => label.length));
-  return facts.map(([label, text]) => `${label.padEnd(width)}  ${printable(text)}\n`).join('');
+  return labelled(facts);
 }
 
 function standbysText({ standbys = [] }: MirrorStatusJson): string {
@@ -40,7 +48,7 @@ function rawText({ prefixes = [], standbys = [], warnings = [], ...members }: Mi
     ...warnings.map((warning) => ['warning', warning]),
     ...standbys.map(({ name, revision, lagSeconds }) => ['standby', name, revision, lagSeconds]),
   ];
-  return rows.map((row) => `${row.map((value) => printable(String(value))).join('\t')}\n`).join('');
+  return tabbed(rows.map((row) => row.map(String)));
 }
 
 function markText(revision: number): string {

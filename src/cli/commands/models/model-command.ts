@@ -6,7 +6,8 @@ import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-cod
 import { isTyped, readAll, sourceName } from '../../input/input.js';
 import { checkJson, readJson } from '../../input/json-input.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { printable, say, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
+import { repeated } from '../../input/repeated-flags.js';
+import { printable, say, warn, writeOutcome, type OutputFormat, type Terminal } from '../../terminal/output.js';
 import { inputWarnings } from './input-warnings.js';
 import { callModels, modelPath } from './model-calls.js';
 import { printModels, printPredictions } from './print-models.js';
@@ -58,7 +59,7 @@ export function defineModel(model: Command, terminal: Terminal): void {
     return addHttpOptions(model.command(usage).description(description), format).addOption(json);
   };
   add('push <name> <file>', 'store an ONNX file as the next version, and make it current; - is standard input')
-    .option('--input <input=paths>', 'the paths of a value that fill an input; once for each input', collect)
+    .option('--input <input=paths>', 'the paths of a value that fill an input; once for each input', repeated(String))
     .addHelpText('after', PUSH_HELP)
     .action((name: string, file: string, options: PushOptions) => push(terminal, name, file, options));
   add('list [name]', 'list the versions of all models, or of one').action(
@@ -71,17 +72,13 @@ export function defineModel(model: Command, terminal: Terminal): void {
     .argument('[version]', 'a version that is not current; without it, all versions', wholeNumber(1))
     .action((name: string, version: number | undefined, options: Options) => del(terminal, name, version, options));
   add('predict <name> [key...]', 'run a model on stored values, or on values that you give', 'json')
-    .option('--value <json>', 'a value instead of keys; may be repeated', collect)
+    .option('--value <json>', 'a value instead of keys; may be repeated', repeated(String))
     .addOption(
       new Option('--file <file>', 'a JSON array of values instead of keys; - is standard input').conflicts('value'),
     )
     .option('--model-version <number>', 'run this version instead of the current one', wholeNumber(1))
     .addHelpText('after', PREDICT_HELP)
     .action((name: string, keys: string[], options: PredictOptions) => predict(terminal, name, keys, options));
-}
-
-function collect(value: string, earlier: readonly string[] = []): string[] {
-  return [...earlier, value];
 }
 
 async function push(terminal: Terminal, name: string, file: string, options: PushOptions): Promise<void> {
@@ -110,18 +107,18 @@ async function list(terminal: Terminal, name: string | undefined, options: Optio
 
 async function use(terminal: Terminal, name: string, version: number, options: Options): Promise<void> {
   const answer = await callModels<object>(options, 'PUT', `${modelPath(name)}/current`, JSON.stringify({ version }));
-  await report(terminal, options, answer, `version ${version} of the model ${name} is current`);
+  await writeOutcome(
+    terminal,
+    options.output,
+    JSON.stringify(answer),
+    printable(`version ${version} of the model ${name} is current`),
+  );
 }
 
 async function del(terminal: Terminal, name: string, version: number | undefined, options: Options): Promise<void> {
   const answer = await callModels<object>(options, 'DELETE', modelPath(name, version));
   const what = version === undefined ? '' : `version ${version} of `;
-  await report(terminal, options, answer, `deleted ${what}the model ${name}`);
-}
-
-async function report(terminal: Terminal, { output }: Options, answer: object, message: string): Promise<void> {
-  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
-  say(terminal, printable(message));
+  await writeOutcome(terminal, options.output, JSON.stringify(answer), printable(`deleted ${what}the model ${name}`));
 }
 
 async function predict(terminal: Terminal, name: string, keys: string[], options: PredictOptions): Promise<void> {

@@ -1,4 +1,5 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { repeated } from '../../../input/repeated-flags.js';
 import { addSenderOptions } from '../../data/batch-command.js';
 import { addConnectionOptions } from '../../../connect/connection-options.js';
 import { sayIfTyped } from '../../../input/input.js';
@@ -39,11 +40,7 @@ export function defineImport(command: Command, terminal: Terminal): void {
         'comma',
       ]),
     )
-    .option(
-      '--text <columns>',
-      'of a table: these columns stay text, as in zip,phone',
-      (names, earlier: string[] | undefined) => [...(earlier ?? []), names],
-    )
+    .option('--text <columns>', 'of a table: these columns stay text, as in zip,phone', repeated(String))
     .option('--columns <names>', 'of a table without a header: the names of its columns, as in id,name')
     .option('--literal-quotes', 'of a table: a quote is a character like any other')
     .option('--dry-run', 'check the file and show its first keys; write nothing')
