@@ -5,6 +5,7 @@ import {
   AuthError,
   ClientError,
   ConflictError,
+  DeadlineError,
   HistoryGoneError,
   InvalidRequestError,
   LockHeldError,
@@ -12,7 +13,6 @@ import {
   QueryError,
   SchemaError,
   UnavailableError,
-  DeadlineError,
 } from '../client/errors.js';
 import { NotTextError } from '../platform/disk/user-text.js';
 import { mayComeBack } from './commands/backup/retrying-target.js';
@@ -121,4 +121,13 @@ export function messageOf(error: unknown): string {
   }
   if (error instanceof CairnError) return `${error.code}: ${error.message}`;
   return error.message;
+}
+
+/**
+ * The error of a command that finds before its first write that a later one would be refused.
+ * `what`: "write the key ...".
+ */
+export function missingRight(right: 'write' | 'admin', what: string): AuthError {
+  const text = `this user may not ${what}: none of its roles allows it. Nothing was written`;
+  return new AuthError('forbidden', text, 'refused', { extra: { right } });
 }

@@ -23,3 +23,10 @@ export function checkJson(text: Buffer, name: string): void {
   const lines = text.toString('utf8', 0, Number(offset)).split(/\r\n?|\n/);
   throw new UsageError(`${name}:${lines.length}:${lines.at(-1)!.length + 1}: ${reason}`);
 }
+
+/** A filter as JSON text, which keeps every digit. Throws a UsageError that says where it is no JSON. */
+export function filterArgument(text: string): Buffer {
+  const bytes = Buffer.from(text, 'utf8');
+  checkJson(bytes, 'the filter');
+  return bytes;
+}

@@ -1,9 +1,13 @@
+import type { Terminal } from '../terminal/output.js';
+
 /**
  * One Ctrl-C arrives twice under `npm start` and `npx`: the terminal sends SIGINT to all processes
  * in its foreground, and npm forwards the one that it got. A signal that comes this soon after the
  * first belongs to the same Ctrl-C.
  */
 export const SAME_REQUEST_MS = 1000;
+
+const LONGEST_WAIT_MS = 1000;
 
 /**
  * Calls `first` for the first signal, and `again` for each signal after SAME_REQUEST_MS. Returns a
@@ -50,4 +54,13 @@ export function beforeEndBySignal(before: () => Promise<void> | void): () => voi
     () => end(),
   );
   return forget;
+}
+
+/**
+ * The program waits at its end until its output is read. A server must end even if nobody reads, so
+ * it calls this when its work is done.
+ */
+export function limitExitWait({ ownsProcess }: Terminal): void {
+  if (ownsProcess !== true) return;
+  setTimeout(() => process.exit(), LONGEST_WAIT_MS).unref();
 }

@@ -1,19 +1,35 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import type { ClusterRight, KeyRight, Role, Rule } from '../../base/roles.js';
 import * as calls from '../../client/management/calls.js';
+import { send } from '../api/request.js';
 import { listSnippets, roleSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
+import { Confirm } from '../parts/confirm.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
+import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
 import { Empty } from '../parts/states.js';
-import { count } from '../parts/text.js';
+import { count, visible } from '../parts/text.js';
 import { addressOf, change, route } from '../state/address.js';
 import { usePolledList } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
+import { mustBeUnchanged, sayChanged } from './changes.js';
 import { RemoveDialog } from './remove-dialog.js';
-import { RoleDialog } from './role-dialog.js';
-import { roleText } from './rules.js';
 
 const EVERY_MS = 10_000;
+
+/** All keys are a choice of their own, so that a field that was left empty does not allow them. */
+const SCOPES = { prefix: 'Prefix', key: 'Key', all: 'All keys' };
+const NEW_ROW: Row = { scope: 'prefix', text: '', rights: ['read'] };
+const KEY_RIGHTS: readonly KeyRight[] = ['read', 'write'];
+const CLUSTER_RIGHTS: readonly (readonly [ClusterRight, string])[] = [
+  ['metrics', 'metrics and the status of the cluster'],
+  ['backup', 'start and stop backups, which have all keys'],
+  ['feeds', 'see all feeds, and create feeds of readable keys'],
+  ['mirror', 'follow readable keys as an edge'],
+  ['standby', 'copy password hashes as a standby, and fence this cluster'],
+  ['admin', 'users, roles, schemas, nodes, and all of the above'],
+];
 
 export function Roles(): JSX.Element {
   const roles = usePolledList(calls.listAccess('roles'), EVERY_MS);
@@ -87,4 +103,162 @@ export function Roles(): JSX.Element {
       )}
     </>
   );
+}
+
+interface RoleDialogProps {
+  /** Null for a new role. */
+  readonly role: Role | null;
+  readonly blocked: string | null;
+  readonly onSaved: () => void;
+  readonly onClose: () => void;
+}
+
+/** A rule about keys, as the form has it. */
+interface Row {
+  readonly scope: keyof typeof SCOPES;
+  readonly text: string;
+  readonly rights: readonly KeyRight[];
+}
+
+function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.Element {
+  // Keeps the role as it was when the dialog opened, because the list is still polled.
+  const [base] = useState(role);
+  const [name, setName] = useState(base?.name ?? '');
+  const [rows, setRows] = useState(() => base?.allow.flatMap(rowsOf) ?? [NEW_ROW]);
+  const [cluster, setCluster] = useState(() =>
+    (base?.allow ?? []).flatMap((rule) => ('cluster' in rule ? rule.cluster : [])),
+  );
+  const [rateLimit, setRateLimit] = useState(base?.rateLimit ?? '');
+  const allow = [...rows.map(ruleOf), ...(cluster.length === 0 ? [] : [{ cluster }])];
+  const wanted: Role = { name, allow, ...(rateLimit !== '' && { rateLimit }) };
+  const problem = whyNotSaved(name, rows);
+  return (
+    <Confirm
+      title={base === null ? 'New role' : `Role ${name}`}
+      action={base === null ? 'Create' : 'Save'}
+      blocked={blocked ?? problem}
+      {...(problem === null && { snippets: roleSnippets(wanted) })}
+      onClose={onClose}
+      onConfirm={async () => {
+        await mustBeUnchanged('roles', name, base);
+        const { name: _, ...role } = wanted;
+        sayChanged(`${base === null ? 'Created' : 'Saved'} the role ${name}`, await send(calls.setRole(name, role)));
+        onSaved();
+      }}
+    >
+      {base === null && <Field label="Name" value={name} onInput={setName} isFirst />}
+      <fieldset>
+        <legend>Rights on keys</legend>
+        {rows.map((row, i) => (
+          <RuleRow
+            key={i}
+            row={row}
+            number={i + 1}
+            onChange={(next) => setRows(rows.with(i, next))}
+            onRemove={() => setRows(rows.toSpliced(i, 1))}
+          />
+        ))}
+        <Button icon="plus" onClick={() => setRows([...rows, NEW_ROW])}>
+          Add a rule
+        </Button>
+        <p class="note">
+          End a prefix with a separator: <code>orders</code> also allows <code>orders-secret</code>.
+        </p>
+      </fieldset>
+      <fieldset>
+        <legend>Rights on the cluster</legend>
+        {CLUSTER_RIGHTS.map(([right, text]) => (
+          <Checkbox
+            key={right}
+            isChecked={cluster.includes(right)}
+            onChange={(isIn) => setCluster(toggled(cluster, right, isIn))}
+          >
+            {right} <small class="note">{text}</small>
+          </Checkbox>
+        ))}
+      </fieldset>
+      <Field
+        label="Rate limit"
+        value={rateLimit}
+        onInput={setRateLimit}
+        hint="What each user may send to each node, such as 5000/s or 300/m. Empty: the limit of the node."
+      />
+    </Confirm>
+  );
+}
+
+interface RuleRowProps {
+  readonly row: Row;
+  readonly number: number;
+  readonly onChange: (row: Row) => void;
+  readonly onRemove: () => void;
+}
+
+function RuleRow({ row, number, onChange, onRemove }: RuleRowProps): JSX.Element {
+  return (
+    <div class="rule" role="group" aria-label={`Rule ${number}`}>
+      <Select
+        label="Applies to"
+        isBare
+        value={row.scope}
+        options={SCOPES}
+        onChange={(scope) => onChange({ ...row, scope })}
+      />
+      <input
+        class="mono"
+        aria-label={SCOPES[row.scope]}
+        disabled={row.scope === 'all'}
+        autocomplete="off"
+        autocapitalize="off"
+        spellcheck={false}
+        value={row.scope === 'all' ? '' : row.text}
+        onInput={(event) => onChange({ ...row, text: event.currentTarget.value })}
+      />
+      <div class="actions">
+        {KEY_RIGHTS.map((right) => (
+          <Checkbox
+            key={right}
+            isChecked={row.rights.includes(right)}
+            onChange={(isIn) => onChange({ ...row, rights: toggled(row.rights, right, isIn) })}
+          >
+            {right}
+          </Checkbox>
+        ))}
+        <Button icon="close" label={`Remove rule ${number}`} onClick={onRemove} />
+      </div>
+    </div>
+  );
+}
+
+function rowsOf(rule: Rule): Row[] {
+  if ('cluster' in rule) return [];
+  if ('key' in rule) return [{ scope: 'key', text: rule.key, rights: rule.rights }];
+  return [{ scope: rule.prefix === '' ? 'all' : 'prefix', text: rule.prefix, rights: rule.rights }];
+}
+
+function ruleOf({ scope, text, rights }: Row): Rule {
+  return scope === 'key' ? { key: text, rights } : { prefix: scope === 'all' ? '' : text, rights };
+}
+
+function whyNotSaved(name: string, rows: readonly Row[]): string | null {
+  if (name === '') return 'Type a name first';
+  if (!/^[A-Za-z0-9][\w.-]*$/.test(name)) return 'A name begins with a letter or a digit, and may have . _ - too';
+  for (const [i, { scope, text, rights }] of rows.entries()) {
+    if (scope !== 'all' && text === '') return `Rule ${i + 1} needs a ${scope}, or remove it`;
+    if (rights.length === 0) return `Rule ${i + 1} needs a right, or remove it`;
+  }
+  return null;
+}
+
+/** What a role allows, in one line. */
+export function roleText({ allow, rateLimit }: Role): string {
+  const parts = [...allow.map(ruleText), ...(rateLimit === undefined ? [] : [`at most ${rateLimit}`])];
+  return parts.join(' · ') || 'Allows nothing';
+}
+
+function ruleText(rule: Rule): string {
+  if ('cluster' in rule) return rule.cluster.join(', ');
+  const rights = rule.rights.join(', ');
+  if ('key' in rule) return `${rights}: key ${visible(rule.key)}`;
+  return `${rights}: ${rule.prefix === '' ? 'all keys' : `prefix ${visible(rule.prefix)}`}`;
 }

@@ -1,20 +1,38 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
-import type { User } from '../../client/management/bodies.js';
+import { useEffect, useState } from 'preact/hooks';
+import type { RightQuestion, User } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
-import { listSnippets, userSnippets } from '../code/admin-snippets.js';
+import { send } from '../api/request.js';
+import { listSnippets, questionSnippets, userSnippets } from '../code/admin-snippets.js';
+import { SameAsCode } from '../code/code-block.js';
 import { Button } from '../parts/button.js';
+import { Confirm } from '../parts/confirm.js';
+import { Dialog } from '../parts/dialog.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
-import { Empty } from '../parts/states.js';
+import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
+import { describedError, Empty, Failure, Loading } from '../parts/states.js';
 import { addressOf, change, route } from '../state/address.js';
 import { usePolledList } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
+import { mustBeUnchanged, sayChanged } from './changes.js';
 import { PasswordDialog } from './password-dialog.js';
 import { RemoveDialog } from './remove-dialog.js';
-import { RightDialog } from './right-dialog.js';
-import { isForeign, UserDialog } from './user-dialog.js';
+import { roleText } from './roles.js';
 
 const EVERY_MS = 10_000;
+
+const RIGHTS = {
+  read: 'read',
+  write: 'write',
+  metrics: 'metrics',
+  backup: 'backup',
+  feeds: 'feeds',
+  mirror: 'mirror',
+  standby: 'standby',
+  admin: 'admin',
+};
+const SCOPES = { key: 'One key', prefix: 'All keys with a prefix' };
+const TYPING_MS = 200;
 
 export function Users({ self }: { readonly self: string }): JSX.Element {
   const users = usePolledList(calls.listAccess('users'), EVERY_MS);
@@ -98,4 +116,121 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
       )}
     </>
   );
+}
+
+/** Asks the node whether a user may do something, as `cairn auth can-i` does. */
+function RightDialog({ user, onClose }: { readonly user: string; readonly onClose: () => void }): JSX.Element {
+  const [right, setRight] = useState<keyof typeof RIGHTS>('read');
+  const [scope, setScope] = useState<keyof typeof SCOPES>('key');
+  const [text, setText] = useState('');
+  const [answer, setAnswer] = useState('');
+  const isOnKeys = right === 'read' || right === 'write';
+  const question: RightQuestion = { user, right, ...(isOnKeys && { [scope]: text }) };
+  useEffect(() => {
+    setAnswer(question.key === '' ? 'Type a key.' : 'Asking…');
+    if (question.key === '') return;
+    let isCurrent = true;
+    const timer = setTimeout(() => {
+      void send(calls.checkRight(question))
+        .then(
+          ({ allowed, reason }) => (allowed ? `Yes, ${user} may do this.` : `No: ${reason}.`),
+          (error: unknown) => describedError(error).text,
+        )
+        .then((found) => isCurrent && setAnswer(found));
+    }, TYPING_MS);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [user, right, scope, text]);
+  return (
+    <Dialog title={`Check a right of ${user}`} onClose={onClose}>
+      <Select label="Right" value={right} options={RIGHTS} onChange={setRight} />
+      {isOnKeys && <Select label="On" value={scope} options={SCOPES} onChange={setScope} />}
+      {isOnKeys && <Field label={scope === 'key' ? 'Key' : 'Prefix'} value={text} onInput={setText} isFirst />}
+      <p class="answer" role="status">
+        {answer}
+      </p>
+      <SameAsCode snippets={questionSnippets(question)} />
+    </Dialog>
+  );
+}
+
+interface UserDialogProps {
+  /** Null for a new user. */
+  readonly user: User | null;
+  readonly blocked: string | null;
+  readonly onSaved: () => void;
+  readonly onClose: () => void;
+}
+
+/** Whether it is the name of another issuer's user: `https://login.example#ann`. */
+function isForeign(name: string): boolean {
+  return name.includes('#');
+}
+
+function UserDialog({ user, blocked, onSaved, onClose }: UserDialogProps): JSX.Element {
+  // Keeps the user as it was when the dialog opened, because the list is still polled.
+  const [base] = useState(user);
+  const [name, setName] = useState(base?.name ?? '');
+  const [password, setPassword] = useState('');
+  const [roles, setRoles] = useState(base?.roles ?? []);
+  const known = usePolledList(calls.listAccess('roles'), EVERY_MS);
+  const hasPassword = password !== '' && !isForeign(name);
+  return (
+    <Confirm
+      title={base === null ? 'New user' : `Roles of ${name}`}
+      action={base === null ? 'Create' : 'Save'}
+      blocked={blocked ?? whyNoName(name)}
+      snippets={userSnippets(name || 'NAME', roles, hasPassword)}
+      onClose={onClose}
+      onConfirm={async () => {
+        await mustBeUnchanged('users', name, base);
+        const done = await send(calls.setUser(name, { roles, ...(hasPassword && { password }) }));
+        sayChanged(`${base === null ? 'Created' : 'Saved'} the user ${name}`, done);
+        onSaved();
+      }}
+    >
+      {base === null && (
+        <Field
+          label="Name"
+          value={name}
+          onInput={setName}
+          isFirst
+          hint="Letters, digits and . _ @ -, or ISSUER#SUBJECT for a user of another issuer."
+        />
+      )}
+      {base === null && !isForeign(name) && (
+        <Field
+          label="Password"
+          type="password"
+          value={password}
+          onInput={setPassword}
+          hint="Leave it empty for a program, which uses a token."
+        />
+      )}
+      <fieldset>
+        <legend>Roles</legend>
+        {known.error !== null && <Failure error={known.error} isSmall />}
+        {known.value === null && known.error === null && <Loading what="the roles" />}
+        <div class="checkboxes">
+          {known.value?.map((role) => (
+            <Checkbox
+              key={role.name}
+              isChecked={roles.includes(role.name)}
+              onChange={(isIn) => setRoles(toggled(roles, role.name, isIn))}
+            >
+              {role.name} <small class="note">{roleText(role)}</small>
+            </Checkbox>
+          ))}
+        </div>
+      </fieldset>
+    </Confirm>
+  );
+}
+
+function whyNoName(name: string): string | null {
+  if (name === '') return 'Type a name first';
+  // A browser would resolve the names `.` and `..` as parts of the path.
+  return /^[A-Za-z0-9]/.test(name) || isForeign(name) ? null : 'A name begins with a letter or a digit';
 }

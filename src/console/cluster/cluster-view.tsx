@@ -14,12 +14,12 @@ import { AddNodeDialog } from './add-node-dialog.js';
 import { BackupState } from './backup-state.js';
 import { clusterError, currentCluster, currentHealth, readClusterAgain } from './current-cluster.js';
 import { EncryptionTable } from './encryption-table.js';
+import { upgradeAdvice, type ClusterState } from './health.js';
 import { LastHour } from './last-hour.js';
 import { MirrorState } from './mirror-state.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
 import { SlowRequests } from './slow-requests.js';
-import { UpgradeReminder } from './upgrade-reminder.js';
 import { ZoneTable } from './zone-table.js';
 
 export function ClusterView(): JSX.Element {
@@ -83,5 +83,17 @@ export function ClusterView(): JSX.Element {
         </Confirm>
       )}
     </main>
+  );
+}
+
+/** Renders nothing unless an upgrade is in progress. */
+function UpgradeReminder({ state }: { readonly state: ClusterState }): JSX.Element | null {
+  const advice = upgradeAdvice(state);
+  if (advice === null) return null;
+  return (
+    <section class="card" aria-labelledby="upgrade-title">
+      <h2 id="upgrade-title">The upgrade is not finished</h2>
+      <p class="note warning">{advice}</p>
+    </section>
   );
 }

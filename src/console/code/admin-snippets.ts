@@ -1,15 +1,18 @@
 // Code for users, roles, tokens, schemas, indexes and backups. No function here takes a secret: the
 // code reads it from a variable or a file.
+import type { FeedStartJson } from '../../base/feed-json.js';
 import type { Role } from '../../base/roles.js';
 import type { IndexDefinitionJson } from '../../base/query-json.js';
 import type {
   AccessKind,
   BackupPlan,
+  FeedDefinition,
   RightQuestion,
   SchemaMode,
   TokenRequest,
 } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
+import { createFeedCall } from '../api/feeds.js';
 import { compact } from '../json/text.js';
 import { shell } from './shell-argument.js';
 import { curl as curlCall, hasUser, type Snippets } from './snippets.js';
@@ -231,4 +234,45 @@ function command(words: string, operands: readonly string[], options: Options): 
   const quoted = operands.map(shell);
   const looksLikeOption = operands.some((operand) => /^-./s.test(operand));
   return ['cairn', words, ...(looksLikeOption ? [...flags, '--', ...quoted] : [...quoted, ...flags])].join(' ');
+}
+
+export function listFeedsSnippets(): Snippets {
+  return snippets(calls.listFeeds, manage('feed list'));
+}
+
+/** The sink must have no secret (`hasSecret` in feeds/feed-form.ts). */
+export function createFeedSnippets(name: string, definition: FeedDefinition): Snippets {
+  const { prefix, filter, sink, prev, keysOnly } = definition;
+  const command = manage('feed create', [name], {
+    prefix,
+    filter,
+    to: sink.type === 'files' ? sink.address : sink.url,
+    ...(sink.type === 'nats' && { subject: sink.subject }),
+    ...(sink.type === 'files' && { 's3-endpoint': sink.endpoint, 's3-region': sink.region }),
+    ...(sink.type === 'files' && { 's3-sse': sink.sse, 's3-sse-kms-key-id': sink.sseKmsKeyId }),
+    ...startOptions(definition),
+    prev,
+    'keys-only': keysOnly,
+  });
+  return snippets(createFeedCall(name, definition), command);
+}
+
+export function pauseFeedSnippets(name: string): Snippets {
+  return snippets(calls.pauseFeed(name), manage('feed pause', [name]));
+}
+
+export function resumeFeedSnippets(name: string, start: FeedStartJson = {}): Snippets {
+  return snippets(calls.resumeFeed(name, start), manage('feed resume', [name], startOptions(start)));
+}
+
+export function skipBatchSnippets(name: string, batch: string): Snippets {
+  return snippets(calls.skipBatch(name, batch), manage('feed skip', [name], { batch }));
+}
+
+export function deleteFeedSnippets(name: string): Snippets {
+  return snippets(calls.deleteFeed(name), manage('feed delete', [name]));
+}
+
+function startOptions({ since, initial }: FeedStartJson): Record<string, string | boolean | undefined> {
+  return { since: since?.toString(), initial };
 }

@@ -1,9 +1,10 @@
+import { signal } from '@preact/signals';
 import { query } from '../../client/management/calls.js';
 import { keyPath, type RangeOptions } from '../api/keys.js';
+import { requestJson } from '../api/request.js';
 import { compact } from '../json/text.js';
 import { session } from '../state/session.js';
 import type { Language } from '../state/settings.js';
-import { clientAddress } from './client-address.js';
 import { shell } from './shell-argument.js';
 
 /** One action as code in each language. */
@@ -217,4 +218,19 @@ export function literal(text: string): string {
 export function keyWord(key: string): string {
   if (!key.startsWith('-')) return shell(key);
   return `--key-base64 ${btoa(String.fromCharCode(...new TextEncoder().encode(key)))}`;
+}
+
+/** The default client port, until the node has reported its own. */
+const clientPort = signal(9090);
+
+requestJson<{ ports: { client?: number } }>('GET', '/api/v1/ports').then(
+  ({ ports }) => (clientPort.value = ports.client ?? clientPort.peek()),
+  () => {
+    // The views say what is wrong.
+  },
+);
+
+/** Where the TypeScript client finds the node of this page. */
+function clientAddress(): string {
+  return `${location.hostname}:${clientPort.value}`;
 }

@@ -1,10 +1,10 @@
 import { computed, effect, signal, untracked } from '@preact/signals';
-import { countKeys } from '../api/keys.js';
+import { countKeys, readRange } from '../api/keys.js';
 import { beganOffline, isMirrored } from '../api/mirror.js';
 import { route } from '../state/address.js';
 import { readable, session } from '../state/session.js';
-import { groupsOf, isStillShown, nameOf, type Entry } from './grouping.js';
-import { readLevel } from './levels.js';
+import { groupsOf, isStillShown, levelOf, nameOf, type Entry, type LevelPage } from './grouping.js';
+import { compareKeys } from './key-order.js';
 
 interface Level {
   readonly entries: readonly Entry[];
@@ -39,6 +39,9 @@ export const momentNumber = signal(0);
 export const readings = signal(0);
 /** The levels that are being read for this moment. */
 let loading = new Set<string>();
+
+const SEPARATORS = ['/', ':'] as const;
+const PAGE_ENTRIES = 200;
 
 function beginMoment(): void {
   moment.abort();
@@ -190,4 +193,33 @@ export function wantCount(prefix: string): () => void {
     }
   });
   return () => isWanted.abort();
+}
+
+/**
+ * Reads one page of the keys and groups directly below `prefix`. A range can group by only one separator, so this
+ * function sends a request for each separator. Either response is complete up to its last entry, once its entries are
+ * cut at the other separator. The response that reaches further is used, so that a million keys below `user:` do not
+ * hide the groups after them.
+ */
+async function readLevel(
+  prefix: string,
+  from: string,
+  at: number | undefined,
+  signal: AbortSignal,
+): Promise<LevelPage> {
+  const pages = await Promise.all(
+    SEPARATORS.map((delimiter) =>
+      readRange(
+        { prefix, delimiter, at, keysOnly: true, limit: PAGE_ENTRIES, ...(from === '' ? {} : { startKey: from }) },
+        signal,
+      ),
+    ),
+  );
+  const levels = pages.map((page) => levelOf(page, prefix));
+  return levels.reduce((best, level) => (reachesFurther(level, best) ? level : best));
+}
+
+function reachesFurther(a: LevelPage, b: LevelPage): boolean {
+  if (b.next === null) return false;
+  return a.next === null || compareKeys(a.next, b.next) > 0;
 }

@@ -4,7 +4,7 @@ import * as calls from '../../client/management/calls.js';
 import type { Feed } from '../api/feeds.js';
 import { clusterNow, timeOf } from '../api/instants.js';
 import { send } from '../api/request.js';
-import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/feed-snippets.js';
+import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { clockTime } from '../parts/text.js';
 import { say } from '../parts/toasts.js';

@@ -2,15 +2,15 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { readFeeds, type FeedList } from '../api/feeds.js';
 import { isLoginNeeded } from '../api/request.js';
-import { Code } from '../code/code-block.js';
-import { CodeButton, type Action } from '../code/code-button.js';
 import {
   createFeedSnippets,
   deleteFeedSnippets,
   listFeedsSnippets,
   pauseFeedSnippets,
   resumeFeedSnippets,
-} from '../code/feed-snippets.js';
+} from '../code/admin-snippets.js';
+import { Code } from '../code/code-block.js';
+import { CodeButton, type Action } from '../code/code-button.js';
 import { Button } from '../parts/button.js';
 import { PageHead } from '../parts/page-head.js';
 import { Empty, Failure, Pending } from '../parts/states.js';

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { createFeedCall, readFeeds, type FeedList } from '../api/feeds.js';
+import { createFeedSnippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
-import { createFeedSnippets } from '../code/feed-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
 import { Dialog } from '../parts/dialog.js';

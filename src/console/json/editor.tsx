@@ -9,16 +9,26 @@ import {
   indentOnInput,
   syntaxHighlighting,
 } from '@codemirror/language';
-import { lintGutter } from '@codemirror/lint';
+import { linter, lintGutter, type Diagnostic } from '@codemirror/lint';
 import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/search';
 import { Compartment, EditorState, type Extension } from '@codemirror/state';
-import { drawSelection, EditorView, highlightActiveLine, keymap, lineNumbers, placeholder } from '@codemirror/view';
+import {
+  Decoration,
+  drawSelection,
+  EditorView,
+  highlightActiveLine,
+  keymap,
+  lineNumbers,
+  placeholder,
+} from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import { effect, type ReadonlySignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { Violation } from '../../base/errors.js';
-import { errorMarks, diagnosticsOf } from './error-marks.js';
+import { violationText } from '../api/schemas.js';
+import { syntaxProblem } from './syntax.js';
+import { pointerFinder } from './text.js';
 
 interface EditorProps {
   readonly text: ReadonlySignal<string>;
@@ -105,6 +115,9 @@ const LARGE_CHARACTERS = 200_000;
 const REPORT_MS = 250;
 /** Wrapping a line of a megabyte would take seconds. */
 const LONGEST_WRAPPED = 20_000;
+
+const DELAY_MS = 250;
+const VIOLATED_LINE = Decoration.line({ class: 'cm-violation' });
 
 function hasLongLine(text: string): boolean {
   for (let start = 0; ;) {
@@ -221,4 +234,36 @@ export function Editor(props: EditorProps): JSX.Element {
   }, [violations]);
 
   return <div ref={host} class="editor" />;
+}
+
+/** Marks in an editor where its text is no JSON, and the line of each violation of a schema. */
+function errorMarks(violations: readonly Violation[]): Extension {
+  return [
+    linter(({ state }) => [...syntaxErrors(state), ...diagnosticsOf(state, violations)], { delay: DELAY_MS }),
+    EditorView.decorations.compute(['doc'], (state) => {
+      const starts = new Set(diagnosticsOf(state, violations).map(({ from }) => state.doc.lineAt(from).from));
+      return Decoration.set([...starts].map((start) => VIOLATED_LINE.range(start)));
+    }),
+  ];
+}
+
+/** Finds the position of each violation, in the order of the text. */
+function diagnosticsOf(state: EditorState, violations: readonly Violation[]): Diagnostic[] {
+  if (violations.length === 0) return [];
+  const text = state.doc.toString();
+  if (syntaxProblem(text) !== null) return [];
+  const find = pointerFinder(text);
+  const diagnostics = violations.map((violation): Diagnostic => {
+    const from = find(violation.path);
+    return { from, to: state.doc.lineAt(from).to, severity: 'error', message: violationText(violation) };
+  });
+  return diagnostics.sort((a, b) => a.from - b.from);
+}
+
+function syntaxErrors(state: EditorState): Diagnostic[] {
+  const text = state.doc.toString();
+  const problem = text.trim() === '' ? null : syntaxProblem(text);
+  if (problem === null) return [];
+  const from = Math.max(0, Math.min(problem.at, text.length - 1));
+  return [{ from, to: Math.min(text.length, from + 1), severity: 'error', message: problem.message }];
 }

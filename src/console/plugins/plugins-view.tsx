@@ -1,19 +1,24 @@
 import type { JSX } from 'preact';
-import type { PluginJson } from '../../base/plugin-json.js';
+import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
 import * as calls from '../../client/management/calls.js';
 import { manage, snippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { CodeButton, type Action } from '../code/code-button.js';
 import { PageHead } from '../parts/page-head.js';
 import { Failure, Pending } from '../parts/states.js';
+import { TableHead } from '../parts/table-head.js';
+import { count, duration, visible } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 import { ModelsCard } from './models-card.js';
-import { PluginCard } from './plugin-card.js';
 
 const EVERY_MS = 2_000;
 const FIRST_PLUGIN = `export default function hello(plugin) {
   plugin.route('GET', '/greet/:name', ({ params }) => ({ hello: params.name }));
 }`;
+
+const LEVELS: Readonly<Record<PluginState, string>> = { starting: 'moving', running: 'good', failed: 'bad' };
+/** An idle trigger saves its checkpoint every 10 seconds, and other nodes read it from there. */
+const UP_TO_DATE_SECONDS = 15;
 
 export function PluginsView(): JSX.Element {
   const { value: list, error, again } = usePolledCall(calls.listPlugins, EVERY_MS);
@@ -70,4 +75,73 @@ function FirstSteps(): JSX.Element {
 
 function codeActions(): readonly Action[] {
   return [['List the plugins', snippets(calls.listPlugins, manage('plugin list'))]];
+}
+
+function PluginCard({ plugin }: { readonly plugin: PluginJson }): JSX.Element {
+  const { name, state, restarts, error, routes, triggers } = plugin;
+  return (
+    <section class="card plugin" aria-label={`Plugin ${name}`}>
+      <div class="card-bar">
+        <h2>{name}</h2>
+        <span class={`label ${LEVELS[state]}`}>{state}</span>
+        <span class="note">{count(restarts, 'restart')}</span>
+      </div>
+      {error !== undefined && (
+        <p class={state === 'running' ? 'note' : 'failure'}>
+          {state === 'running' ? `Last restart: ${visible(error)}` : visible(error)}
+        </p>
+      )}
+      {routes.length > 0 && <Routes plugin={plugin} />}
+      {triggers.length > 0 && <Triggers plugin={plugin} />}
+    </section>
+  );
+}
+
+function Routes({ plugin: { name, routes } }: { readonly plugin: PluginJson }): JSX.Element {
+  return (
+    <div class="routes">
+      <h3>
+        Routes below {calls.listPlugins.path}/{name}
+      </h3>
+      <ul>
+        {routes.map((route) => (
+          <li key={route}>{visible(route)}</li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+function Triggers({ plugin: { name, triggers } }: { readonly plugin: PluginJson }): JSX.Element {
+  return (
+    <>
+      <div class="scroll-x" tabIndex={0} role="group" aria-label={`Triggers of ${name}`}>
+        <table>
+          <TableHead columns={{ Trigger: 'text', Runs: 'text', Lag: 'text' }} />
+          <tbody>
+            {triggers.map((trigger) => (
+              <tr key={trigger.name}>
+                <th scope="row">{visible(trigger.name)}</th>
+                <td>{trigger.runsHere ? 'on this node' : 'not on this node'}</td>
+                <td>{lagText(trigger)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {triggers
+        .filter(({ error }) => error !== undefined)
+        .map((trigger) => (
+          <p key={trigger.name} class="failure">
+            {visible(`The trigger ${trigger.name} fails: ${trigger.error}`)}
+          </p>
+        ))}
+    </>
+  );
+}
+
+function lagText({ lagSeconds, error }: TriggerJson): string {
+  if (lagSeconds === undefined) return 'no checkpoint yet';
+  const isCurrent = error === undefined && lagSeconds < UP_TO_DATE_SECONDS;
+  return isCurrent ? 'up to date' : `${duration(lagSeconds * 1000)} behind`;
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { tellSizes } from '../../../src/cli/commands/admin/serve/tell-sizes.js';
+import { tellSizes } from '../../../src/cli/commands/admin/serve/announce.js';
 import { loadConfig } from '../../../src/server/config/load.js';
 import { defaultSizes, neededBytes } from '../../../src/server/config/default-sizes.js';
 

@@ -1,10 +1,15 @@
 import type { ZoneStatus, ZoneWarning } from '../../../base/cluster-json.js';
+import type { FeedJson } from '../../../base/feed-json.js';
+import { AuthError } from '../../../client/errors.js';
+import * as calls from '../../../client/management/calls.js';
 import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.js';
+import { plainByDefault } from '../../../streams/backup/backup-keys.js';
+import { callManagement, fetchFeeds, UnsupportedError, type ManagementPort } from '../../connect/call-management.js';
 import type { AccessOptions } from '../../connect/token-option.js';
-import { messageOf, UsageError } from '../../exit-code.js';
+import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.js';
+import { troubleText } from '../feeds/print-feeds.js';
 import { fetchOverview } from './cluster/fetch-status.js';
-import type { Overview } from './cluster/overview.js';
-import { upgradeState } from './cluster/versions.js';
+import { upgradeState, type Overview } from './cluster/overview.js';
 
 export interface Finding {
   readonly check: string;
@@ -22,6 +27,11 @@ const ZONE_CHECKS: Readonly<Record<ZoneWarning['code'], string>> = {
   unequal_zones: 'zone sizes',
   slow_round_trip: 'zone round trips',
 };
+
+/** The alert CairnFeedBehind has the same limit. */
+const FAR_BEHIND_SECONDS = 300;
+/** A pause is deliberate, so it gets a warning only when the retained history begins to cost space. */
+const LONG_PAUSE_SECONDS = 3600;
 
 /** Checks a running cluster. No finding is a failure: a node can run here whatever the cluster says. */
 export async function clusterFindings(
@@ -63,4 +73,60 @@ function zoneFindings({ state, items, summary, warnings }: ZoneStatus): Finding[
       detail: message,
     })),
   ];
+}
+
+/** Warns if nodes lack the key of the backup, or if encrypted nodes have a backup that is plain by default. */
+export async function backupFindings(call: ManagementPort): Promise<Finding[]> {
+  const check = 'backup key';
+  try {
+    const { address, key, warning } = await callManagement(call, calls.getBackup);
+    if (address === null) return [];
+    if (warning !== undefined) return [{ check, status: 'warn', detail: warning }];
+    if (key !== undefined) return [{ check, status: 'ok', detail: key === 'plain' ? 'plain, as chosen' : key }];
+    // The node that has answered knows only that it is not encrypted itself.
+    const { nodes } = await fetchOverview(call.management, call.timeoutMs, call);
+    const encrypted = nodes.find(({ encryption }) => (encryption?.key ?? 'plain') !== 'plain');
+    if (encrypted === undefined) return [];
+    return [{ check, status: 'warn', detail: plainByDefault(encrypted.id, encrypted.encryption!.key) }];
+  } catch (error) {
+    // The check of the cluster version reports a node that is old, is unreachable or requires a token.
+    if ([NotFoundError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
+    return [{ check, status: 'warn', detail: messageOf(error) }];
+  }
+}
+
+/** A warning for each feed that is lost, failing or far behind. A cluster without feeds has no finding. */
+export async function feedFindings(call: ManagementPort): Promise<Finding[]> {
+  try {
+    return findingsOf((await fetchFeeds(call)).json.items);
+  } catch (error) {
+    if (error instanceof AuthError && error.code === 'forbidden')
+      return [{ check: 'feeds', status: 'ok', detail: 'not checked: this user lacks the right feeds' }];
+    // The check of the cluster version reports a node that is old, is unreachable or requires a token.
+    if ([UnsupportedError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
+    return [{ check: 'feeds', status: 'warn', detail: messageOf(error) }];
+  }
+}
+
+export function findingsOf(feeds: readonly FeedJson[]): Finding[] {
+  const warnings = feeds.filter(needsCare).map((feed): Finding => {
+    return { check: `feed ${feed.name}`, status: 'warn', detail: `${troubleText(feed)}${remedyOf(feed)}` };
+  });
+  if (feeds.length === 0 || warnings.length > 0) return warnings;
+  const paused = feeds.filter(({ state }) => state === 'paused').length;
+  return [{ check: 'feeds', status: 'ok', detail: `${feeds.length - paused} running, ${paused} paused` }];
+}
+
+function needsCare({ state, error, lagSeconds }: FeedJson): boolean {
+  if (state === 'lost' || state === 'retrying' || error !== undefined) return true;
+  return lagSeconds > (state === 'paused' ? LONG_PAUSE_SECONDS : FAR_BEHIND_SECONDS);
+}
+
+function remedyOf({ name, state, sink, error }: FeedJson): string {
+  // The error may have the remedy already. The errors of earlier releases do not.
+  if (error?.includes('cairn feed resume')) return '';
+  if (state === 'lost' && sink.type === 'files')
+    return `. \`cairn feed resume ${name} --since now\` skips the gap; then copy its keys with \`cairn export\``;
+  if (state === 'lost') return `. \`cairn feed resume ${name} --initial\` sends all its keys again`;
+  return state === 'paused' ? '. The nodes keep old versions for it: resume or delete it' : '';
 }

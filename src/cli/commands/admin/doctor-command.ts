@@ -1,19 +1,18 @@
+import { existsSync, readdirSync, statfsSync, statSync } from 'node:fs';
 import { createServer } from 'node:net';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { build } from 'hdr-histogram-js';
 import { readSystemFile } from '../../../platform/process/machine-limits.js';
 import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
+import { format1State } from '../../../server/config/checks.js';
 import { HTTP_SERVERS, type HttpServerName } from '../../../server/config/options.js';
 import { descriptorLimit } from '../../../platform/disk/descriptor-reserve.js';
 import { chooseServer } from '../../../platform/http/choose-server.js';
 import { glibcVersion } from '../../../platform/http/uws-library.js';
 import { addOutputOption, dataDirOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { addTrustOptions } from '../../connect/fetch-node.js';
-import { backupFindings } from './doctor-backup.js';
-import { clusterFindings, type Finding } from './doctor-cluster.js';
-import { feedFindings } from './doctor-feeds.js';
-import { format1Warning } from './doctor-format-1.js';
+import { backupFindings, clusterFindings, feedFindings, type Finding } from './doctor-cluster.js';
 import { portList, wholeNumber } from '../../input/numbers.js';
 import { colour, rawRows, warn, writeRows, type Terminal } from '../../terminal/output.js';
 import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
@@ -38,6 +37,8 @@ const FEW_DESCRIPTORS = 4096;
 const HTTP_CHECK = 'http library';
 const PROBE_BYTES = 1 << 20;
 const SECTOR_BYTES = 4096;
+
+const MIB = 2 ** 20;
 
 export function defineDoctor(doctor: Command, terminal: Terminal): void {
   doctor
@@ -233,4 +234,20 @@ function portFinding(host: string, port: number): Promise<Finding> {
       server.close(() => resolve({ check, status: 'ok', detail: `free on ${host}` })),
     );
   });
+}
+
+/** What the next start does to a data directory of format 1. Null for any other directory. */
+export function format1Warning(dataDir: string): string | null {
+  if (format1State(dataDir) !== 'due') return null;
+  const dataBytes = bytesOf(path.join(dataDir, 'tables'), '.sst') + bytesOf(path.join(dataDir, 'log'), '.log');
+  const { bsize, bavail } = statfsSync(dataDir);
+  const [needed, free] = [Math.ceil(dataBytes / MIB), Math.floor((bsize * bavail) / MIB)];
+  return `1: the next start upgrades it for good, and needs about ${needed} MiB, more for ttls; ${free} MiB are free`;
+}
+
+function bytesOf(directory: string, extension: string): number {
+  const names = existsSync(directory) ? readdirSync(directory).filter((name) => name.endsWith(extension)) : [];
+  // A running node removes files.
+  const sizes = names.map((name) => statSync(path.join(directory, name), { throwIfNoEntry: false })?.size ?? 0);
+  return sizes.reduce((sum, size) => sum + size, 0);
 }

@@ -1,13 +1,22 @@
 import { randomBytes } from 'node:crypto';
-import type { Command } from 'commander';
+import { setTimeout as after } from 'node:timers/promises';
+import { Option, type Command } from 'commander';
+import type { EncryptionProgress } from '../../../base/cluster-json.js';
 import { CairnError } from '../../../base/errors.js';
-import { keyName, PLAIN } from '../../../base/key-id.js';
+import { keyName, parseKeyName, PLAIN } from '../../../base/key-id.js';
 import { KEY_BYTES, keyLine, masterKey } from '../../../encoding/codec/encryption-keys.js';
 import { readKeyFile } from '../../../platform/secrets/read-keys.js';
+import { encryptionProgress } from '../../../server/api/management/encryption-progress.js';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
-import { UsageError } from '../../exit-code.js';
-import { say, warn, write, writeRows, type Terminal } from '../../terminal/output.js';
-import { defineKeyStatus } from './key-status.js';
+import { NotServingError, UsageError } from '../../exit-code.js';
+import { positiveSeconds } from '../../input/numbers.js';
+import { printable, rawRows, say, warn, write, writeRows, type Terminal } from '../../terminal/output.js';
+import { fetchOverview } from './cluster/fetch-status.js';
+import type { NodeView } from './cluster/overview.js';
+
+const FIRST_PAUSE_MS = 50;
+const MAX_PAUSE_MS = 1000;
 
 export function defineKey(key: Command, terminal: Terminal): void {
   key
@@ -61,4 +70,97 @@ async function listKeys(terminal: Terminal, file: string, { output }: OutputOpti
   const items = [...ids].map((id) => ({ key: keyName(id), writes: id === writingId }));
   const rows = items.map(({ key, writes }) => [key, writes ? 'writes and reads' : 'reads']);
   await writeRows(terminal, output, { items }, ['KEY', 'USE'], rows, items.map(({ key }) => `${key}\n`).join(''));
+}
+
+type Options = ManagementOptions & { readonly key?: string; readonly wait?: true | number };
+
+interface KeyStatus extends EncryptionProgress {
+  readonly nodes: readonly NodeView[];
+}
+
+function defineKeyStatus(key: Command, terminal: Terminal): void {
+  const status = key
+    .command('status')
+    .description("show each node's key, the keys that it needs, and the bytes that it has to rewrite")
+    .addOption(
+      new Option(
+        '--wait [duration]',
+        'return when all nodes have finished; give up after 90 (seconds), 10m or 2h',
+      ).argParser(positiveSeconds),
+    )
+    .option('--key <id>', 'finished means that all nodes write with this key, or with plain')
+    .addHelpText(
+      'after',
+      `
+The work is finished when every node answers, none has bytes left, and all or none of them encrypt.
+A node that you have not restarted yet has no bytes left either, so give --key in scripts.
+
+The exit code is 6 when no node answers, or when the time of --wait is over.
+
+Examples:
+  cairn key status
+  cairn key status --wait --key 3fa94c21     until a rotation to this key has ended
+  cairn key status --wait 2h --key plain     until encryption is off
+  cairn key status -o json | jq .isFinished`,
+    )
+    .action((options: Options) => runStatus(terminal, options));
+  addManagementOptions(status);
+}
+
+async function runStatus(terminal: Terminal, options: Options): Promise<void> {
+  // Commander would print a wrong value, which may be the key itself.
+  if (options.key !== undefined && parseKeyName(options.key) === null) {
+    throw new UsageError('--key: expected the id of a key, 8 hex digits as `cairn key list` prints them, or plain');
+  }
+  const { nodes, ...progress } = await (options.wait === undefined ? ask(options) : whenFinished(terminal, options));
+  const answer = {
+    ...progress,
+    nodes: nodes.map(({ id, answered, reason, encryption }) => ({ id, answered, reason, ...encryption })),
+  };
+  const rows = (size: (bytes: number) => string): string[][] =>
+    nodes.map(({ id, answered, encryption }) =>
+      encryption === undefined
+        ? [id, answered ? 'older release' : 'no answer', '-', '-']
+        : [id, encryption.key, encryption.neededKeys.join(',') || '-', size(encryption.bytesLeft)],
+    );
+  const header = ['NODE', 'KEY', 'NEEDED KEYS', 'BYTES LEFT'];
+  const cells = rows((bytes) => bytes.toLocaleString('en'));
+  await writeRows(terminal, options.output, answer, header, cells, rawRows(rows(String)));
+  if (options.wait !== undefined && !progress.isFinished) {
+    throw new NotServingError(`not finished after ${options.wait} s. ${printable(progress.message)}`);
+  }
+  if (options.output === 'table') say(terminal, printable(progress.message));
+}
+
+async function ask(options: Options): Promise<KeyStatus> {
+  const { nodes } = await fetchOverview(options.management, options.timeoutMs, options);
+  const progress = encryptionProgress(nodes);
+  const others = nodes.filter(({ encryption }) => options.key !== undefined && encryption?.key !== options.key);
+  if (!progress.isFinished || others.length === 0) return { ...progress, nodes };
+  const ids = others.map(({ id }) => id).join(', ');
+  const needed = new Set(others.flatMap(({ encryption }) => encryption?.neededKeys ?? []));
+  needed.delete(options.key!);
+  // A node whose key file was overwritten serves only until its restart, so the advice names what must stay.
+  const keep =
+    needed.size === 0 ? '' : ` keep ${[...needed].join(', ')} below it (\`cairn key list FILE\` checks that),`;
+  const remedy = `Put it into the first line there,${keep} and restart.`;
+  const message = `${options.key!} is not the first key on ${ids}. ${remedy}`;
+  return { state: progress.state, isFinished: false, message, nodes };
+}
+
+/** Polls until the work is finished, or returns the last status at the timeout. The node may restart meanwhile. */
+async function whenFinished(terminal: Terminal, options: Options): Promise<KeyStatus> {
+  const endMs = performance.now() + (options.wait === true ? Infinity : options.wait! * 1000);
+  let said = '';
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    const status = await ask(options).catch((error: unknown) => {
+      if (error instanceof NotServingError && performance.now() < endMs) return error;
+      throw error;
+    });
+    const leftMs = endMs - performance.now();
+    if (!(status instanceof Error) && (status.isFinished || leftMs <= 0)) return status;
+    if (status.message !== said) say(terminal, `waiting: ${printable(status.message)}`);
+    said = status.message;
+    await after(Math.max(0, Math.min(pauseMs, leftMs)));
+  }
 }

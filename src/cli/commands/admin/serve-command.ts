@@ -9,13 +9,11 @@ import { environmentName } from '../../../server/config/option-names.js';
 import { machineLimits, type MachineLimits } from '../../../platform/process/machine-limits.js';
 import { findPluginModule } from '../../../platform/plugins/plugin-module.js';
 import { readNodeKeys } from '../../../platform/secrets/read-keys.js';
-import { onEndSignals } from '../../process/end-signals.js';
+import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
-import { limitExitWait } from '../../process/exit-wait.js';
 import type { Terminal } from '../../terminal/output.js';
-import { announce } from './serve/announce.js';
+import { announce, tellSizes } from './serve/announce.js';
 import { openNodeLog } from './serve/node-log.js';
-import { tellSizes } from './serve/tell-sizes.js';
 import { ListOption, repeated, repeatedFlagWarnings } from '../../input/repeated-flags.js';
 
 /**

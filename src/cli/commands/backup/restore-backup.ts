@@ -2,6 +2,7 @@
 // clients. It needs nothing but the client protocol: the command reads the files itself, compares
 // them with the keys that are there now, and writes each difference as a compare-and-swap, so that
 // it never overwrites what a client has written meanwhile. Running it again continues it.
+import { without, type KeyRange } from '../../../base/key-ranges.js';
 import { PastState } from '../../../streams/backup/restore/past-state.js';
 import { settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
@@ -10,21 +11,21 @@ import { NodeClock } from '../../../platform/node-clock.js';
 import { commandName } from '../../command-name.js';
 import { withClient } from '../../connect/connection.js';
 import { beforeEndBySignal } from '../../process/end-signals.js';
-import { NotServingError, UsageError } from '../../exit-code.js';
-import { say, timeOf, type Terminal } from '../../terminal/output.js';
+import { missingRight, NotServingError, UsageError } from '../../exit-code.js';
+import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { openBackup, targetText, type OpenOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow, spanOf } from './present-keys.js';
-import { createIndexes, missingIndexes } from './restore-indexes.js';
 import { report, sayIfNoKeys } from './restore-report.js';
-import { checkRestoreRights, type RestoreNeeds } from './restore-rights.js';
 import {
   checkIsSource,
   checkSchemaChange,
   checkSchemaPort,
   checkUsersPort,
+  createIndexes,
   isAuthenticationOn,
+  missingIndexes,
   relaxOtherSchemas,
   removeLaterSchemas,
   schemasOfToday,
@@ -34,7 +35,7 @@ import {
   type SettingsOptions,
 } from './restore-settings.js';
 import { SchemaGate } from './schema-gate.js';
-import { writePast, type Written } from './write-past.js';
+import { firstToWrite, writePast, type Past, type WriteOptions, type Written } from './write-past.js';
 import { WriteProbe } from './write-probe.js';
 
 export type RestoreBackupOptions = OpenOptions &
@@ -200,4 +201,28 @@ function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'manageme
 async function hasNoKeys(client: CairnClient): Promise<boolean> {
   for await (const _ of client.rangeKeys({ limit: 1 })) return false;
   return true;
+}
+
+interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {
+  readonly span: KeyRange;
+  readonly setsSchemas: boolean;
+  readonly createsIndexes: boolean;
+  /** The names of the other cluster settings that the restore replaces. */
+  readonly others: readonly string[];
+  readonly open: (span: KeyRange) => Promise<Past>;
+}
+
+/**
+ * Throws if the user lacks the right for a step of the restore. The key range may include keys that the user may not
+ * write, as long as these keys need no change.
+ */
+async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Promise<void> {
+  const { write, isAdmin } = await client.rights();
+  if (needs.setsSchemas && !isAdmin) throw missingRight('admin', 'set schemas (--no-schemas leaves them out)');
+  if (needs.createsIndexes && !isAdmin) throw missingRight('admin', 'create indexes (--no-indexes leaves them out)');
+  if (needs.others.length > 0 && !isAdmin) throw missingRight('admin', `set ${needs.others.join(', ')}`);
+  for (const forbidden of without(needs.span, write)) {
+    const key = await firstToWrite(client, await needs.open(forbidden), needs);
+    if (key !== null) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+  }
 }

@@ -1,14 +1,21 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { errorOrThrow } from '../../../base/errors.js';
 import type { SchemaEntry } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
-import type { PastSettings } from '../../../streams/backup/restore/past-settings.js';
-import { MirrorError } from '../../../client/errors.js';
+import type { IndexDefinition } from '../../../database/commands/index-rows.js';
+import { parseIndexDefinition, withDefinition } from '../../../database/schemas/index-definitions.js';
+import type { PastIndex, PastSettings } from '../../../streams/backup/restore/past-settings.js';
+import { ConflictError, MirrorError } from '../../../client/errors.js';
 import {
   callHttpPort,
+  callIndexes,
   callManagement,
   fetchAnswer,
   httpPort,
+  UnsupportedError,
+  UPGRADE_REMEDY,
+  type HttpPort,
   type ManagementPort,
 } from '../../connect/call-management.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
@@ -23,6 +30,8 @@ export interface SettingsOptions extends ConnectionOptions {
 interface Named {
   readonly name: string;
 }
+
+const WITHOUT_INDEXES = 'Nothing was written; --no-indexes restores without the indexes';
 
 /** Rejects before anything is written if the HTTP port, which sets the schemas, does not respond. */
 export async function checkSchemaPort(options: SettingsOptions): Promise<void> {
@@ -148,4 +157,38 @@ export async function setOtherSettings({ others }: PastSettings, options: Settin
   for (const [name, document] of Object.entries(others)) {
     await callManagement(options, calls.putSetting(name, document));
   }
+}
+
+/** Returns the indexes that the cluster lacks. Rejects before anything is written if one can't be created. */
+export async function missingIndexes(past: readonly PastIndex[], port: HttpPort): Promise<PastIndex[]> {
+  const { items, needsUpgrade } = await callIndexes(port, calls.listIndexes).catch((error: unknown) => {
+    throw error instanceof UnsupportedError ? new UnsupportedError(`${error.message}. ${WITHOUT_INDEXES}`) : error;
+  });
+  if (needsUpgrade === true) {
+    throw new UnsupportedError(
+      `the backup has indexes, which need cluster version 8: ${UPGRADE_REMEDY}. ${WITHOUT_INDEXES}`,
+    );
+  }
+  // The nodes validate with the same function, which ignores ids.
+  let all: readonly IndexDefinition[] = items.map((index) => ({ ...index, id: 0 }));
+  return past.filter(({ name, prefix, fields }) => {
+    try {
+      const next = withDefinition(all, { ...parseIndexDefinition(name, { prefix, fields }), id: 0 });
+      all = next ?? all;
+      return next !== null;
+    } catch (error) {
+      const problem = `can't restore the index ${JSON.stringify(name)}: ${errorOrThrow(error).message}. ${WITHOUT_INDEXES}`;
+      throw new ConflictError('index_refused', problem, 'refused');
+    }
+  });
+}
+
+/**
+ * A backup has the definitions of indexes, but not their rows. A restore creates the indexes after the keys, because
+ * one build costs less than updating them with each write. A restore deletes no index: an index changes no result, and
+ * a program may request it by name.
+ * The nodes build the indexes in the background.
+ */
+export async function createIndexes(indexes: readonly PastIndex[], port: HttpPort): Promise<void> {
+  for (const { name, ...definition } of indexes) await callIndexes(port, calls.createIndex(name, definition));
 }

@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import type { Command } from 'commander';
+import { diffArrays } from 'diff';
 import type { CairnClient, RawEntry, RawKeyVersion } from '../../../client/index.js';
+import { JsonText } from '../../../encoding/json/json-text.js';
 import { withClient } from '../../connect/connection.js';
-import { NotFoundError } from '../../exit-code.js';
+import { NotFoundError, UsageError } from '../../exit-code.js';
 import { pastMoment, readAt, type Moment } from '../../input/moment-option.js';
-import { jsonLines } from '../../input/json-lines.js';
 import { addKeyOptions, keyOf, type KeyOptions } from '../../input/key-argument.js';
-import { foldedDiff } from './line-diff.js';
 import { nothingSince } from './log-command.js';
 import { colour, printable, say, textOf, timeOf, valueCell, write, type Terminal } from '../../terminal/output.js';
 
@@ -20,6 +20,11 @@ interface State {
 }
 
 const COLOURS = { '-': 'red', '+': 'green' } as const;
+
+/** Unchanged lines that are shown around a change. */
+const CONTEXT_LINES = 2;
+/** Two values of a million lines that have little in common could take hours. */
+const DIFF_TIMEOUT_MS = 5_000;
 
 export function defineDiff(diff: Command, terminal: Terminal): void {
   diff
@@ -115,4 +120,90 @@ function linesOf(entry: RawEntry): readonly string[] {
   if (contentType === 'application/json') return jsonLines(bytes);
   if (contentType.startsWith('text/') && isUtf8(bytes)) return textOf(bytes).split('\n');
   return [`${valueCell(entry)}, SHA-256 ${createHash('sha256').update(bytes).digest('hex')}`];
+}
+
+interface Line {
+  /** `+`, `-` or a space. */
+  readonly mark: string;
+  readonly text: string;
+  isShown: boolean;
+}
+
+/**
+ * The changed lines between two indented texts, with some lines around them and with the lines that
+ * they are inside of. Each begins with `+ `, `- ` or two spaces. Empty if the texts are equal.
+ */
+function foldedDiff(before: readonly string[], after: readonly string[]): string[] {
+  const changes = diffArrays([...before], [...after], { timeout: DIFF_TIMEOUT_MS });
+  if (changes === undefined) {
+    throw new UsageError('the two values are too different to compare; get them with `cairn get --at`');
+  }
+  const lines = changes.flatMap(({ value, added, removed }): Line[] => {
+    const mark = added ? '+' : removed ? '-' : ' ';
+    return value.map((text) => ({ mark, text, isShown: mark !== ' ' }));
+  });
+  if (lines.every(({ isShown }) => !isShown)) return [];
+  showContext(lines);
+  return lines.flatMap(({ mark, text, isShown }, i) => {
+    if (isShown) return `${mark} ${text}`;
+    return lines[i - 1]?.isShown === false ? [] : `  ${indentOf(text)}\u2026`;
+  });
+}
+
+function showContext(lines: readonly Line[]): void {
+  const changed = [...lines.flatMap(({ isShown }, i) => (isShown ? i : [])), Infinity];
+  /** The last line at each indentation. Those with less indentation than a line enclose that line. */
+  const around: { readonly indent: number; readonly line: Line }[] = [];
+  let next = 0;
+  for (const [i, line] of lines.entries()) {
+    while (changed[next]! < i - CONTEXT_LINES) next++;
+    const indent = indentOf(line.text).length;
+    while (around.length > 0 && around.at(-1)!.indent >= indent) around.pop();
+    if (changed[next]! <= i + CONTEXT_LINES) {
+      line.isShown = true;
+      for (let outer = around.length - 1; outer >= 0 && !around[outer]!.line.isShown; outer--) {
+        around[outer]!.line.isShown = true;
+      }
+    }
+    around.push({ indent, line });
+  }
+}
+
+function indentOf(text: string): string {
+  return /^ */.exec(text)![0];
+}
+
+/**
+ * A JSON value in lines that can be compared: one member or element a line without a comma, and the
+ * members in the order of their names. Numbers keep every digit.
+ */
+function jsonLines(value: Uint8Array): string[] {
+  const json = new JsonText(value);
+  const lines: string[] = [];
+  addLines(json, 0, '', lines);
+  return lines;
+}
+
+/** `lead`: the spaces and the name before the value. The recursion is at most 128 deep. */
+function addLines(json: JsonText, value: number, lead: string, lines: string[]): void {
+  const isArray = json.isArray(value);
+  if (!isArray && !json.isObject(value)) {
+    lines.push(lead + json.source(value));
+    return;
+  }
+  const [open, close] = isArray ? '[]' : '{}';
+  const children = [...json.children(value)];
+  if (children.length === 0) {
+    lines.push(lead + open + close);
+    return;
+  }
+  lines.push(lead + open);
+  const indent = /^ */.exec(lead)![0];
+  if (isArray) for (const child of children) addLines(json, child, `${indent}  `, lines);
+  else {
+    const members = children.map((name) => ({ name: json.source(name), value: name + 1 }));
+    members.sort((a, b) => (a.name < b.name ? -1 : 1));
+    for (const member of members) addLines(json, member.value, `${indent}  ${member.name}: `, lines);
+  }
+  lines.push(indent + close);
 }

@@ -7,10 +7,10 @@ import {
   type FilteredWatchOptions,
 } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
+import { filterArgument } from '../../input/json-input.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, pastRevision, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { wholeNumber } from '../../input/numbers.js';
@@ -25,10 +25,10 @@ import {
   timeOf,
   valueCell,
   valueMembers,
+  warn,
   write,
   type Terminal,
 } from '../../terminal/output.js';
-import { Standstill } from '../../process/standstill.js';
 import { rawKey, rawValue } from '../../terminal/raw-lines.js';
 
 type Options = PrintedKeyOptions & {
@@ -53,6 +53,10 @@ const COLOURS = {
 const TYPE_WIDTH = 'delete'.length;
 const NO_VALUE = Buffer.alloc(0);
 const LINE_FEED = Buffer.from('\n');
+
+/** A node tells its progress every second, and a lost connection is replaced within two. */
+const STALL_MS = 4000;
+const POLL_INTERVAL_MS = 1000;
 
 export function defineWatch(watch: Command, terminal: Terminal): void {
   addConsistencyOptions(watch)
@@ -191,4 +195,35 @@ function rowOf({ type, keyBytes, revision, entry, previous }: RawFilteredWatchEv
   if (entry !== undefined) cells.push(cell(valueCell(entry)));
   if (previous) cells.push(`(before: ${cell(valueCell(previous))})`);
   return `${cells.join('  ').trimEnd()}\n`;
+}
+
+/** Reports on stderr when a watch stalls, and when it continues. */
+class Standstill {
+  /** Slow output, as into a pager, is not a stall. */
+  isPrinting = false;
+  readonly #terminal: Terminal;
+  readonly #timer: NodeJS.Timeout;
+  #advancedMs = performance.now();
+  #isTold = false;
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+    this.#timer = setInterval(() => this.#check(), POLL_INTERVAL_MS);
+  }
+
+  advanced(): void {
+    this.#advancedMs = performance.now();
+    if (this.#isTold) say(this.#terminal, 'The watch goes on. Nothing was missed.');
+    this.#isTold = false;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  #check(): void {
+    if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < STALL_MS) return;
+    this.#isTold = true;
+    warn(this.#terminal, 'the watch stands still: no node answers, or a partition has no leader');
+  }
 }

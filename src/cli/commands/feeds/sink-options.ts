@@ -5,9 +5,10 @@
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import type { ShownSinkJson, SinkJson } from '../../../base/feed-json.js';
+import type { HeadersJson, ShownSinkJson, SinkJson } from '../../../base/feed-json.js';
+import { readTextFile } from '../../../platform/disk/user-text.js';
 import { readToken } from '../../connect/token-option.js';
-import { UsageError } from '../../exit-code.js';
+import { messageOf, UsageError } from '../../exit-code.js';
 import { warn, type Terminal } from '../../terminal/output.js';
 import {
   addSseOptions,
@@ -17,7 +18,6 @@ import {
   type BackupTargetOptions,
   type SseOptions,
 } from '../backup/backup-target.js';
-import { readHeaders } from './headers-file.js';
 
 export interface SinkOptions extends BackupTargetOptions, SseOptions {
   readonly to?: string;
@@ -150,4 +150,25 @@ function refuseOptionsOfOthers(options: SinkOptions, kind: SinkKind): void {
 
 function secretOf(file: string | undefined, flag: string, variable = ''): string | undefined {
   return file === undefined ? variable.trim() || undefined : readToken(file, flag, 'one line with only the secret');
+}
+
+/** Reads lines of `Name: value`. The values are secrets, so a UsageError names only the number of a line. */
+function readHeaders(file: string): HeadersJson {
+  const wrong = (problem: string): UsageError => new UsageError(`--headers-file ${file}: ${problem}`);
+  let text: string;
+  try {
+    text = readTextFile(file);
+  } catch (error) {
+    throw wrong(messageOf(error));
+  }
+  const headers = new Map<string, string>();
+  for (const [index, line] of text.split('\n').entries()) {
+    if (/^\s*(?:#|$)/.test(line)) continue;
+    const [, name, value] = /^([^\s:]+)\s*:\s*(.+)$/.exec(line.trim()) ?? [];
+    if (name === undefined) throw wrong(`expected "Name: value" in line ${index + 1}, found other text`);
+    if (headers.has(name)) throw wrong(`expected each header once, found a repeat in line ${index + 1}`);
+    headers.set(name, value!);
+  }
+  if (headers.size === 0) throw wrong('expected lines of "Name: value", found none');
+  return Object.fromEntries(headers);
 }

@@ -1,16 +1,30 @@
 import { Option, type Command } from 'commander';
-import type { ModelListJson, PredictionJson, PushJson } from '../../../plugins/models/model-json.js';
-import { addHttpOptions, type HttpPort } from '../../connect/call-management.js';
+import type { Call } from '../../../client/management/calls.js';
+import type {
+  InputSpec,
+  ModelJson,
+  ModelListJson,
+  PredictionJson,
+  PushJson,
+  TensorSpec,
+} from '../../../plugins/models/model-json.js';
+import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-code.js';
 import { isTyped, readAll, sourceName } from '../../input/input.js';
 import { checkJson, readJson } from '../../input/json-input.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { repeated } from '../../input/repeated-flags.js';
-import { printable, say, warn, writeOutcome, type OutputFormat, type Terminal } from '../../terminal/output.js';
-import { inputWarnings } from './input-warnings.js';
-import { callModels, modelPath } from './model-calls.js';
-import { printModels, printPredictions } from './print-models.js';
+import {
+  printable,
+  say,
+  warn,
+  write,
+  writeOutcome,
+  writeRows,
+  type OutputFormat,
+  type Terminal,
+} from '../../terminal/output.js';
 
 type Options = OutputOptions & HttpPort;
 type PushOptions = Options & { readonly input?: readonly string[] };
@@ -51,6 +65,10 @@ Examples:
   cairn model predict churn user:1 --model-version 1
   cairn model predict churn --value '{"age":41,"orders":2,"plan":{"price":9}}'
   cairn model predict churn --file users.json`;
+
+const BASE = '/api/v1/plugins/models/v2/models';
+
+const MODEL_HEADER = ['NAME', 'VERSION', 'CURRENT', 'BYTES', 'CREATED', 'INPUTS', 'OUTPUTS'];
 
 export function defineModel(model: Command, terminal: Terminal): void {
   model.addHelpText('after', HELP);
@@ -148,4 +166,97 @@ async function valuesText(terminal: Terminal, { value: values = [], file }: Pred
   const text = (await readJson(file, terminal)).toString();
   if (/^\s*\[/.test(text)) return text;
   throw new UsageError(`${sourceName(file)}: expected a JSON array of values; put a single value between [ and ]`);
+}
+
+/** The path of a model, or of one of its versions. */
+function modelPath(name: string, version?: number): string {
+  checkedName(name, 'a model');
+  return `/${encodeURIComponent(name)}${version === undefined ? '' : `/versions/${version}`}`;
+}
+
+/** `path` is '' for the list of models. A `body` is JSON text, or the bytes of a model. */
+async function callModels<Json>(
+  port: HttpPort,
+  method: Call['method'],
+  path: string,
+  body?: string | Uint8Array,
+): Promise<Json> {
+  const headers = { 'Content-Type': typeof body === 'string' ? 'application/json' : 'application/octet-stream' };
+  try {
+    return await callHttpPort<Json>(port, { method, path: BASE + path }, body === undefined ? {} : { headers, body });
+  } catch (error) {
+    if (!(error instanceof NotFoundError) || error.code !== 'route_not_found') throw error;
+    const remedy = 'start it with `cairn serve --plugin models`, or with CAIRN_PLUGINS=models';
+    throw new Error(`${port.http}: expected a node with the plugin models, found one without; ${remedy}`, {
+      cause: error,
+    });
+  }
+}
+
+/**
+ * The node takes any number of paths for an input, because a path may name an array. A forgotten
+ * column would show only in the first prediction, so `cairn model push` says what looks wrong.
+ * Only a table of a fixed width has columns. One path that the user chose is taken for an array.
+ */
+function inputWarnings(inputs: readonly InputSpec[], mappings: readonly string[]): string[] {
+  return inputs.flatMap(({ name, shape, paths }) => {
+    const columns = shape.length === 2 ? shape[1]! : -1;
+    if (columns < 1 || paths.length === columns) return [];
+    const input = `the input ${JSON.stringify(name)} has ${columns} ${columns === 1 ? 'column' : 'columns'}`;
+    if (!mappings.some((mapping) => mapping.startsWith(`${name}=`))) {
+      const remedy = `To fill it from other members, push again with --input ${name}=PATH,PATH`;
+      return [`${input} and no --input, so predict and score read an array in the member of that name. ${remedy}`];
+    }
+    if (paths.length === 1) return [];
+    const result = paths.length > columns ? 'fail' : 'fail unless arrays give the other columns';
+    return [`${input}, but --input names ${paths.length} paths, so predict and score ${result}`];
+  });
+}
+
+type TensorJson = TensorSpec & { readonly paths?: readonly string[] };
+
+/** Each version has a row. `answer` is what `-o json` prints. */
+function printModels(
+  terminal: Terminal,
+  output: OutputFormat,
+  answer: object,
+  models: readonly ModelJson[],
+  raw?: string,
+): Promise<void> {
+  const rows = models.flatMap(({ name, current, versions }) =>
+    versions.map(({ version, bytes, createdAt, inputs, outputs }) => [
+      name,
+      String(version),
+      version === current ? 'yes' : 'no',
+      String(bytes),
+      createdAt,
+      inputs.map(tensorText).join('; '),
+      outputs.map(tensorText).join('; '),
+    ]),
+  );
+  return writeRows(terminal, output, answer, MODEL_HEADER, rows, raw);
+}
+
+/** For example `x FP32[-1,2] = age,orders`. The name comes from the file of a model, so it is untrusted. */
+function tensorText({ name, datatype, shape, paths = [] }: TensorJson): string {
+  const mapping = paths.length === 0 || (paths.length === 1 && paths[0] === name) ? '' : ` = ${paths.join(',')}`;
+  return printable(`${name} ${datatype}[${shape.join(',')}]${mapping}`);
+}
+
+/** `-o raw` has a line for each key or value, with its outputs as JSON, or with `null`. */
+function printPredictions(terminal: Terminal, output: OutputFormat, answer: PredictionJson): Promise<void> {
+  const { results } = answer;
+  if (output === 'raw') {
+    return write(terminal, results.map((result) => `${JSON.stringify(result.outputs ?? null)}\n`).join(''));
+  }
+  const names = Object.keys(results.find(({ outputs }) => outputs !== undefined)?.outputs ?? {});
+  const hasErrors = results.some(({ error }) => error !== undefined);
+  const hasKeys = results.some(({ key }) => key !== undefined);
+  const header = [hasKeys ? 'KEY' : 'VALUE', ...names.map(printable), ...(hasErrors ? ['ERROR'] : [])];
+  const rows = results.map(({ key, outputs, error }, i) => [
+    key ?? String(i + 1),
+    ...names.map((name) => (outputs === undefined ? '' : JSON.stringify(outputs[name]))),
+    ...(hasErrors ? [error?.message ?? ''] : []),
+  ]);
+  return writeRows(terminal, output, answer, header, rows);
 }

@@ -5,13 +5,23 @@ import { UsageError } from '../../exit-code.js';
 import { readText, sayIfTyped } from '../../input/input.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { type Moment, momentOption } from '../../input/moment-option.js';
-import { OUTPUT_FORMATS, type OutputFormat, type Terminal, warn } from '../../terminal/output.js';
+import {
+  cell,
+  OUTPUT_FORMATS,
+  printable,
+  rawCell,
+  table,
+  warn,
+  write,
+  type OutputFormat,
+  type Terminal,
+} from '../../terminal/output.js';
+import { printLines, printTable } from '../../terminal/streamed-output.js';
 import { type Database, withDatabase } from './database.js';
 import { loadTable } from './load-table.js';
-import { printRows } from './print-rows.js';
 import { readTables, type Table } from './read-tables.js';
 import { checkResultFile, writeResultFile } from './result-file.js';
-import { Script } from './script.js';
+import { Script, type Rows } from './script.js';
 
 /** All tables are read at the same time. */
 const MAX_TABLES = 16;
@@ -89,4 +99,29 @@ async function loadTables(terminal: Terminal, { connection, folder }: Database, 
   for (const file of files) {
     for (const warning of await loadTable(connection, file, options.json === true)) warn(terminal, warning);
   }
+}
+
+async function printRows(terminal: Terminal, { columns, rows, isPlan }: Rows, output: OutputFormat): Promise<void> {
+  if (output === 'json') {
+    const names = columns.map((name) => `${JSON.stringify(name)}:`);
+    await printLines(terminal, rows, (row) => Buffer.from(`{${row.map((json, i) => names[i]! + json).join()}}`));
+  } else if (isPlan) {
+    // The plan of EXPLAIN is a drawing of many lines.
+    await printLines(terminal, rows, (row) => Buffer.from(textOfJson(row[1]!)));
+  } else if (output === 'raw') {
+    const clean = terminal.stdout.isTTY === true ? printable : rawCell;
+    await printLines(terminal, rows, (row) => Buffer.from(row.map((json) => clean(textOfJson(json))).join('\t')));
+  } else {
+    const header = columns.map(cell);
+    let isEmpty = true;
+    await printTable(terminal, header, rows, (row) => {
+      isEmpty = false;
+      return row.map(textOfJson);
+    });
+    if (isEmpty) await write(terminal, table(header, []));
+  }
+}
+
+function textOfJson(json: string): string {
+  return json.startsWith('"') ? (JSON.parse(json) as string) : json;
 }

@@ -8,18 +8,20 @@ import { ByteWriter } from '../../codec/items/byte-writer.js';
 import { VarintReader } from '../../codec/varint.js';
 import { PathReader } from '../filter/path-reader.js';
 import { textAt } from '../filter/values.js';
-import { byJson, isKey, KeyPart } from './group-key.js';
-import { type Group, GroupTable } from './group-table.js';
+import { byJson, compareKeys, isKey, KeyPart } from './group-key.js';
+import { GroupTable, type Group } from './group-table.js';
 import { type Measure, writeBytes, writeUnsigned } from './partial.js';
 import type { AggregateRequest } from './request.js';
 import { Results } from './results.js';
-import { sortGroups } from './sort-groups.js';
 
 export const MAX_GROUPS = 10_000;
 export const MAX_GROUPS_BYTES = 16 << 20;
 /** The count of a group, and the JSON around its members. */
 const GROUP_BYTES = 48;
 const PARTIAL = 'a partial result of an aggregate';
+
+/** Keys of this size in all are compared in about 0.1 ms. */
+const COMPARED_AT_ONCE_BYTES = 8 << 10;
 
 /** The groups of one aggregate. An accumulator must not be used after it has thrown. */
 export class Accumulator {
@@ -201,4 +203,36 @@ function tooManyGroups(found: string): CairnError {
     `expected at most ${MAX_GROUPS} groups, found ${found}. Narrow "filter", make groups wider with "chars" or ` +
       '"step", or use cairn sql',
   );
+}
+
+/**
+ * A merge sort by key that pauses with null, as `Array.sort` can't: 10,000 long keys that begin
+ * alike take most of a second.
+ */
+function* sortGroups(groups: readonly Group[]): Generator<null, readonly Group[]> {
+  const { length } = groups;
+  let from = [...groups];
+  let to = [...groups];
+  let bytes = 0;
+  for (let width = 1; width < length; width *= 2, [from, to] = [to, from]) {
+    for (let start = 0; start < length; start += 2 * width) {
+      const middle = Math.min(start + width, length);
+      const end = Math.min(middle + width, length);
+      let left = start;
+      let right = middle;
+      let at = start;
+      while (left < middle && right < end) {
+        const a = from[left]!.key;
+        const b = from[right]!.key;
+        to[at++] = compareKeys(a, b) <= 0 ? from[left++]! : from[right++]!;
+        bytes += a.length + b.length;
+        if (bytes < COMPARED_AT_ONCE_BYTES) continue;
+        bytes = 0;
+        yield null;
+      }
+      while (left < middle) to[at++] = from[left++]!;
+      while (right < end) to[at++] = from[right++]!;
+    }
+  }
+  return from;
 }

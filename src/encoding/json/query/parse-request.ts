@@ -1,18 +1,23 @@
 // The bodies of POST /query and POST /aggregate. Both functions throw `invalid_json`,
 // `invalid_query` with the extra `path`, or `too_large`.
+import { compareNumbers, decimal } from '../decimal.js';
 import { MATCH_ALL } from '../filter/filter.js';
 import { parseFilter } from '../filter/parse-filter.js';
 import { shortened } from '../pointer.js';
-import { AGGREGATE_HINTS, QUERY_HINTS } from './hints.js';
-import { parseCompute, parseGroupBy } from './parse-groups.js';
-import { type Member, type Members, readRequest } from './request-object.js';
+import { fitsFixedPoint, MAX_PLACES } from './fixed-point.js';
+import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.js';
+import { readRequest, type Member, type Members } from './request-object.js';
 import {
-  type AggregateRequest,
   DEFAULT_LIMIT,
   DEFAULT_TIMEOUT_SECONDS,
+  MAX_COMPUTED,
+  MAX_GROUP_PATHS,
   MAX_LIMIT,
   MAX_SORT_PATHS,
   MAX_TIMEOUT_SECONDS,
+  type AggregateRequest,
+  type Compute,
+  type GroupBy,
   type QueryRequest,
   type Selection,
   type SortPath,
@@ -21,6 +26,8 @@ import {
 const SELECTION_MEMBERS = ['prefix', 'filter', 'at', 'index', 'explain', 'timeout'];
 const QUERY_MEMBERS = [...SELECTION_MEMBERS, 'sort', 'limit', 'keysOnly', 'cursor'];
 const AGGREGATE_MEMBERS = [...SELECTION_MEMBERS, 'groupBy', 'compute'];
+
+const OPERATORS = ['$sum', '$avg', '$min', '$max', '$quantile'] as const;
 
 export function parseQuery(body: Uint8Array): QueryRequest {
   const members = readRequest(body).object(QUERY_MEMBERS, QUERY_HINTS);
@@ -99,4 +106,58 @@ function sortAsArray(object: Member): string {
     return /^(?:-|"desc)/i.test(text.source(value)) ? `-${name}` : name;
   });
   return shortened(JSON.stringify(paths));
+}
+
+function parseGroupBy(member: Member): GroupBy[] {
+  return member.list(MAX_GROUP_PATHS, 'paths such as ["status", {"path":"createdAt","chars":7}]').map((element) => {
+    if (!element.isObject) return { path: element.path(), chars: null, step: null };
+    const members = element.object(['path', 'chars', 'step']);
+    const step = members.get('step');
+    return {
+      path: members.required('path', 'Write {"path":"total","step":10}').path(),
+      chars: members.get('chars')?.wholeNumber(1, Number.MAX_SAFE_INTEGER, 'a whole number from 1') ?? null,
+      step: step === undefined ? null : parseStep(step),
+    };
+  });
+}
+
+function parseStep(member: Member): string {
+  const expected = `a number above 0 with at most ${MAX_PLACES} decimal places`;
+  const step = member.number(expected);
+  if (compareNumbers(step, '0') <= 0 || !fitsFixedPoint(decimal(step))) throw member.wrong(expected);
+  return step;
+}
+
+function parseCompute(member: Member): Compute[] {
+  const entries = member.entries('an object of named results, such as {"revenue":{"$sum":"total"}}');
+  if (entries.length > MAX_COMPUTED) {
+    throw member.refusal(`expected at most ${MAX_COMPUTED} results, found ${entries.length}`);
+  }
+  return entries.map(([name, result]) => parseResult(name, result));
+}
+
+function parseResult(name: string, member: Member): Compute {
+  const expected = `an object with one of ${OPERATORS.join(', ')}`;
+  if (!member.isObject) throw member.wrong(expected, 'Each result needs a name: {"revenue":{"$sum":"total"}}');
+  const members = member.object([...OPERATORS, 'q'], COMPUTE_HINTS);
+  const [op, other] = OPERATORS.filter((operator) => members.get(operator) !== undefined);
+  if (op === undefined) throw member.wrong(expected);
+  if (other !== undefined) throw member.wrong(expected, 'Give each result a name of its own');
+  const operand = members.get(op)!;
+  if (op === '$sum' && operand.text.isNumber(operand.value)) {
+    throw operand.wrong('a path', 'Each group has a "count" without being asked');
+  }
+  const path = operand.path();
+  if (op === '$quantile') return { name, path, op, q: parseQ(members.required('q', 'Add "q":0.5 for the median')) };
+  const q = members.get('q');
+  if (q !== undefined) throw q.refusal(`expected "q" only beside $quantile, found it beside ${op}`);
+  return { name, path, op };
+}
+
+function parseQ(member: Member): number {
+  const expected = 'a number from 0 to 1, such as 0.99 for the 99th percentile';
+  const q = member.number(expected);
+  if (compareNumbers(q, '0') < 0 || compareNumbers(q, '1') > 0) throw member.wrong(expected);
+  // JSON has no -0.
+  return Math.abs(Number(q));
 }

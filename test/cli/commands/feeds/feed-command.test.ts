@@ -9,7 +9,7 @@ import { after, test } from 'node:test';
 import { Webhook } from 'standardwebhooks';
 import type { FeedJson, StoredFeedJson } from '../../../../src/base/feed-json.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { findingsOf } from '../../../../src/cli/commands/admin/doctor-feeds.js';
+import { findingsOf } from '../../../../src/cli/commands/admin/doctor-cluster.js';
 import { startReceiver } from '../../../server/api/webhook-receiver.js';
 import { SMALL, until } from '../../../integration/data-directory.js';
 import { startInProcess } from '../../../integration/node-in-process.js';

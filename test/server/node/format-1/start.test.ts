@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
 import { SILENT_LOGGER, type Logger } from '../../../../src/base/logger.js';
-import { format1Warning } from '../../../../src/cli/commands/admin/doctor-format-1.js';
+import { format1Warning } from '../../../../src/cli/commands/admin/doctor-command.js';
 import { encodeCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
 import type { Config } from '../../../../src/server/config/options.js';
 import { isOpenSinceFormat1 } from '../../../../src/server/config/checks.js';

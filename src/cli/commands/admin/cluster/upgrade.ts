@@ -5,7 +5,7 @@ import { say, writeRows, type Terminal } from '../../../terminal/output.js';
 import { confirm, requireYesOrTerminal } from '../../../terminal/questions.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
 import { fetchOverview } from './fetch-status.js';
-import { upgradeState } from './versions.js';
+import { upgradeState } from './overview.js';
 
 type Options = ManagementOptions & { readonly yes?: true };
 

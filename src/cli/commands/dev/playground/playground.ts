@@ -4,7 +4,6 @@ import { commandName } from '../../../command-name.js';
 import { fetchNode } from '../../../connect/fetch-node.js';
 import { HOST } from './addresses.js';
 import type { Home } from './home.js';
-import { readLogLine } from './log-line.js';
 import { NodeProcess } from './node-process.js';
 import { caFileOf, tlsFlags } from './secure.js';
 import { isSpread } from './zones.js';
@@ -43,6 +42,16 @@ export interface PlaygroundNode {
   readonly pid: number;
   readonly dataDir: string;
 }
+
+const LEVELS: Readonly<Record<number, string>> = {
+  10: 'trace',
+  20: 'debug',
+  30: 'info',
+  40: 'warn',
+  50: 'error',
+  60: 'fatal',
+};
+const WARN = 40;
 
 /** Several real nodes on this machine. A node that ends is not restarted. */
 export class Playground {
@@ -184,4 +193,29 @@ function zoneOf({ zones }: Home, index: number): string | undefined {
 /** Quotes a word for a shell. */
 export function quoted(word: string): string {
   return /^[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+}
+
+interface LogLine {
+  /** True for warnings and errors, and for text that is no line of a log. */
+  readonly isWarning: boolean;
+  readonly text: string;
+}
+
+/** Formats a line of a node's log for people: time, level, message, other fields as JSON. */
+export function readLogLine(line: string): LogLine {
+  let members: unknown;
+  try {
+    members = JSON.parse(line);
+  } catch {
+    return { isWarning: true, text: line };
+  }
+  if (typeof members !== 'object' || members === null || !('level' in members)) return { isWarning: true, text: line };
+  const { level, time, msg, err, ...rest } = members as Record<string, unknown>;
+  const cause = typeof err === 'object' && err !== null && 'message' in err ? `: ${String(err.message)}` : '';
+  const more = Object.keys(rest).length === 0 ? '' : ` ${JSON.stringify(rest)}`;
+  const clock = typeof time === 'string' ? `${time.slice(11, 23)} ` : '';
+  return {
+    isWarning: Number(level) >= WARN,
+    text: `${clock}${LEVELS[Number(level)] ?? String(level)} ${typeof msg === 'string' ? msg : ''}${cause}${more}`,
+  };
 }
