@@ -1,13 +1,15 @@
 // A commit is built from the git history, with the dependencies and the compiler of its own lock
-// file. The result stays in .build/releases/<commit>, so only the first run pays for it.
+// file. The result stays in the user's cache folder, so only the first run on a machine pays for the build.
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { root } from './child.js';
 
+const CACHE = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'cairn/releases');
 /** The other development dependencies are for tests, linters and the console. */
-const BUILD_TOOLS = ['esbuild', 'protobufjs-cli', 'typescript'];
+const BUILD_TOOLS = ['@types/node', 'esbuild', 'protobufjs-cli', 'typescript'];
 /** A registry that does not answer must not use up the time of the tests. */
 const STEP_LIMIT_MS = 240_000;
 
@@ -16,7 +18,7 @@ export class NoBuildError extends Error {}
 
 /** Resolves with the folder that has the commit's dist/. `commit` is a full hash. */
 export async function buildCommit(commit: string): Promise<string> {
-  const built = join(root, '.build/releases', commit);
+  const built = join(CACHE, commit);
   if (!fs.existsSync(built)) await buildInto(built, commit);
   return built;
 }

@@ -4,7 +4,7 @@ import { buildCommit } from '../../bench/runner/commit-build.js';
 import { featuresOf, HIGHEST_VERSION, type Feature } from '../../src/base/versions.js';
 import { CairnClient } from '../../src/client/index.js';
 import { projectRoot } from '../tidy/source-tree.js';
-import { nameOf, type Release } from './releases.js';
+import type { Release } from './releases.js';
 
 /** A Cairn that can run: a release, or today's. */
 export interface Build {
@@ -27,7 +27,7 @@ export const TODAY: Build = {
 export async function buildOf(release: Release): Promise<Build> {
   const root = await buildCommit(release.commit);
   const client = (await import(clientUrl(root))) as { CairnClient: typeof CairnClient };
-  return { name: nameOf(release), root, version: release.version, Client: client.CairnClient };
+  return { name: release.name, root, version: release.version, Client: client.CairnClient };
 }
 
 export function hasFeature({ version }: Build, feature: Feature): boolean {

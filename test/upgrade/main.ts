@@ -1,5 +1,5 @@
 // `npm run test:upgrade`: today's build against the real code of each release. Arguments such as
-// `1de8ec2` choose some of the releases.
+// `0.2.0`, or the start of a commit hash, choose some of the releases.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { checkFixture, fixtureName } from './fixtures.js';
 import { mirrorAcrossBuilds } from './mirrors.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { checkOldSurface, runOldClient, runOldCommand } from './old-programs.js';
-import { nameOf, RELEASES, type Release } from './releases.js';
+import { RELEASES, type Release } from './releases.js';
 import { rollUnderLoad } from './rolling-upgrade.js';
 import { writeData, type Written } from './write-data.js';
 
@@ -24,8 +24,13 @@ setTimeout(() => {
 }, LIMIT_MS).unref();
 
 const chosen = process.argv.slice(2);
-const releases = RELEASES.filter(({ commit }) => chosen.length === 0 || chosen.some((name) => commit.startsWith(name)));
-assert.ok(releases.length > 0, `expected some of ${RELEASES.map(nameOf).join(', ')}, found ${chosen.join(', ')}`);
+const releases = RELEASES.filter(
+  ({ name, commit }) => chosen.length === 0 || chosen.some((word) => word === name || commit.startsWith(word)),
+);
+assert.ok(
+  releases.length > 0,
+  `expected some of ${RELEASES.map(({ name }) => name).join(', ')}, found ${chosen.join(', ')}`,
+);
 const builds = await Promise.all(releases.map(buildOrSayWhyNot));
 
 // Nodes mostly wait, for elections and backups. So clusters run side by side, the longest first.
@@ -40,7 +45,7 @@ describe('releases', { concurrency: 4 }, () => {
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {
     const name = fixtureName(release);
-    test(`${nameOf(release)} was NOT BUILT: only its fixture ${name} opens`, (t) => checkFixture(t, name));
+    test(`${release.name} was NOT BUILT: only its fixture ${name} opens`, (t) => checkFixture(t, name));
   }
 });
 
@@ -49,7 +54,7 @@ async function buildOrSayWhyNot(release: Release): Promise<Build | null> {
     return await buildOf(release);
   } catch (error) {
     if (!(error instanceof NoBuildError)) throw error;
-    console.log(`Release ${nameOf(release)} is tested only by its fixture, because ${error.message}`);
+    console.log(`Release ${release.name} is tested only by its fixture, because ${error.message}`);
     return null;
   }
 }

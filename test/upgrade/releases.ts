@@ -1,4 +1,5 @@
 export interface Release {
+  readonly name: string;
   readonly commit: string;
   /** The highest cluster version that it can run. Null for data format 1, which has none. */
   readonly version: number | null;
@@ -6,11 +7,7 @@ export interface Release {
 
 /** Every release, the oldest first. All tests of upgrades follow from this list. */
 export const RELEASES: readonly Release[] = [
-  { commit: '9a5227425df8ec3c14f4d58d527f6be03451d9f7', version: null },
-  { commit: '21ecdda4beb56967606106175c8ef8ece7fffc37', version: 5 },
-  { commit: '1de8ec24c10a406a61d08c4f5f96bf5b487536c0', version: 12 },
+  { name: '0.1.0', commit: '9a5227425df8ec3c14f4d58d527f6be03451d9f7', version: null },
+  { name: '0.1.1', commit: '21ecdda4beb56967606106175c8ef8ece7fffc37', version: 5 },
+  { name: '0.2.0', commit: '1de8ec24c10a406a61d08c4f5f96bf5b487536c0', version: 12 },
 ];
-
-export function nameOf({ commit }: Release): string {
-  return commit.slice(0, 7);
-}
