@@ -3,6 +3,7 @@
 // get their load at the same time, and meet the same noise.
 import path from 'node:path';
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
+import { isInstalled } from '../runner/child.js';
 import { buildCommit, NoBuildError } from '../runner/commit-build.js';
 import { compact, KEY_COUNT, preload, rangeKeyOf } from '../runner/data-set.js';
 import { sendLoad, type Call } from '../runner/http-load.js';
@@ -44,6 +45,8 @@ async function run(commit: string, { folder, quick, rounds, say }: Bench): Promi
   const build = await buildCommit(commit).catch((error: unknown) => {
     throw error instanceof NoBuildError ? new Unavailable(`${name} is not built: ${error.message}`) : error;
   });
+  // Two runs of autocannon share this thread, and do not load their nodes equally.
+  if (!isInstalled('wrk')) say("wrk is not installed, so today's build may look up to a quarter slower than it is");
   const nodes = await Promise.all([
     startFilled(path.join(folder, 'today')),
     startFilled(path.join(folder, name), build),
