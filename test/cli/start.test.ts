@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { layerOf } from '../tidy/rules.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
@@ -44,8 +45,16 @@ test('get loads the client and commander, nothing of the server', (t) => {
   const files = loadedBy(t, ['get', 'a', '--endpoints', '127.0.0.1:1']);
   // From config/ come the names of variables alone, without the options of a node.
   assert.ok(!modulesIn(files).includes('dist/src/server/config/options.js'));
-  const folders = new Set(modulesIn(files).map((module) => module.split('/')[2]!));
-  assert.deepEqual([...folders].toSorted(), ['base', 'cli', 'client', 'codec', 'config', 'platform', 'ports']);
+  const folders = new Set(modulesIn(files).map((module) => layerOf(module.slice('dist/'.length))));
+  assert.deepEqual([...folders].toSorted(), [
+    'base',
+    'cli',
+    'client',
+    'encoding/codec',
+    'platform',
+    'ports',
+    'server/config',
+  ]);
   // protobufjs brings the small packages.
   const packages = packagesOf(files).filter((name) => !name.startsWith('@protobufjs/') && name !== 'long');
   assert.deepEqual(packages, ['commander', 'protobufjs']);
