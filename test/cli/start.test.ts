@@ -51,6 +51,7 @@ test('get loads the client and commander, nothing of the server', (t) => {
     'cli',
     'client',
     'encoding/codec',
+    'encoding/import',
     'platform',
     'ports',
     'server/config',
