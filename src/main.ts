@@ -16,7 +16,7 @@ import { isOpenSinceFormat1, isReachable } from './server/config/checks.js';
 import { defaultSizes, LARGE_MACHINE, MIN_MEMORY_SHARE, type Machine } from './server/config/default-sizes.js';
 import { EDGE_SIZES, isEdge } from './server/config/mirror.js';
 import { forgetFormat1 } from './replication/cluster/members/node-identity.js';
-import { readPlace } from './server/node/claim-identity.js';
+import { readCheckedIdentity } from './server/node/claim-identity.js';
 import type { NodeJobs } from './server/node/node-jobs.js';
 import { openNode, type Node } from './server/node/node.js';
 import { Plugins } from './plugins/host/plugins.js';
@@ -65,7 +65,7 @@ export interface RunningNode {
    * for the thread that hangs.
    */
   readonly isDiskHanging: boolean;
-  /** After the file of --audit-log was renamed. */
+  /** Reopens the file of --audit-log after log rotation. */
   reopenAuditLog(): void;
   /**
    * Drains, finishes what was accepted, closes everything. Resolves when the data directory is free
@@ -79,7 +79,7 @@ export interface Surroundings {
   readonly machine: Machine;
   /** Where the logger writes to. */
   readonly output: { readonly lostLines: number };
-  /** The keys that the configuration names, if the caller has read them. A pipe gives them only once. */
+  /** The encryption keys, if the caller has already read them. Keys from a pipe can be read only once. */
   readonly encryptionKeys?: KeyList | undefined;
 }
 
@@ -124,7 +124,7 @@ export async function startNode(
   const plugins = pluginsOf(config, tls, clock, logger);
   const disk = new NodeDisk();
   // Before the lock file is made, so that a refusal leaves the directory as it was.
-  readPlace(disk.blocking, options);
+  readCheckedIdentity(disk.blocking, options);
   const isOpen = isOpenSinceFormat1(config);
   if (isOpen) logger.warn({ host: config.host, managementHost: config.managementHost }, OPEN_SINCE_FORMAT_1);
   const open: (() => Promise<void> | void)[] = [];
@@ -259,7 +259,7 @@ async function mirrorFromOf(config: Config): Promise<NodeOptions['mirrorFrom']> 
   };
 }
 
-/** Null without any. Throws CairnError 'configuration' if the module of one can't be found. */
+/** Returns null without plugins. Throws CairnError 'configuration' if the module of a plugin can't be found. */
 function pluginsOf(config: Config, tls: NodeTls | null, clock: NodeClock, logger: Logger): Plugins | null {
   if (config.plugins.length === 0) return null;
   const processes = new NodePluginProcesses({ ...config, certificates: tls?.forClients ?? null, clock, logger });
@@ -294,7 +294,7 @@ function startLoopDelay(open: (() => unknown)[]): IntervalHistogram {
   return delay;
 }
 
-/** Null without one. Rejects with `configuration` if the file can't be opened. */
+/** Returns null without --audit-log. Rejects with `configuration` if the file can't be opened. */
 async function openAuditLog({ auditLog, nodeId }: Config, clock: NodeClock, logger: Logger): Promise<AuditLog | null> {
   if (auditLog === '') return null;
   try {

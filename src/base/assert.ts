@@ -6,7 +6,7 @@ export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';
 }
 
-/** `message` has no values in it: it would be built at each call, and numbers take V8 0.2 us. */
+/** Pass a constant `message`. A template would be built at each call, and V8 takes 0.2 us to format a number. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionFailure(message);
 }

@@ -4,6 +4,6 @@ export interface EncryptionStatus {
   readonly key: string;
   /** The keys that a start needs. `plain` is never among them. */
   readonly neededKeys: readonly string[];
-  /** The size of the files that are not under `key` yet. At 0 no crash can bring one back. */
+  /** The size of the files that still have to be rewritten with `key`. At 0, no crash can bring back an old file. */
   readonly bytesLeft: number;
 }

@@ -27,12 +27,12 @@ export type ErrorCode =
   | 'index_not_found'
   /** The name has another definition, or the demanded index is not ready or does not fit. */
   | 'index_refused'
-  /** A query has passed its timeout (perhaps extra `suggestedIndex`), or a `$regex` its steps. */
+  /** A query has exceeded its timeout (perhaps with extra `suggestedIndex`), or a `$regex` its limit of steps. */
   | 'query_too_slow'
   /** The idempotency key was used for another request. */
   | 'idempotency_key_reused'
   | 'not_implemented'
-  /** The request has no token that counts. */
+  /** The request has no valid token. */
   | 'unauthenticated'
   /** The user has no role that allows this (extra `right`). */
   | 'forbidden'
@@ -158,8 +158,8 @@ const VERDICTS: ReadonlySet<string> = new Set<ErrorCode>([
 ]);
 
 /**
- * Whether the error is an answer to the request itself. Other errors are about a node or the
- * moment. If the request was sent before, they don't say what became of it then.
+ * Whether the error is a verdict on the request itself. Other errors concern a node or a temporary condition, and say
+ * nothing about the outcome of an earlier attempt of the same request.
  */
 export function isVerdict(code: string): boolean {
   return VERDICTS.has(code);

@@ -37,9 +37,9 @@ export const FAILPOINTS = {
   'cluster-replica-joining': 'the node learns that it is a new member of a group',
   'cluster-replica-left': 'the node learns that it is no longer a member of a group',
   'meta-document-changed': 'the node has read a newer cluster map, or newer schemas',
-  'cluster-instant-asked': 'a scan asks the leaders for an instant',
+  'cluster-instant-asked': 'a scan asks the leaders for a read timestamp',
   'cluster-instant-held': 'a leader holds commits back for a scan',
-  'cluster-instant-confirmed': 'a leader lets a scan read, and ends its hold',
+  'cluster-instant-confirmed': 'a leader lets a scan read, and ends its commit fence',
   'log-segment-begun': 'a new segment has its name, which is not durable',
   'log-record-written': 'records are on disk, and the main thread does not know',
   'log-segments-released': 'the log is about to give its oldest segments back',
@@ -56,10 +56,10 @@ export const FAILPOINTS = {
   'server-call-failed': 'a call that was sent on has failed',
   'store-write-repeated': 'a write has come again, and its recorded answer was found',
   'backup-changes-due': 'changes were collected for a backup, and no file has them yet',
-  'backup-base-begun': 'an instant was chosen for a new base of a backup',
+  'backup-base-begun': 'a read timestamp was chosen for a new full backup',
   'txn-lock-appended': 'the lock of a transaction is in the log of a partition, and not committed',
   'txn-locked': 'all locks of a transaction are committed, and it is not decided',
-  'txn-decided': 'the decision of a transaction is in the log of its home, and not committed',
+  'txn-decided': 'the decision of a transaction is in the log of its primary partition, and not committed',
   'txn-committed': 'a transaction was committed, and nobody was told',
   'txn-lock-ended': 'the end of a lock is in the log of its partition, and not committed',
   'txn-lock-met': 'a reader has met a lock and asks what became of it',
@@ -80,7 +80,7 @@ export const DETOURS = {
 export type Detour = keyof typeof DETOURS;
 
 export interface FailpointWatcher {
-  passed(place: Failpoint): void;
+  passed(name: Failpoint): void;
   /** True: the code must take this branch now. */
   takes(detour: Detour): boolean;
 }
@@ -92,7 +92,7 @@ export function failpoint(name: Failpoint): void {
   if (watcher !== null) watcher.passed(name);
 }
 
-/** Stands in a condition beside the usual cause of this branch. */
+/** True if the simulator forces this branch. Use it in a condition beside the branch's usual cause. */
 export function detour(name: Detour): boolean {
   return watcher !== null && watcher.takes(name);
 }

@@ -16,7 +16,7 @@ export type SinkJson =
   | { readonly type: 'nats'; readonly url: string; readonly subject: string; readonly token?: string }
   | ({ readonly type: 'files'; readonly address: string } & S3SettingsJson);
 
-/** Where one of these is missing, the environment of the node counts. */
+/** A missing setting is taken from the environment of the node. */
 export interface S3SettingsJson extends SseSettings {
   readonly endpoint?: string;
   readonly region?: string;
@@ -43,7 +43,7 @@ export interface FeedStartJson {
   readonly initial?: boolean;
 }
 
-/** The body of the `PUT` that creates a feed. In a later one, a missing member stays as it is. */
+/** The body of the `PUT` that creates a feed. In a later `PUT`, a missing member keeps its value. */
 export interface FeedDefinitionJson extends FeedStartJson {
   /** `''` selects all keys. */
   readonly prefix: string;
@@ -71,7 +71,7 @@ export interface FeedJson {
   readonly state: FeedState;
   /** The sink has confirmed all changes up to this revision. 0 until it has the whole first state. */
   readonly revision: number;
-  /** No change that the sink lacks is older than this. */
+  /** An upper bound on the age of the changes that the sink has not confirmed. */
   readonly lagSeconds: number;
   /** Why the feed does not run, unless a user has paused it. */
   readonly error?: string;
@@ -86,7 +86,7 @@ export interface FeedJson {
   readonly maxBytes: number;
   /** The user whose rights the feed reads with. Null: it was made without a user. */
   readonly user: string | null;
-  /** The node that delivers. Null: no node is known to. */
+  /** The node that delivers the feed, or null if that node is unknown. */
   readonly node: string | null;
 }
 

@@ -22,7 +22,7 @@ export class Fifo<T> {
     return this.#length === 0 ? undefined : this.#slots[this.#head];
   }
 
-  /** The item `distance` places after the head. */
+  /** The item `distance` positions after the head. */
   at(distance: number): T | undefined {
     if (distance < 0 || distance >= this.#length) return undefined;
     return this.#slots[(this.#head + distance) & (this.#slots.length - 1)];

@@ -10,7 +10,7 @@ export interface KeyGroups {
   readonly delimiter: Uint8Array;
 }
 
-/** What all keys of the key's group begin with, a view of the key; null: it is in none. */
+/** Returns the prefix of the key's group, as a view of the key. Null if the key is in no group. */
 export function groupOf(key: Uint8Array, { from, delimiter }: KeyGroups): Uint8Array | null {
   const at = Buffer.from(key.buffer, key.byteOffset, key.length).indexOf(delimiter, from);
   return at === -1 ? null : key.subarray(0, at + delimiter.length);

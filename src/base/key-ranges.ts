@@ -6,10 +6,7 @@ export interface KeyRange {
   readonly endKey: Uint8Array | null;
 }
 
-/**
- * The same keys as ranges in order that do not overlap, so that nothing is read twice. Copies the
- * keys.
- */
+/** Returns sorted, non-overlapping ranges with the same keys, so that nothing is read twice. Copies the bounds. */
 export function disjoint(ranges: readonly KeyRange[]): KeyRange[] {
   const merged: KeyRange[] = [];
   const own = ranges.map(({ startKey, endKey }) => ({

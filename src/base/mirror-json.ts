@@ -11,9 +11,9 @@ export interface MirrorStatusJson {
   readonly role: MirrorRole;
   /** A source has no state. */
   readonly state?: MirrorStateName;
-  /** The mark of a mirror, which is 0 before its first copy has ended. The current revision of a source. */
+  /** On a mirror: its watermark, or 0 until its first copy has ended. On a source: its current revision. */
   readonly revision: number;
-  /** The mirror has everything that its source had this long ago. It is absent without a mark. */
+  /** The mirror has everything that its source had this long ago. Absent while there is no watermark. */
   readonly stalenessMs?: number;
   /** What an edge follows. */
   readonly prefixes?: readonly string[];
@@ -25,13 +25,13 @@ export interface MirrorStatusJson {
   readonly warnings?: readonly string[];
   /** The standbys for which a source keeps history. */
   readonly standbys?: readonly StandbyJson[];
-  /** The source that a forced promotion of this cluster has left behind may still take writes. Otherwise it is absent. */
+  /** True after a forced promotion, while the former source may still accept writes. Otherwise absent. */
   readonly unfencedSource?: boolean;
 }
 
 export interface StandbyJson {
   readonly name: string;
-  /** Its mark. */
+  /** The watermark of the standby. */
   readonly revision: number;
   readonly lagSeconds: number;
 }

@@ -7,7 +7,7 @@
 export class PayloadSlabs {
   /** The memory of the last `reserve`. */
   bytes: Uint8Array = new Uint8Array(0);
-  /** That of `bytes`, where V8 does not inline the getter. */
+  /** Caches `bytes.buffer`, because V8 does not inline that getter. */
   #buffer = this.bytes.buffer;
   #slab: Uint8Array = this.bytes;
   #used = 0;

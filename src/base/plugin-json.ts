@@ -23,9 +23,9 @@ export interface TriggerJson {
   readonly name: string;
   /** This node holds the trigger's lock. */
   readonly runsHere: boolean;
-  /** The checkpoint: the handler has had every change up to this revision. 0 until it has had the state. */
+  /** The checkpoint: the handler has processed all changes up to here. 0 until it has processed the initial state. */
   readonly revision: number;
-  /** The age of the checkpoint, or of a state that is under way. It is absent before the first one. */
+  /** The age of the checkpoint, or of an initial state that is still being read. Absent before either exists. */
   readonly lagSeconds?: number;
   /** Why the handler or the watch failed last. It is absent while the trigger makes progress. */
   readonly error?: string;

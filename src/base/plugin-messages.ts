@@ -41,7 +41,7 @@ export interface CallMessage {
   readonly token: string;
 }
 
-/** Nobody waits for the answer any more. The process still sends one when the handler has ended. */
+/** The caller no longer waits for the response. The process still responds when the handler has ended. */
 export interface CancelMessage {
   readonly type: 'cancel';
   readonly id: number;
@@ -73,7 +73,7 @@ export type AnswerMessage =
   | { readonly type: 'answer'; readonly id: number; readonly problem: PluginProblem };
 
 export interface PluginProblem {
-  /** An error of the client has none: its code has the status that it has in the rest of the API. */
+  /** Absent for an error of the Cairn client, whose code determines the status as in the rest of the API. */
   readonly status?: number;
   readonly code: string;
   readonly message: string;

@@ -8,7 +8,7 @@
  */
 export type Principal = string;
 
-/** No name of a user has it. */
+/** No user name contains this character. */
 const SEPARATOR = '\n';
 
 export function principalOf(user: string, roles: string | null | undefined): Principal {

@@ -11,6 +11,6 @@ export interface PromotionJson {
   readonly time: string;
   /** All writes that this cluster takes have at least this revision. */
   readonly firstRevision: Revision;
-  /** These partitions may have changes above `revision`, as no replica had the history there. Mostly it is absent. */
+  /** Partitions that may have changes above `revision`, because no replica had their history. Usually absent. */
   readonly inexactPartitions?: readonly number[];
 }

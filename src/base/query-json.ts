@@ -70,9 +70,9 @@ export interface AggregateJson extends SelectionJson {
 export interface PlanJson {
   /** Null for a scan of the prefix. */
   readonly index: string | null;
-  /** An aggregate has none. */
+  /** Absent for an aggregate. */
   readonly sortsInMemory?: boolean;
-  /** How many keys under the prefix were looked at. `explain` has none. */
+  /** How many keys under the prefix were examined. Absent in the result of `explain`. */
   readonly examined?: number;
 }
 
@@ -80,7 +80,7 @@ export interface QueryPageJson<Item> {
   /** They have the members of the items of a range. */
   readonly items: readonly Item[];
   readonly revision: number;
-  /** The last page has none. */
+  /** Absent on the last page. */
   readonly cursor?: string;
   readonly plan: PlanJson;
 }

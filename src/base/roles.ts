@@ -8,7 +8,7 @@ export type KeyRight = (typeof KEY_RIGHTS)[number];
 export const CLUSTER_RIGHTS = ['admin', 'backup', 'feeds', 'metrics', 'mirror', 'standby'] as const;
 export type ClusterRight = (typeof CLUSTER_RIGHTS)[number];
 
-/** What a role allows. Nothing forbids. */
+/** A permission of a role. There are no deny rules. */
 export type Rule =
   | { readonly prefix: string; readonly rights: readonly KeyRight[] }
   | { readonly key: string; readonly rights: readonly KeyRight[] }
@@ -17,7 +17,7 @@ export type Rule =
 export interface Role {
   readonly name: string;
   readonly allow: readonly Rule[];
-  /** Counts instead of the nodes' own limit: `5000/s`. */
+  /** Overrides the --rate-limit of the nodes, for example `5000/s`. */
   readonly rateLimit?: string;
 }
 

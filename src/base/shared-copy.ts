@@ -1,6 +1,6 @@
 import { copyInto } from './bytes.js';
 
-/** From this length on the native call pays. */
+/** From this length on, the native call is faster. */
 const NATIVE_BYTES = 384;
 
 /**

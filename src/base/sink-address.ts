@@ -1,6 +1,6 @@
-// The addresses of sinks, and the entries of `--feed-allow`. Many texts name the same place: they
-// differ in case, default ports, escapes and dot segments. So addresses are compared only in parsed
-// form, and a node connects to what was parsed, never to the text.
+// The addresses of sinks, and the entries of `--feed-allow`. Many texts name the same location: they differ in case,
+// default ports, escapes and dot segments. So addresses are compared only in parsed form, and a node connects to what
+// was parsed, never to the text.
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 

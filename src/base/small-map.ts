@@ -1,4 +1,4 @@
-/** So many keys are compared one by one. */
+/** Up to this many keys are searched linearly. */
 const MAX_COMPARED = 12;
 
 /** How keys that are objects are told apart. */
@@ -36,17 +36,17 @@ export class SmallMap<K, V> {
   }
 
   has(key: K): boolean {
-    return this.#placeOf(key) >= 0;
+    return this.#positionOf(key) >= 0;
   }
 
   get(key: K): V | undefined {
-    const position = this.#placeOf(key);
+    const position = this.#positionOf(key);
     return position < 0 ? undefined : this.#values[position];
   }
 
   /** The contents of `key` must not change while it is in the map. */
   set(key: K, value: V): void {
-    const position = this.#placeOf(key);
+    const position = this.#positionOf(key);
     if (position >= 0) {
       this.#values[position] = value;
       return;
@@ -62,7 +62,7 @@ export class SmallMap<K, V> {
 
   /** Returns the value that the key had. The last value takes its place. */
   delete(key: K): V | undefined {
-    const position = this.#placeOf(key);
+    const position = this.#positionOf(key);
     if (position < 0) return undefined;
     const value = this.#values[position];
     const lastKey = this.#keys.pop()!;
@@ -83,7 +83,7 @@ export class SmallMap<K, V> {
     this.#positions = null;
   }
 
-  #placeOf(key: K): number {
+  #positionOf(key: K): number {
     const identity = this.#identity;
     if (this.#positions !== null) return this.#positions.get(identity.nameOf(key)) ?? -1;
     const keys = this.#keys;

@@ -6,9 +6,8 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
 }
 
 /**
- * The delay after `failures` failed attempts in a row. It doubles from `firstMs` to `lastMs`, and
- * is shortened by a random part of up to a half. So those who failed together don't return
- * together.
+ * The delay after `failures` failed attempts in a row. It doubles from `firstMs` to `lastMs`, and is shortened by a
+ * random part of up to a half. This jitter keeps callers that failed together from retrying together.
  */
 export function backOffMs(random: Random, firstMs: number, lastMs: number, failures: number): number {
   // The power stays finite: 0 times Infinity is NaN.

@@ -16,10 +16,7 @@ export interface BackupTarget {
   read(name: string): Promise<Uint8Array | null>;
   /** Others see the whole file or none. It is on disk when this resolves. */
   write(name: string, bytes: Uint8Array): Promise<void>;
-  /**
-   * Writes a new file, or resolves with false if the name is taken. Of two that try at once, one
-   * gets true.
-   */
+  /** Writes a new file, or resolves with false if the name exists. Of two concurrent calls, only one succeeds. */
   create(name: string, bytes: Uint8Array): Promise<boolean>;
   /** Has no effect without the file. */
   remove(name: string): Promise<void>;
@@ -36,8 +33,8 @@ export interface TargetSettings extends SseSettings {
   readonly secretAccessKey?: string | undefined;
   readonly sessionToken?: string | undefined;
   /**
-   * Only the profile's keys, `region` and the `endpoint_url` in `~/.aws/config` count. This is not
-   * stored: it follows from the `version` of the backup plan.
+   * Only the profile's keys, `region` and the `endpoint_url` in `~/.aws/config` are used. This is not stored: it
+   * follows from the `version` of the backup plan.
    */
   readonly hasBasicProfile?: boolean | undefined;
 }

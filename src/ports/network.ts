@@ -23,9 +23,9 @@ export interface Connection {
   readonly certifiedNodes?: readonly string[];
   /** The user whom that certificate names. Missing unless the CA has signed it for exactly one. */
   readonly certifiedUser?: string;
-  /** When it ends, by the wall clock. */
+  /** When the certificate expires, by the wall clock. */
   readonly certifiedUntilMs?: number;
-  /** There is a certificate, but no `certifiedUser`: what was found instead of one. */
+  /** The reason why a certificate that was presented gives no `certifiedUser`. */
   readonly certificateProblem?: string;
   /** Bytes handed to `write` that the system has not taken yet. */
   readonly bufferedBytes: number;

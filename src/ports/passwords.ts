@@ -4,6 +4,6 @@
 export interface Passwords {
   /** Returns the hash as text, with its salt and its settings. */
   hash(password: string): Promise<string>;
-  /** False for '', which is no hash. It then takes as long as for a real one. */
+  /** Resolves with false for the empty hash '', after as much time as for a real hash. */
   verify(hash: string, password: string): Promise<boolean>;
 }

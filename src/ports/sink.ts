@@ -11,11 +11,11 @@ export const LARGE_BATCH_REMEDY =
 
 export interface WebhookSpec {
   readonly type: 'webhook';
-  /** It may have credentials and a query. Both are secrets. */
+  /** The URL may have credentials and a query. Both are secrets. */
   readonly url: string;
   /** `whsec_` and the key in base64. */
   readonly secret: string;
-  /** The secret before the last change. It signs too, until this time of the wall clock. */
+  /** The previous secret. Requests are also signed with it until `untilMs`, by the wall clock. */
   readonly previous?: { readonly secret: string; readonly untilMs: number };
   /** Further headers of each request. The names are in lower case, and the values are secrets. */
   readonly headers?: Readonly<Record<string, string>>;

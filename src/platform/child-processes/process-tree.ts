@@ -1,22 +1,21 @@
 /**
- * A process group does not hold all processes of a command: shells and daemons make groups of their
- * own. And a command that uses the terminal must share the group of `cairn`, as Node.js can't hand
- * the terminal to another one. So the processes are looked up in the list of the system.
+ * A process group does not hold all processes of a command: shells and daemons make groups of their own. And a command
+ * that uses the terminal must share the group of `cairn`, as Node.js can't hand the terminal to another one. So the
+ * processes are looked up in the list of the system.
  *
- * A process belongs to the tree if it has inherited the mark, which is a variable, or if its
- * parent, or the leader of its group or session, belongs to it. It stays there when they end. A
- * process is missed only if it drops the mark, has no such leader, and loses its parent between two
- * searches.
+ * A process belongs to the tree if it has inherited the tree's marker, an environment variable, or if its parent, or
+ * the leader of its group or session, belongs to it. It stays there when they end. A process is missed only if it drops
+ * the marker, has no such leader, and loses its parent between two searches.
  *
- * The mark does not count below a server that ran before: pm2, for one, starts a service with the
- * variables of its client.
+ * The marker is ignored below a server that was already running: pm2, for example, starts a service with the variables
+ * of its client.
  */
 import { randomBytes } from 'node:crypto';
 import { listProcesses, type ListedProcess } from './process-list.js';
 
 /**
- * Each has another name, so that a tree within a tree has both. `cairn` warns of unknown names with
- * CAIRN_ in front.
+ * Returns a unique name, so that a nested tree has both markers. The underscore avoids the warning of `cairn` about
+ * unknown variables that begin with CAIRN_.
  */
 export function newMark(): string {
   return `_CAIRN_JOB_${randomBytes(8).toString('hex')}`;
@@ -83,8 +82,8 @@ export class ProcessTree {
 }
 
 /**
- * Tells the processes that descend from a server: one that is older than this process, and no
- * ancestor of it. Only such an ancestor, or process 1, adopts the orphans of the command.
+ * Returns a test for processes that descend from a server. A server is a process that is older than this process, and
+ * is not its ancestor. Only an ancestor, or process 1, adopts the orphans of the command.
  */
 function serverTest(all: readonly ListedProcess[], ownStart: number): (each: ListedProcess) => boolean {
   const byId = new Map(all.map((each) => [each.pid, each]));

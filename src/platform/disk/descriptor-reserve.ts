@@ -16,9 +16,9 @@ import type { Logger } from '../../base/logger.js';
 const MAX_SPARE = 1024;
 /** The store waits this long for a descriptor if uWebSockets.js has taken the last one. */
 const POLL_INTERVAL_MS = 250;
-/** Counting descriptors takes a microsecond for each, so it is done at every fourth look. */
-const LOOKS_PER_COUNT = 4;
-/** No port accepts so many connections between two looks. While more are free, none is held. */
+/** Counting takes a microsecond for each descriptor, so only every fourth poll counts them. */
+const POLLS_PER_COUNT = 4;
+/** No port accepts this many connections between two polls. While more descriptors are free, no spare is held. */
 const PLENTY = 16_384;
 const WARN_EVERY_MS = 60_000;
 const LIMITS_FILE = '/proc/self/limits';
@@ -43,9 +43,9 @@ export class DescriptorReserve {
     this.#logger = logger;
   }
 
-  /** Call this when the store has opened its files: they go first. */
+  /** Call this after the store has opened its files, which take priority over the spare descriptors. */
   start(): void {
-    this.#timer = setInterval(() => this.#look(), POLL_INTERVAL_MS).unref();
+    this.#timer = setInterval(() => this.#poll(), POLL_INTERVAL_MS).unref();
     this.#probe();
   }
 
@@ -56,8 +56,8 @@ export class DescriptorReserve {
   }
 
   /**
-   * For a port that can't refuse single connections. `listener` is called before a shortage begins,
-   * and at each look. Returns a function that ends this.
+   * For a port that can't refuse single connections. `listener` is called before a shortage begins, and at each poll.
+   * Returns a function that removes the listener.
    */
   watch(listener: (isShort: boolean) => void): () => void {
     this.#listeners.add(listener);
@@ -106,8 +106,8 @@ export class DescriptorReserve {
     return Math.min(MAX_SPARE, Math.floor(this.#limit / 8));
   }
 
-  #look(): void {
-    if (this.#isShort && ++this.#looks % LOOKS_PER_COUNT === 0 && this.#hasRoomAgain()) this.#isShort = false;
+  #poll(): void {
+    if (this.#isShort && ++this.#looks % POLLS_PER_COUNT === 0 && this.#hasRoomAgain()) this.#isShort = false;
     this.#probe();
     this.#tell();
   }

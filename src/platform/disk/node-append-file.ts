@@ -10,7 +10,7 @@ const LINE_END = 0x0a;
 const FLAGS = constants.O_RDWR | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
 const LONGEST_PAUSE_MS = 100;
 
-/** Only its owner can read a file that it makes. */
+/** A new file is readable only by its owner. */
 export class NodeAppendFile implements AppendFile {
   readonly #path: string;
   #file: FileHandle;

@@ -45,8 +45,8 @@ function meansAbsent(error: NodeJS.ErrnoException): boolean {
 }
 
 /**
- * Connections can take the last descriptor of the process for a moment, until `DescriptorReserve`
- * frees some. Meanwhile nobody may give up a file, as the node would end.
+ * Connections can take the last descriptor of the process for a moment, until `DescriptorReserve` frees some. Opening a
+ * file is retried for this long, because a failure would end the node.
  */
 const TIMEOUT_MS = 60_000;
 const PAUSE_MS = 50;

@@ -35,7 +35,7 @@ export class NodeHttpConnection extends Duplex {
   readonly #router: Router;
   /** A socket that is closed has no address any more. */
   readonly #address: string;
-  /** What one read of the socket has brought, at most. */
+  /** The parsed requests that wait to be served. There are at most as many as one read of the socket contained. */
   readonly #waiting: (Parsed | Refusal)[] = [];
   /**
    * The current request, from the start of its handler until the system has taken its last byte.

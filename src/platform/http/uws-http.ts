@@ -33,7 +33,7 @@ class UwsListener implements HttpListener {
   readonly #options: HttpOptions;
   readonly #host: string;
   readonly #routes: readonly HttpRoute[];
-  /** The last one takes the new connections. */
+  /** The last app accepts the new connections. */
   readonly #apps: App[] = [];
   readonly #stopWatching: (() => void) | undefined;
   #socket: ListenSocket | null = null;
@@ -56,9 +56,8 @@ class UwsListener implements HttpListener {
   }
 
   /**
-   * The library reads the certificate only when an app is made. So a second app takes the new
-   * connections, and the first one keeps those that it has. Who connects at that moment may have to
-   * try again.
+   * The library reads the certificate only when an app is made. So a second app takes the new connections, and the
+   * first one keeps those that it has. A client that connects at that moment may have to try again.
    */
   async renew(): Promise<void> {
     if (this.#isStopped) return;

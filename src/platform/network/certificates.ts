@@ -8,7 +8,7 @@ import { decodeAsciiFormat } from '../disk/user-text.js';
 export interface CertificateFiles {
   readonly certFile: string;
   readonly keyFile: string;
-  /** '': nothing is checked with it. */
+  /** The certificate of the CA, or '' if no certificates are verified. */
   readonly caFile: string;
 }
 
@@ -23,7 +23,7 @@ const NODE_NAME = /(?:^|, )URI:cairn:node:([A-Za-z0-9._-]+)(?=,|$)/g;
 const USER_NAME = /(?:^|, )URI:cairn:user:([A-Za-z0-9._@-]+)(?=,|$)/g;
 const POLL_INTERVAL_MS = 5_000;
 const DAY_MS = 24 * 3_600_000;
-/** So long before the end a node warns, once a day. */
+/** A node warns once a day from this long before its certificate expires. */
 const WARNING_MS = 30 * DAY_MS;
 
 export interface CertificateRules {
@@ -33,14 +33,11 @@ export interface CertificateRules {
   readonly mustFit?: (nodes: readonly string[]) => void;
 }
 
-/** Who hears of the certificate while the node runs. */
+/** Callbacks for events of the certificate while the node runs. */
 export interface CertificateListeners {
-  /** The files have changed, and are right. */
+  /** The files have changed, and are valid. */
   readonly onChanged: () => void;
-  /**
-   * Changed files can't be used. The certificate before them stays, and they are looked at again
-   * when they change once more.
-   */
+  /** The changed files are invalid. The previous certificate stays in use until the files change again. */
   readonly onProblem: (error: CairnError) => void;
   readonly onExpiring: () => void;
 }
@@ -64,22 +61,22 @@ export function userUri(user: string): string {
 export function userOf(certificate: X509Certificate): { readonly user: string } | { readonly problem: string } {
   const users = Array.from((certificate.subjectAltName ?? '').matchAll(USER_NAME), (match) => match[1]!);
   const nodes = nodesOf(certificate);
-  // A node proves with it who it is. That gives its owner no rights on data.
+  // A node certificate only identifies a node. It gives no rights on data.
   if (nodes.length > 0) return { problem: `one of node ${nodes.join(', ')}` };
   if (users.length === 1) return { user: users[0]! };
   return { problem: users.length === 0 ? 'one that names no user' : `one for several users: ${users.join(', ')}` };
 }
 
 /**
- * The certificate of this node. Its files may be replaced while the node runs: the new certificate
- * counts for new connections.
+ * The certificate of this node. Its files may be replaced while the node runs: the new certificate is used for new
+ * connections.
  */
 export class Certificates {
   #credentials: Credentials;
   #expiresAtMs: number;
   readonly #files: CertificateFiles;
   readonly #rules: CertificateRules;
-  /** What the files held at the last look, or why they could not be read. */
+  /** The contents of the files at the last poll, or the reason why they could not be read. */
   #seen: string;
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
@@ -115,23 +112,23 @@ export class Certificates {
     return nodesOf(new X509Certificate(this.#credentials.cert));
   }
 
-  /** Looks at the files from now on. */
+  /** Starts polling the files for changes. */
   watch(listeners: CertificateListeners): void {
     let warnedMs = -Infinity;
-    const look = async (): Promise<void> => {
-      await this.#look(listeners);
+    const poll = async (): Promise<void> => {
+      await this.#poll(listeners);
       const nowMs = Date.now();
       if (this.#expiresAtMs - nowMs > WARNING_MS || nowMs - warnedMs < DAY_MS) return;
       warnedMs = nowMs;
       listeners.onExpiring();
     };
-    // The next look waits for this one: the disk may hang.
+    // The next poll is scheduled only after this poll has ended, because the disk may hang.
     const next = (): void => {
       if (this.#isClosed) return;
-      this.#timer = setTimeout(() => void look().then(next), POLL_INTERVAL_MS);
+      this.#timer = setTimeout(() => void poll().then(next), POLL_INTERVAL_MS);
       this.#timer.unref();
     };
-    void look().then(next);
+    void poll().then(next);
   }
 
   close(): void {
@@ -139,7 +136,7 @@ export class Certificates {
     if (this.#timer !== null) clearTimeout(this.#timer);
   }
 
-  async #look({ onChanged, onProblem }: CertificateListeners): Promise<void> {
+  async #poll({ onChanged, onProblem }: CertificateListeners): Promise<void> {
     try {
       const texts = await Promise.all(
         optionsOf(this.#files, this.#rules).map(async ([flag, file]) => {

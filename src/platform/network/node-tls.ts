@@ -26,10 +26,10 @@ export interface RareWarnings {
 const RENEW_AGAIN_MS = 1000;
 
 /**
- * Which certificate each port of a node shows. Nodes know each other by certificates that name
- * them, and a public authority signs no such name. So a cluster may have a second certificate for
- * its clients. A node alone needs only that one, and then turns everybody away at its peer port.
- * The same rules hold at the start and for renewed files.
+ * Chooses the certificate for each port of a node. Nodes identify each other by certificates that contain their node
+ * ids, which no public authority signs. So a cluster may have a second certificate for its clients. A single node needs
+ * only the certificate for clients, and then rejects all connections to its peer port. The same rules apply at startup
+ * and to renewed files.
  */
 export class NodeTls {
   /** The HTTP, management and client ports show these certificates. */
@@ -153,7 +153,7 @@ export class NodeTls {
     if (this.#hasOthers()) throw new CairnError('configuration', this.#needs(nodes));
   }
 
-  /** What a node alone lacks for a cluster. */
+  /** Describes what a single node lacks to become part of a cluster. */
   #needs(nodes: readonly string[]): string {
     const { nodeId } = this.#options;
     if (nodes.includes(nodeId))

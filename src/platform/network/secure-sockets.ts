@@ -26,7 +26,7 @@ export interface NetworkTls {
   readonly asksForUser?: boolean;
   /** This end also takes connections without TLS, and makes one if the other end speaks no TLS. */
   readonly isOptional?: boolean;
-  /** A connection failed because one end did not like the certificate of the other. */
+  /** Called when a connection fails because one end has rejected the certificate of the other end. */
   readonly onRefused?: (address: string, reason: string) => void;
   /** A server asks this for each connection. True: nobody may connect at the moment. */
   readonly isClosed?: () => boolean;
@@ -69,7 +69,7 @@ function handshakes(
     socket.destroy();
     // Why the certificate was refused. The error says only that the connection ended.
     const reason = authorizationError?.toString();
-    // Whoever only looks whether the port is open closes it at once.
+    // A port check closes its connection at once, and is not worth a report.
     if (reason === undefined && error.code === 'ECONNRESET') return;
     onRefused?.(remoteAddress, reason ?? reasonOf(error));
   });
@@ -96,7 +96,7 @@ function handshakes(
   };
 }
 
-/** Why no connection can use them, or null. */
+/** Returns the reason why the credentials are unusable, or null. */
 export function problemOfCredentials(credentials: Partial<Credentials>): string | null {
   try {
     tls.createSecureContext(credentials);

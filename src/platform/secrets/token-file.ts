@@ -35,7 +35,7 @@ function tokenIn(text: string, file: string, option: string, expected?: string):
   throw new Error(`${option} ${file}: ${noToken(token, expected)}`);
 }
 
-/** A broken token would be shown by the errors of `fetch`. */
+/** Checks the syntax early, because `fetch` would show a malformed token in its error message. */
 export function isToken(text: string): boolean {
   return /^[\x21-\x7e]+$/.test(text) && text.length <= MAX_TOKEN_BYTES;
 }

@@ -27,7 +27,7 @@ export interface PiscinaExecutorOptions {
 
 interface Pool {
   readonly piscina: Piscina;
-  /** Those that run or wait. */
+  /** The number of running and waiting jobs. */
   jobs: number;
   idleTimer: NodeJS.Timeout | undefined;
 }

@@ -52,7 +52,7 @@ export const STORAGE_DIRECTORIES = ['log', 'tables'];
  * The identity in the data directory, or null. Throws if it is that of another node or cluster, of
  * another format, or if a key of the directory is missing. Changes nothing.
  */
-export function readPlace(disk: SyncDisk, options: BootstrapOptions): NodeIdentity | null {
+export function readCheckedIdentity(disk: SyncDisk, options: BootstrapOptions): NodeIdentity | null {
   const identity = readIdentity(disk, options.dataDir, identityOptions(options));
   if (identity !== null) refuseMissingKeys(options.dataDir, identity, options.encryptionKeys);
   return identity;
@@ -64,13 +64,13 @@ export function readPlace(disk: SyncDisk, options: BootstrapOptions): NodeIdenti
  */
 export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity> {
   const { dataDir, disk, join, random, clock } = options;
-  let known = readPlace(disk, options);
+  let known = readCheckedIdentity(disk, options);
   if (join.length > 0 && (known === null || known.clusterId === '')) {
     if (options.own.port === 0) {
       throw new CairnError('configuration', '--join: expected a fixed --peer-port for the other nodes, found 0');
     }
     await joinCluster({ ...options, addresses: join, known });
-    known = readPlace(disk, options);
+    known = readCheckedIdentity(disk, options);
   }
   if (known?.clusterId === '') {
     throw new CairnError('configuration', `${dataDir} was made to join a cluster: start it with --join`);

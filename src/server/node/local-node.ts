@@ -141,9 +141,9 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
   const engine = await openEngine(options, parts);
   try {
     const states = await groupStates(engine, identity);
-    const births = initialReplicas(identity);
-    const replay = new GroupRecovery(engine, identity.nodeId, births, states);
-    const isRepairable = states.some(({ configuration }, i) => isShared(configuration, births[i]!));
+    const firstReplicas = initialReplicas(identity);
+    const replay = new GroupRecovery(engine, identity.nodeId, firstReplicas, states);
+    const isRepairable = states.some(({ configuration }, i) => isShared(configuration, firstReplicas[i]!));
     const log = openLog(options, parts, engine, replay, isRepairable);
     parts.log = log;
     const logWatch = new LogMonitor(log, options.onHangingDisk);
@@ -406,8 +406,8 @@ function coreFactory(
       promisedClock: () => revisionClock.promised,
       wallClock: () => revisionClock.wall,
       durableClock: () => revisionClock.durableBound,
-      raiseClock: (instant) => {
-        if (!bugPlanted('cluster-clock-not-raised')) revisionClock.raise(instant);
+      raiseClock: (revision) => {
+        if (!bugPlanted('cluster-clock-not-raised')) revisionClock.raise(revision);
       },
       nextRevision: (above) => parts.host!.nextRevisionAbove(partition, above),
       readToken: () => parts.host!.readToken,

@@ -37,7 +37,7 @@ export function nodeStatus(options: NodeStatusOptions): NodeStatus {
     partitions: host.groups.map((group) => ({
       partition: group.partition,
       leader: host.leaderOf(group) ?? '',
-      ...placeOf(group, options.directory?.report(group.partition) ?? null),
+      ...placementOf(group, options.directory?.report(group.partition) ?? null),
       role: group.role,
       commitIndex: group.raft.commitIndex,
       appliedIndex: group.appliedIndex,
@@ -73,7 +73,7 @@ export function peerStatus(peers: PeerTransport, nodeId: string): NodeStatus['pe
 }
 
 /** For a group without a replica here, this is what its leader reported last. */
-function placeOf(
+function placementOf(
   { isPresent, raft }: Group,
   report: HeardReport | null,
 ): { replicas: readonly string[]; voters: readonly string[]; term: number } {

@@ -23,7 +23,7 @@ import type { Random } from '../../ports/random.js';
 import {
   observeBackup,
   observeGroups,
-  observeInstants,
+  observeReadTimestamps,
   observeMoves,
   observeParts,
   observePeers,
@@ -277,7 +277,7 @@ function historyOf(
 function observe(node: Node, options: ClientOptions): void {
   const { metrics, audit, loopDelay, clock, startedAtMs, diskSpace } = options;
   observePeers(metrics, () => node.peers.stats());
-  observeInstants(metrics, node.timestamps, node.fences);
+  observeReadTimestamps(metrics, node.timestamps, node.fences);
   observeParts(metrics, node.parts);
   observeScans(metrics, node.scanPool);
   observeTransactions(metrics, node.transactions, node.timestamps);

@@ -88,7 +88,7 @@ export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, '
  * Adds the cost of reads over several partitions: the rounds of this node, and the commit fences
  * that leaders here have kept for all nodes.
  */
-export function observeInstants(
+export function observeReadTimestamps(
   metrics: Metrics,
   timestamps: Pick<ReadTimestamps, 'rounds' | 'failedRounds' | 'endedFences'>,
   fences: Pick<CommitFences, 'count' | 'fencedMs'>,

@@ -5,7 +5,7 @@ import { newCounters } from '../../../src/replication/peers/stats.js';
 import {
   observeBackup,
   observeGroups,
-  observeInstants,
+  observeReadTimestamps,
   observeMoves,
   observePeers,
   observeTransactions,
@@ -93,7 +93,7 @@ test('transactions tell their results, and the keys that they have locked', asyn
 
 test('reads over several partitions tell their attempts and how long they held commits', async () => {
   const metrics = new Metrics();
-  observeInstants(metrics, { rounds: 5, failedRounds: 2, endedFences: 1 }, { count: 3, fencedMs: 250 });
+  observeReadTimestamps(metrics, { rounds: 5, failedRounds: 2, endedFences: 1 }, { count: 3, fencedMs: 250 });
   const text = await metrics.text();
   for (const sample of [
     'rounds_total 5',

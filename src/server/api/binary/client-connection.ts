@@ -594,8 +594,8 @@ export class ClientConnection implements Session {
     } else if (timeouts.isFrameStalled(nowMs, this.#splitter.inFrame && !this.#paused, this.#framesRead)) {
       this.refuse(new CairnError('protocol_error', `expected the rest of a frame within ${limits.frameTimeoutMs} ms`));
     } else {
-      const patienceMs = timeouts.streamPatienceMs(bufferedBytes);
-      for (const range of this.#streams.values()) if (range.isAbandoned(nowMs, patienceMs)) this.#abandon(range);
+      const timeoutMs = timeouts.streamTimeoutMs(bufferedBytes);
+      for (const range of this.#streams.values()) if (range.isAbandoned(nowMs, timeoutMs)) this.#abandon(range);
       if (timeouts.isIdleTooLong(nowMs, !this.#active && this.#isIdle)) this.#close();
       this.#active = false;
     }

@@ -50,7 +50,7 @@ export class ConnectionTimeouts {
   }
 
   /** How long a stream may wait for credits. A client on a slow link sends no credits until its pages have arrived. */
-  streamPatienceMs(bufferedBytes: number): number {
+  streamTimeoutMs(bufferedBytes: number): number {
     return this.isLinkSlow && bufferedBytes > 0 ? Infinity : this.#limits.rangeTimeoutMs;
   }
 

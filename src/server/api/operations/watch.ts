@@ -10,7 +10,7 @@ import type { Query } from '../http/request/query.js';
 import { readWatchQuery } from '../http/request/watch-query.js';
 import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
 import { BodyStream } from '../http/response/body-stream.js';
-import { writeChangeEvent, writeMark, writeStateEvent } from '../http/response/event-writer.js';
+import { writeChangeEvent, writeControlEvent, writeStateEvent } from '../http/response/event-writer.js';
 import { asCairnError, problemObject } from '../problem.js';
 import { rangeNames } from './binary-request.js';
 import { boolean, header, parameter, problem, string } from './openapi-parts.js';
@@ -159,7 +159,7 @@ class EventStream {
       // A filter may find nothing for long, and a proxy closes a connection that is silent.
       await this.#send(bytes.length === 0 && this.#stream.hasBegun ? RETRY : bytes);
     }
-    await this.#send(await this.#written((writer) => writeMark(writer, 'live', { revision: from }, from)));
+    await this.#send(await this.#written((writer) => writeControlEvent(writer, 'live', { revision: from }, from)));
   }
 
   #bytesOf(event: WatchEvent): Uint8Array {
@@ -172,7 +172,7 @@ class EventStream {
       case 'progress':
         return progressBytes(event.revision);
       case 'stalled':
-        writeMark(writer, 'stalled', { partitions: event.partitions }, 0);
+        writeControlEvent(writer, 'stalled', { partitions: event.partitions }, 0);
         // The bytes are copied, because they may have to wait for a slow client.
         return copyBytes(writer.view());
       case 'changes': {
@@ -231,8 +231,8 @@ class EventStream {
     if (!isLagging) reportUnexpected(this.#exchange, error);
     const { writer } = this.#exchange.context;
     writer.reset();
-    if (isLagging) writeMark(writer, 'lagging', { revision: this.#watch.deliveredRevision, ...known.extra }, 0);
-    else writeMark(writer, 'error', { ...problemObject(known), requestId: this.#exchange.requestId }, 0);
+    if (isLagging) writeControlEvent(writer, 'lagging', { revision: this.#watch.deliveredRevision, ...known.extra }, 0);
+    else writeControlEvent(writer, 'error', { ...problemObject(known), requestId: this.#exchange.requestId }, 0);
     return this.#stream.end(copyBytes(writer.view()));
   }
 }

@@ -15,13 +15,13 @@ import { hashKey } from '../../../database/commands/key.js';
 import type { ExpirySorter } from './expiry-sorter.js';
 import type { SegmentWriter } from './segment-writer.js';
 
-/** Format 1 had none. */
+/** Format 1 had no indexes. */
 const NO_INDEXES = { change: (): void => undefined };
 
 const LOG_FORMAT = 1;
 /** Key length u16 and record length u32, little endian. Key and record follow. */
 const ROW_HEADER_BYTES = 6;
-/** What the log of every node takes. All nodes must rewrite an entry alike, so this is no option. */
+/** The entry limit of every node's log. It is not an option, because all nodes must rewrite an entry identically. */
 const MAX_ENTRY_BYTES = 17 << 20;
 
 export interface OldLog {

@@ -24,7 +24,7 @@ export function writeStateEvent(writer: ByteWriter, found: ItemView, keysOnly: b
 }
 
 /** Writes an event that is not about a key. `id` 0: none. */
-export function writeMark(writer: ByteWriter, event: string, data: object, id: number): void {
+export function writeControlEvent(writer: ByteWriter, event: string, data: object, id: number): void {
   if (id > 0) writeId(writer, id);
   writer.utf8(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
 }
