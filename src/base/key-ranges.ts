@@ -70,3 +70,15 @@ export function successorOfPrefix(prefix: Uint8Array): Uint8Array | null {
   successor[length - 1]!++;
   return successor;
 }
+
+/** The part of a range that lies within a prefix. */
+export function withinPrefix(
+  prefix: Uint8Array,
+  startKey: Uint8Array,
+  endKey: Uint8Array | null,
+): [Uint8Array, Uint8Array | null] {
+  const prefixEnd = successorOfPrefix(prefix);
+  const start = compareBytes(startKey, prefix) > 0 ? startKey : prefix;
+  if (endKey === null) return [start, prefixEnd];
+  return [start, prefixEnd !== null && compareBytes(endKey, prefixEnd) > 0 ? prefixEnd : endKey];
+}

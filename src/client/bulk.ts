@@ -7,7 +7,7 @@ import { CALLS_OF } from './calls.js';
 import type { BinaryClient } from './client.js';
 import { rangeItem } from './fields.js';
 import type { CountOptions } from './options.js';
-import { pagesOf } from './range-items.js';
+import { pagesOf } from './range.js';
 import type { BatchResult, RawRangeItem } from './results.js';
 
 /** Has either lines or items. Nodes of older releases send items, and such a node may take over at any page. */

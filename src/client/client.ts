@@ -60,7 +60,7 @@ import type { AggregateOptions, KeyItem, QueryOptions, FilteredWatchOptions } fr
 import { filterText } from './filter-text.js';
 import { aggregateAnswer, explanationOf, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
-import { listEntries, pagesOf, rangeItems } from './range-items.js';
+import { listEntries, pagesOf, rangeItems } from './range.js';
 import type {
   BatchResult,
   Entry,

@@ -4,7 +4,7 @@ import type { Calls } from './calls.js';
 import { ClientError, ConflictError, invalid } from './errors.js';
 import { bytesOf, NO_BYTES, wanted, type WireItem } from './fields.js';
 import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
-import { pagesOf } from './range-items.js';
+import { pagesOf } from './range.js';
 import { readRights } from './rights.js';
 
 /** Deletes one key, as the client's `delete` does. */

@@ -1,14 +1,17 @@
-import { compareBytes } from '../base/bytes.js';
-import type { KeyGroups } from '../base/key-groups.js';
-import { keyBehind, successorOfPrefix } from '../base/key-ranges.js';
+import { GroupedKeys, type KeyGroups } from '../base/key-groups.js';
+import { keyBehind, withinPrefix } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
+import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
-import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs } from './errors.js';
-import { NO_BYTES, type WireItem } from './fields.js';
+import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs, atCaller } from './errors.js';
+import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
 import type { ClientPorts } from './client-ports.js';
+import type { ListOptions, RangeOptions } from './options.js';
 import type { EndpointPool } from './pool.js';
+import type { ListEntry, RawRangeItem } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
+import { TOLERANCES } from './tolerated-options.js';
 import type { CallLimits } from './unary-call.js';
 
 export interface RangeRequest extends ConsistencyFields {
@@ -43,6 +46,76 @@ export interface RangePart {
   readonly lines: Uint8Array;
   readonly lineCount: number;
   readonly stalenessMs: number;
+}
+
+/** Turns the options of a range into its request, and yields the items of its pages. */
+export async function* rangeItems(
+  calls: Calls,
+  options: RangeOptions,
+  keysOnly: boolean,
+  onTimestamp: ((revision: number) => void) | null = null,
+  // By default further reads of a transaction follow at this read timestamp.
+  everywhere = onTimestamp !== null,
+): AsyncGenerator<RawRangeItem, void, undefined> {
+  options = calls.tolerated(options, TOLERANCES.range);
+  if (options.limit === 0) return;
+  for await (const { revision, items, stalenessMs } of pagesOf(calls, options, { keysOnly, everywhere })) {
+    onTimestamp?.(revision);
+    for (const item of items) yield stalenessMs === 0 ? rangeItem(item) : { stalenessMs, ...rangeItem(item) };
+  }
+}
+
+export async function* listEntries(calls: Calls, options: ListOptions): AsyncGenerator<ListEntry, void, undefined> {
+  const { delimiter = '/', limit = Number.POSITIVE_INFINITY, ...range } = options;
+  const from = bytesOf(options.prefix ?? '', 'options.prefix').length;
+  const groups = { from, delimiter: bytesOf(delimiter, 'options.delimiter') };
+  const grouped = new GroupedKeys(groups);
+  let left = limit;
+  for await (const { items, stalenessMs } of pagesOf(calls, range, { keysOnly: true, groups })) {
+    const age = stalenessMs > 0 && { stalenessMs };
+    for (const item of items) {
+      const { keyBytes, revision } = rangeItem(item);
+      const group = grouped.next(keyBytes);
+      if (group === 'again') continue;
+      const bytes = group ?? keyBytes;
+      const key = Buffer.from(bytes).toString('utf8');
+      yield { key, keyBytes: bytes, isGroup: group !== null, ...(group === null && { revision }), ...age };
+      if (--left === 0) return;
+    }
+  }
+}
+
+export async function* pagesOf(
+  calls: Calls,
+  options: RangeOptions,
+  fields: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'lines' | 'groups' | 'everywhere'>>,
+): AsyncGenerator<RangePart, void, undefined> {
+  if (calls.isClosed) throw closedError();
+  const given: [Uint8Array, Uint8Array | null] = [
+    options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey', calls.isStrict),
+    options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey', calls.isStrict),
+  ];
+  const [startKey, endKey] =
+    options.prefix === undefined
+      ? given
+      : withinPrefix(bytesOf(options.prefix, 'options.prefix', calls.isStrict), ...given);
+  const request = {
+    startKey,
+    endKey,
+    reverse: options.reverse ?? false,
+    keysOnly: false,
+    everywhere: false,
+    at: options.at ?? 0,
+    ...calls.consistency.fieldsOf(options),
+    limit: options.limit ?? 0,
+    pageItems: options.pageItems ?? 0,
+    ...fields,
+  };
+  try {
+    yield* rangePages(request, calls.limitsOf(options), calls.pool, calls.ports);
+  } catch (error) {
+    throw atCaller(error);
+  }
 }
 
 /**
@@ -122,16 +195,4 @@ function remaining(request: RangeRequest, page: Page): RangeRequest {
   const limit = request.limit === 0 ? 0 : request.limit - (page.lineCount || page.items!.length);
   if (request.reverse) return { ...request, at: revision, limit, endKey: last.slice() };
   return { ...request, at: revision, limit, startKey: keyBehind(last) };
-}
-
-/** The part of a range that lies within a prefix. */
-export function withinPrefix(
-  prefix: Uint8Array,
-  startKey: Uint8Array,
-  endKey: Uint8Array | null,
-): [Uint8Array, Uint8Array | null] {
-  const prefixEnd = successorOfPrefix(prefix);
-  const start = compareBytes(startKey, prefix) > 0 ? startKey : prefix;
-  if (endKey === null) return [start, prefixEnd];
-  return [start, prefixEnd !== null && compareBytes(endKey, prefixEnd) > 0 ? prefixEnd : endKey];
 }

@@ -1,6 +1,7 @@
 import { copyBytes } from '../base/bytes.js';
 import { nameKey } from '../base/chosen-names.js';
 import type { WantedKeys } from '../base/key-latches.js';
+import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import { OPTIONS, checkMembers } from './check-options.js';
 import { ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
@@ -243,7 +244,7 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
         // timestamp.
         const isFuture = error instanceof InvalidRequestError && error.extra['currentRevision'] !== undefined;
         if (at === 0 || !isFuture) throw error;
-        await new Promise<void>((resolve) => this.#clock.setTimer(CLOCK_PAUSE_MS, resolve));
+        await sleep(this.#clock, CLOCK_PAUSE_MS);
       }
     }
   }

@@ -1,4 +1,4 @@
-import { keyBehind, disjoint, successorOfPrefix } from '../base/key-ranges.js';
+import { keyBehind, disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
@@ -16,13 +16,8 @@ import type { CallLimits } from './unary-call.js';
 type Part = NonNullable<ResponseFields['watch']>;
 type EventFields = NonNullable<Part['events']>[number];
 
-export interface WatchedRange {
-  readonly startKey: Uint8Array;
-  readonly endKey: Uint8Array | null;
-}
-
 export interface WatchRequest {
-  readonly ranges: readonly WatchedRange[];
+  readonly ranges: readonly KeyRange[];
   /** 0: now. */
   readonly since: number;
   /** Begins with the current values of the keys. */
@@ -256,7 +251,7 @@ export function parsedEvent<T>({
 const MAX_KEY_BYTES = 4096;
 
 /** The keys that the options name. Throws a TypeError unless they name them in one way. */
-export function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): WatchedRange[] {
+export function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): KeyRange[] {
   const hasRange = startKey !== undefined || endKey !== undefined;
   const ways = [key !== undefined, prefix !== undefined, hasRange].filter(Boolean).length;
   if (ways !== 1) {

@@ -1,5 +1,5 @@
 import { Semaphore } from '../../base/semaphore.js';
-import { sleep } from '../../ports/backoff.js';
+import { sleep, succeedsWithin } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
 import type { ClientPorts } from '../client-ports.js';
 import { DeadlineError, LockHeldError, UnavailableError, lockHeld } from '../errors.js';
@@ -309,14 +309,7 @@ export class Contender {
         {},
       ),
     );
-    await new Promise<void>((resolve) => {
-      const limit = this.#ports.clock.setTimer(LAST_REQUEST_MS, resolve);
-      const end = (): void => {
-        limit.cancel();
-        resolve();
-      };
-      withdrawn.then(end, end);
-    });
+    await succeedsWithin(this.#ports.clock, withdrawn, LAST_REQUEST_MS);
   }
 }
 

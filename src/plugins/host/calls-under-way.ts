@@ -3,11 +3,11 @@
 // (rule plugins-cost-only-their-calls).
 
 import type { CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
-import { statusOfProblem } from '../../server/api/http/response/plugin-problem.js';
 import { CairnError } from '../../base/errors.js';
 import type { AnswerMessage } from '../../base/plugin-messages.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { CALL_OUTCOMES, type CallOutcome, type PluginProcess } from '../../ports/plugins.js';
+import { statusOfProblem } from '../../server/api/operations/plugins.js';
 
 export const MAX_PLUGIN_CALLS = 256;
 export const MAX_PLUGIN_CALL_BYTES = 64 << 20;

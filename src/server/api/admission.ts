@@ -159,7 +159,7 @@ export function admitForwarded(access: Authenticator | undefined, user: Principa
     // After a restart, this node may not know yet that authentication was turned off again.
     throw access.problem ?? new CairnError('unauthenticated', text);
   }
-  return user !== '' && access.problem === null;
+  return access.problem === null;
 }
 
 function shortened(names: AuditedCall['names']): AuditedCall['names'] {

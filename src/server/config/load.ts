@@ -16,7 +16,7 @@ import {
   type ReadEnvironment,
 } from './option-names.js';
 import { OPTIONS, type Config, type OptionName } from './options.js';
-import { originWarning } from './origins.js';
+import { originWarning } from './parsers.js';
 import { namesPlugin, parsePlugins, type PluginSettings } from './plugins.js';
 
 const OPTION_NAMES = Object.keys(OPTIONS) as OptionName[];

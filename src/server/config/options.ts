@@ -6,7 +6,6 @@ import { commaList } from '../../base/comma-list.js';
 import { parseAddresses, parseMembers } from '../../replication/cluster/members/members.js';
 import { parseMirrorPrefixes, parseSourceAddresses } from './mirror.js';
 import type { OptionDefinition } from './option-definition.js';
-import { normalOrigin } from './origins.js';
 import {
   anyText,
   checkAllowed,
@@ -20,6 +19,7 @@ import {
   parsePartitionCount,
   port,
   trueOrFalse,
+  normalOrigin,
 } from './parsers.js';
 import { parsePlugins } from './plugins.js';
 

@@ -1,5 +1,6 @@
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
+import { every } from '../../replication/cluster/jobs.js';
 
 const POLL_INTERVAL_MS = 500;
 /** An election should be over by then (rule recovery-within-5-s). */
@@ -25,41 +26,37 @@ export class LeaderMonitor {
   /** When the current outage began. Null while every partition has a leader. */
   #sinceMs: number | null = null;
   /** How many leaderless partitions the last warning of this outage named. */
-  #told = 0;
-  #timer: Timer;
+  #reported = 0;
+  readonly #timer: Timer;
 
   constructor(options: LeaderMonitorOptions) {
     this.#options = options;
-    this.#timer = this.#look();
+    const poll = (): void => this.#observe(options.leaderless(), options.clock.monotonicMs());
+    poll();
+    this.#timer = every(options.clock, POLL_INTERVAL_MS, poll);
   }
 
   close(): void {
     this.#timer.cancel();
   }
 
-  #look(): Timer {
-    const { clock, leaderless } = this.#options;
-    this.#take(leaderless(), clock.monotonicMs());
-    return clock.setTimer(POLL_INTERVAL_MS, () => (this.#timer = this.#look()));
-  }
-
-  #take(leaderless: number, nowMs: number): void {
+  #observe(leaderless: number, nowMs: number): void {
     const { partitions, silentNodes, logger } = this.#options;
     if (leaderless > 0) {
       this.#sinceMs ??= nowMs;
-      if (nowMs - this.#sinceMs < TIMEOUT_MS || leaderless < Math.max(1, 2 * this.#told)) return;
-      this.#told = leaderless;
+      if (nowMs - this.#sinceMs < TIMEOUT_MS || leaderless < Math.max(1, 2 * this.#reported)) return;
+      this.#reported = leaderless;
       logger.warn(
         { leaderless, partitions, notHeard: silentNodes() },
         'partitions have no leader: their requests fail until a majority of their nodes is connected',
       );
       return;
     }
-    if (this.#told > 0) {
+    if (this.#reported > 0) {
       const elapsedMs = Math.round(nowMs - this.#sinceMs!);
       logger.info({ partitions, elapsedMs }, 'all partitions have a leader again');
     }
     this.#sinceMs = null;
-    this.#told = 0;
+    this.#reported = 0;
   }
 }

@@ -8,8 +8,7 @@ import { MetricsHistory, HISTORY } from '../observability/metrics-history.js';
 import { startManagementServer } from '../api/management/management-server.js';
 import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.js';
 import type { Metrics } from '../observability/metrics.js';
-import { RecentSlowRequests } from '../observability/recent-slow-requests.js';
-import { SlowRequests } from '../observability/slow-requests.js';
+import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.js';
 import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
 import { TcpServer } from '../api/binary/tcp-server.js';
 import type { Logger } from '../../base/logger.js';
@@ -39,9 +38,13 @@ import { LeaderMonitor } from './leader-monitor.js';
 import type { Node } from './node.js';
 import type { PluginStatus } from '../../ports/plugins.js';
 import { observePlugins } from '../observability/plugin-metrics.js';
-import { observeProcess, residentBytes, type ObservedProcess } from '../observability/process-metrics.js';
+import {
+  observeProcess,
+  residentBytes,
+  observeEncryption,
+  type ObservedProcess,
+} from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
-import { observeEncryption } from '../observability/encryption-metrics.js';
 import { observeZones } from '../observability/zone-metrics.js';
 import { WriteMonitor } from './write-monitor.js';
 

@@ -1,6 +1,7 @@
 import type { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
+import { every } from '../../replication/cluster/jobs.js';
 
 const POLL_INTERVAL_MS = 500;
 /** Shorter stalls of the disk are not logged. */
@@ -26,38 +27,34 @@ export class WriteMonitor {
   readonly #options: WriteMonitorOptions;
   /** When rejections were first and last observed. Null while writes are accepted. */
   #refused: { readonly sinceMs: number; lastMs: number } | null = null;
-  #isTold = false;
-  #timer: Timer;
+  #isReported = false;
+  readonly #timer: Timer;
 
   constructor(options: WriteMonitorOptions) {
     this.#options = options;
-    this.#timer = this.#look();
+    const poll = (): void => this.#observe(options.refusal(), options.clock.monotonicMs());
+    poll();
+    this.#timer = every(options.clock, POLL_INTERVAL_MS, poll);
   }
 
   close(): void {
     this.#timer.cancel();
   }
 
-  #look(): Timer {
-    const { clock, refusal } = this.#options;
-    this.#take(refusal(), clock.monotonicMs());
-    return clock.setTimer(POLL_INTERVAL_MS, () => (this.#timer = this.#look()));
-  }
-
-  #take(refusal: CairnError | null, nowMs: number): void {
+  #observe(refusal: CairnError | null, nowMs: number): void {
     const { logger } = this.#options;
     if (refusal !== null) {
       this.#refused ??= { sinceMs: nowMs, lastMs: nowMs };
       this.#refused.lastMs = nowMs;
-      if (this.#isTold || nowMs - this.#refused.sinceMs < TIMEOUT_MS) return;
-      this.#isTold = true;
+      if (this.#isReported || nowMs - this.#refused.sinceMs < TIMEOUT_MS) return;
+      this.#isReported = true;
       logger.warn({ code: refusal.code, reason: refusal.message }, 'writes are refused');
       return;
     }
     if (this.#refused === null || nowMs - this.#refused.lastMs < CALM_MS) return;
     const elapsedMs = Math.round(this.#refused.lastMs - this.#refused.sinceMs);
-    if (this.#isTold) logger.info({ elapsedMs }, 'writes are accepted again');
+    if (this.#isReported) logger.info({ elapsedMs }, 'writes are accepted again');
     this.#refused = null;
-    this.#isTold = false;
+    this.#isReported = false;
   }
 }

@@ -10,7 +10,7 @@ import type { ReadTimestamps } from '../../database/reads/timestamps/read-timest
 import type { SchemaCache } from '../../database/schemas/schema-cache.js';
 import type { Transactions } from '../../database/transactions/transactions.js';
 import type { Watches } from '../../database/watch/watches.js';
-import { Durations, type Sample } from './durations.js';
+import { Durations, samplesBy, type Sample } from './durations.js';
 import type { Metrics } from './metrics.js';
 
 /** Adds a sample for each Raft group with a replica here: role, term, lag, elections. */
@@ -59,10 +59,7 @@ export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'led
     ['state'],
     () => {
       const { waiting, moving } = membership.ledMoves ?? { waiting: 0, moving: 0 };
-      return [
-        { labels: { state: 'waiting' }, value: waiting },
-        { labels: { state: 'moving' }, value: moving },
-      ];
+      return samplesBy('state', { waiting, moving });
     },
   );
 }
@@ -124,14 +121,12 @@ export function observeTransactions(
   { coordinator, locks, records, outcomes }: Pick<Transactions, 'coordinator' | 'locks' | 'records' | 'outcomes'>,
   timestamps: Pick<ReadTimestamps, 'repeatedRounds'>,
 ): void {
-  const byLabel = (name: string, counts: Readonly<Record<string, number>>): Sample[] =>
-    Object.entries(counts).map(([label, value]) => ({ labels: { [name]: label }, value }));
   const durations = new Durations();
   const waits = new Durations();
   coordinator.onEnded = (durationMs) => durations.observe(durationMs);
   locks.onWaited = (durationMs) => waits.observe(durationMs);
   metrics.counter('cairn_transactions_total', 'Transactions over several partitions', ['result'], () =>
-    byLabel('result', coordinator.results),
+    samplesBy('result', coordinator.results),
   );
   metrics.counterOf(
     'cairn_transaction_attempts_total',
@@ -161,7 +156,7 @@ export function observeTransactions(
     'cairn_lock_questions_total',
     'Requests for the outcome of a transaction, by a reader that met its lock or a leader with an old lock',
     ['asker'],
-    () => byLabel('asker', outcomes.questions),
+    () => samplesBy('asker', outcomes.questions),
   );
   metrics.gaugeOf(
     'cairn_decisions',
@@ -213,7 +208,7 @@ export function observeScans(metrics: Metrics, { keys }: Pick<ScanPool, 'keys'>)
     'cairn_scan_keys_total',
     'Keys read for counts, exports and the scans of queries, by the thread that read them',
     ['thread'],
-    () => Object.entries(keys).map(([thread, value]) => ({ labels: { thread }, value })),
+    () => samplesBy('thread', keys),
   );
 }
 

@@ -9,6 +9,11 @@ export interface Sample {
   readonly value: number;
 }
 
+/** Returns one sample for each member of `values`, with the name of the member as the value of `label`. */
+export function samplesBy(label: string, values: Readonly<Record<string, number>>): Sample[] {
+  return Object.entries(values).map(([name, value]) => ({ labels: { [label]: name }, value }));
+}
+
 /** One value of a histogram or a summary, such as a bucket or the sum. */
 export interface FinishedSample extends Sample {
   /** Default: the name of the metric. */

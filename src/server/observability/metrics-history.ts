@@ -2,7 +2,7 @@ import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../replication/peers/rpc.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { quantileMs } from './durations.js';
-import type { Traffic, TrafficTotals } from './traffic.js';
+import type { Traffic, TrafficTotals } from './request-metrics.js';
 
 /** What a node measures all the time. */
 export interface NodeGauges {

@@ -7,11 +7,11 @@ import { LOOP_DELAY_METRIC, type LoopDelaySummary } from './loop-delay.js';
 import {
   RequestMetrics,
   FIELD_NAMES,
+  Traffic,
   type Protocol,
   type RequestOutcome,
   type RequestSeries,
 } from './request-metrics.js';
-import { Traffic } from './traffic.js';
 
 const REQUEST_HELP = {
   http: {

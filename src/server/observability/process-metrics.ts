@@ -1,5 +1,7 @@
+import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Service } from '../../database/service/service.js';
+import { samplesBy } from './durations.js';
 import type { Metrics } from './metrics.js';
 
 export interface ObservedProcess {
@@ -30,10 +32,7 @@ export function observeProcess(metrics: Metrics, { service, clock, startedAtMs, 
       const space = await diskSpace().catch(() => null);
       if (space === null) return [];
       const { sizeBytes, freeBytes } = space;
-      return [
-        { labels: { kind: 'size' }, value: sizeBytes },
-        { labels: { kind: 'free' }, value: freeBytes },
-      ];
+      return samplesBy('kind', { size: sizeBytes, free: freeBytes });
     },
   );
   metrics.gaugeOf('process_start_time_seconds', 'When the process started', () => startedAtMs / 1000);
@@ -56,4 +55,26 @@ export function residentBytes(): number {
     // The previous value is close enough.
   }
   return lastResidentBytes;
+}
+
+/** Adds the ids of this node's keys, and how much of its data directory is still to rewrite. */
+export function observeEncryption(metrics: Metrics, status: () => EncryptionStatus): void {
+  metrics.gauge(
+    'cairn_encryption_key',
+    '1 for the id of the key that this node encrypts new files with; the label is plain without encryption',
+    ['key'],
+    () => [{ labels: { key: status().key }, value: 1 }],
+  );
+  metrics.gauge(
+    'cairn_encryption_needed_key',
+    '1 for the id of each key that this node needs to read its files',
+    ['key'],
+    () => status().neededKeys.map((key) => ({ labels: { key }, value: 1 })),
+  );
+  metrics.gauge(
+    'cairn_encryption_left_bytes',
+    'Bytes of files that still have to be rewritten with the first encryption key',
+    [],
+    () => [{ labels: {}, value: status().bytesLeft }],
+  );
 }

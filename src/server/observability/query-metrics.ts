@@ -1,13 +1,13 @@
 import type { Indexes } from '../../database/indexes/indexes.js';
 import type { Queries } from '../../database/queries/queries.js';
+import { samplesBy } from './durations.js';
 import type { Metrics } from './metrics.js';
 
 export function observeQueries(metrics: Metrics, { stats }: Pick<Queries, 'stats'>): void {
   const answered = 'Pages of queries and aggregates that this node has answered, by plan: scan or index';
-  metrics.counter('cairn_queries_total', answered, ['plan'], () => [
-    { labels: { plan: 'scan' }, value: stats.byScan },
-    { labels: { plan: 'index' }, value: stats.byIndex },
-  ]);
+  metrics.counter('cairn_queries_total', answered, ['plan'], () =>
+    samplesBy('plan', { scan: stats.byScan, index: stats.byIndex }),
+  );
   const running = 'Queries and aggregates of clients of this node that are under way';
   metrics.gaugeOf('cairn_queries_running', running, () => stats.running);
   const examined = 'Keys that queries and aggregates have read here, also for other nodes';
@@ -22,10 +22,9 @@ export function observeQueries(metrics: Metrics, { stats }: Pick<Queries, 'stats
 export function observeIndexes(metrics: Metrics, indexes: Pick<Indexes, 'known' | 'stats'>): void {
   metrics.gaugeOf('cairn_indexes', 'Secondary indexes of the cluster', () => indexes.known.length);
   const tasks = 'Unfinished index builds and removals, counted for each partition that this node leads';
-  metrics.gauge('cairn_index_tasks', tasks, ['kind'], () => [
-    { labels: { kind: 'build' }, value: indexes.stats.building },
-    { labels: { kind: 'removal' }, value: indexes.stats.removing },
-  ]);
+  metrics.gauge('cairn_index_tasks', tasks, ['kind'], () =>
+    samplesBy('kind', { build: indexes.stats.building, removal: indexes.stats.removing }),
+  );
   const rows = 'Index rows that the leaders here have written or deleted';
   metrics.counterOf('cairn_index_rows_written_total', rows, () => indexes.stats.rowsWritten);
 }

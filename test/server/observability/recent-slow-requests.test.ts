@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { RecentSlowRequests } from '../../../src/server/observability/recent-slow-requests.js';
-import type { SlowRequest } from '../../../src/server/observability/slow-requests.js';
+import { RecentSlowRequests, type SlowRequest } from '../../../src/server/observability/slow-requests.js';
 
 test('the last hundred slow requests are kept, the newest first, and all reach the log', () => {
   const logged: SlowRequest[] = [];

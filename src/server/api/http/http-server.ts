@@ -1,8 +1,66 @@
+import { sleep } from '../../../ports/backoff.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Http, HttpRoute } from '../../../ports/http.js';
 import type { DataCalls } from '../operations/data-calls.js';
 import { ALL_OPERATIONS } from '../operations/table.js';
 import { HttpContext, type HttpContextOptions } from './context.js';
-import { openServer, type HttpServer, type OpenServerOptions } from './open-server.js';
 import { Routes } from './routes.js';
+
+interface OpenServerOptions {
+  readonly host: string;
+  /** 0 picks a free port. */
+  readonly port: number;
+  readonly http: Http;
+  readonly clock: Clock;
+}
+
+export interface HttpServer {
+  readonly port: number;
+  /**
+   * From now on each answer closes its connection, and watches end. New connections are still
+   * accepted.
+   */
+  retire(): void;
+  /**
+   * Stops listening, and closes each connection with its next answer. Resolves when all requests
+   * are answered or `timeoutMs` have passed.
+   */
+  drain(timeoutMs: number): Promise<void>;
+  /** Reads the certificate again, for new connections. */
+  renew(): Promise<void>;
+  /** Ends all connections at once. */
+  close(): void;
+}
+
+/** How long `drain` waits for the first request of a connection that was just accepted. */
+const FIRST_REQUEST_MS = 100;
+
+/** Opens a port. Rejects with `configuration` when it is taken. */
+export async function openServer(
+  { host, port, http, clock }: OpenServerOptions,
+  context: HttpContext,
+  routes: readonly HttpRoute[],
+): Promise<HttpServer> {
+  const served = await http.listen(host, port, routes);
+  return {
+    port: served.port,
+    renew: () => served.renew(),
+    retire() {
+      context.draining = true;
+    },
+    async drain(timeoutMs) {
+      context.draining = true;
+      served.stopListening();
+      const over = sleep(clock, timeoutMs);
+      await Promise.race([over, sleep(clock, FIRST_REQUEST_MS)]);
+      await Promise.race([over, context.idle().then(() => served.flushed())]);
+    },
+    close() {
+      context.draining = true;
+      served.close();
+    },
+  };
+}
 
 export type HttpServerOptions = OpenServerOptions & HttpContextOptions & Omit<DataCalls, 'portName'>;
 

@@ -3,21 +3,27 @@
 // the route, so a handler gets only the parameters that it describes.
 
 import { CairnError } from '../../../base/errors.js';
+import { FOREIGN_USER_NAME } from '../../../database/access/auth-config.js';
+import type { Identity } from '../../../database/access/identity.js';
+import type { Allowance } from '../../../database/access/rate-limits.js';
+import type { Service } from '../../../database/service/service.js';
 import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';
 import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../../ports/http.js';
-import { FOR_KEYS, type Demand } from '../admission.js';
+import { FOR_KEYS, MAX_AUDITED_ID_LENGTH, type Demand, type AuditedCall, type Right } from '../admission.js';
 import { addressText, networkOf } from '../client-address.js';
 import type { DataCalls } from '../operations/data-calls.js';
 import type { Parameter } from '../operations/openapi-parts.js';
 import type { Route } from '../operations/operation.js';
 import { invalidRequest } from '../problem.js';
-import { auditedCall } from './audited-call.js';
 import { tokenOf } from './authentication.js';
 import type { HttpContext } from './context.js';
-import { HandledRequest } from './handled-request.js';
 import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
 import { headerName } from './request/request-headers.js';
+import type { RequestId } from './request/request-id.js';
 import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
+
+const NAMED_IN_QUERY: ReadonlySet<string> = new Set(['key', 'prefix', 'startKey', 'endKey']);
+const VARIABLE = /\{(\w+)\}/;
 
 /** GET and HEAD take a faster path through the headers. HEAD is answered without a body. */
 type Kind = 'get' | 'head' | 'other';
@@ -218,4 +224,71 @@ function notAllowed(method: string, path: string, allow: string): CairnError {
 
 function notFound(method: string, path: string, hint: string): CairnError {
   return new CairnError('route_not_found', `there is no route ${method} ${path.slice(0, 100)}; ${hint}`);
+}
+
+/** A request during its handler. It begins as that of an anonymous client, and `Routes` adds the rest. */
+class HandledRequest implements AnswerTarget {
+  readonly context: HttpContext;
+  readonly response: HttpResponse;
+  readonly right: Right;
+  readonly isAboutAccess: boolean;
+  readonly series: RequestSeries;
+  readonly startedMs: number;
+  readonly id: RequestId;
+  identity: Identity | null = null;
+  service: Service;
+  allowance: Allowance | null = null;
+  address = '';
+  audited: AuditedCall | null = null;
+  partition = -1;
+  headOnly = false;
+  cors = '';
+  isLast = false;
+
+  /** The context must have the headers of this request. */
+  constructor(context: HttpContext, response: HttpResponse, route: Required<Demand> & { series: RequestSeries }) {
+    this.context = context;
+    this.response = response;
+    this.right = route.right;
+    this.isAboutAccess = route.isAboutAccess;
+    this.series = route.series;
+    this.startedMs = context.clock.monotonicMs();
+    this.id = context.requestIds.idOf(context.headers.requestId);
+    this.service = context.serviceFor(null);
+  }
+
+  get requestId(): string {
+    return this.context.requestIds.textOf(this.id);
+  }
+}
+
+/**
+ * `template` is the path of the route. It is '' without a route, as such a path may have secrets.
+ */
+function auditedCall(template: string, request: HttpRequest, identity: Identity | null): AuditedCall {
+  const names: Record<string, string> = {};
+  const variable = VARIABLE.exec(template);
+  if (variable !== null) {
+    const [text, name = ''] = variable;
+    const isWholeRest = template.endsWith(text) && (name === 'key' || name === 'prefix' || name === 'path');
+    const found = isWholeRest ? request.getUrl().slice(variable.index) : (request.getParameter(0) ?? '');
+    const whole = decoded(found);
+    // No token has a "#", and names of another issuer's users may differ only at their end.
+    names[name] = isWholeRest || FOREIGN_USER_NAME.test(whole) ? whole : whole.slice(0, MAX_AUDITED_ID_LENGTH);
+  }
+  for (const part of (request.getQuery() ?? '').split('&')) {
+    const end = part.indexOf('=');
+    const name = part.slice(0, end);
+    if (NAMED_IN_QUERY.has(name)) names[name] = decoded(part.slice(end + 1).replaceAll('+', ' '));
+  }
+  const what = `${request.getMethod().toUpperCase()} ${template === '' ? '(no route)' : template}`;
+  return { what, names, user: identity?.user ?? null };
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }

@@ -1,6 +1,5 @@
 import { HttpContext } from '../http/context.js';
-import type { HttpServerOptions } from '../http/http-server.js';
-import { openServer, type HttpServer } from '../http/open-server.js';
+import { openServer, type HttpServerOptions, type HttpServer } from '../http/http-server.js';
 import { Routes } from '../http/routes.js';
 import type { ManagementCalls } from '../operations/management/calls.js';
 import { OPENAPI } from '../operations/openapi.js';

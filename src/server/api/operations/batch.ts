@@ -1,18 +1,19 @@
 import { CairnError } from '../../../base/errors.js';
-import type { BatchOperation, Command } from '../../../database/commands/command.js';
-import { hashKey } from '../../../database/commands/key.js';
+import type { BatchOperation, Command, Outcome } from '../../../database/commands/command.js';
+import { hashKey, type Key } from '../../../database/commands/key.js';
 import { putOf } from '../../../database/commands/put.js';
 import { repeatedKeys } from '../../../database/commands/repeated-keys.js';
 import { tooManyKeys } from '../../../database/commands/write-limits.js';
+import { Literal, type ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
-import { readDeletes, readPuts, type BatchBody } from '../http/request/batch-body.js';
+import { readDeletes, readPuts, keyText, type BatchBody } from '../http/request/batch-body.js';
 import { receiveJson } from '../http/request/body.js';
+import { errorText } from '../http/request/key-list.js';
 import { clip } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { writeBatchResults } from '../http/response/batch-results.js';
 import { invalidRequest, prefixed } from '../problem.js';
 import { commandRequest, NO_NAMES } from './binary-request.js';
 import { deleteProblem } from './delete.js';
@@ -32,6 +33,12 @@ import {
 } from './openapi-parts.js';
 import type { HttpOperation, Operation } from './operation.js';
 import { putProblem } from './put.js';
+
+const QUOTE = new Literal('"');
+const NAME_END = new Literal('":');
+const COMMA = new Literal(',');
+const REVISION = new Literal('{"revision":');
+const RESULT_END = new Literal('}');
 
 const ATOMIC = parameter('atomic', 'all keys in one transaction: one revision, and one wrong key refuses them all', {
   ...boolean,
@@ -174,4 +181,51 @@ function operationProblem({ put, delete: deletion }: OperationFields, checks: Co
 function conditionProblem({ put, delete: deletion }: OperationFields): CairnError | null {
   if (!(put ?? deletion)!.condition) return null;
   return invalidRequest('expected no condition in a batch, found one: use single requests');
+}
+
+/**
+ * Writes `{"results":{...}}` with a member for each key of the request, in their order. `results`
+ * are those of the operations. Returns whether a key has failed.
+ */
+function writeBatchResults(
+  writer: ByteWriter,
+  exchange: Exchange,
+  { operations, refused }: BatchBody,
+  results: readonly Outcome[],
+): boolean {
+  let hasFailed = refused.length > 0;
+  writer.ascii('{"results":{');
+  for (let written = 0, skipped = 0; written < operations.length || skipped < refused.length;) {
+    if (written + skipped > 0) writer.literal(COMMA);
+    if (skipped < refused.length && refused[skipped]!.after === written) {
+      const { key, error } = refused[skipped++]!;
+      writer.utf8(`${JSON.stringify(key)}:${errorText(exchange, error)}`);
+      continue;
+    }
+    const { kind, key } = operations[written]!;
+    const result = results[written++]!;
+    writeName(writer, key);
+    if (result instanceof CairnError) {
+      hasFailed = true;
+      writer.utf8(errorText(exchange, result));
+      continue;
+    }
+    if (kind === 'put') writer.literal(REVISION);
+    else writer.ascii(`{"deleted":${result.deleted},"revision":`);
+    writer.integer(result.revision);
+    writer.literal(RESULT_END);
+  }
+  writer.ascii('}}');
+  return hasFailed;
+}
+
+function writeName(writer: ByteWriter, key: Key): void {
+  const start = writer.length;
+  writer.literal(QUOTE);
+  if (writer.plain(key.bytes, 0, key.bytes.length)) {
+    writer.literal(NAME_END);
+    return;
+  }
+  writer.length = start;
+  writer.utf8(`${JSON.stringify(keyText(key))}:`);
 }

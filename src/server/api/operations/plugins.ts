@@ -5,17 +5,24 @@
 import { isUtf8 } from 'node:buffer';
 import { CairnError } from '../../../base/errors.js';
 import type { PluginsJson } from '../../../base/plugin-json.js';
-import type { AnswerMessage } from '../../../base/plugin-messages.js';
+import type { AnswerMessage, PluginProblem } from '../../../base/plugin-messages.js';
 import type { HttpRequest } from '../../../ports/http.js';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
 import { tokenOf } from '../http/authentication.js';
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { isJsonContentType, mediaTypeOf } from '../http/request/content-type.js';
-import { clip } from '../http/request/key.js';
-import { pluginPath } from '../http/request/plugin-path.js';
+import { clip, decodePercent } from '../http/request/key.js';
 import { writeJson, type AnswerTarget } from '../http/response/answer.js';
-import { pluginProblemHeaders, pluginProblemJson, statusOfProblem } from '../http/response/plugin-problem.js';
-import { PLUGIN_LABEL, throwIf } from '../problem.js';
+import {
+  PLUGIN_LABEL,
+  throwIf,
+  invalidRequest,
+  isErrorCode,
+  problemObject,
+  RETRY_AFTER_SECONDS,
+  statusOf,
+} from '../problem.js';
 import type { DataCalls, PluginCall } from './data-calls.js';
 import {
   array,
@@ -31,6 +38,14 @@ import {
   type Schema,
 } from './openapi-parts.js';
 import type { HttpOperation, Route } from './operation.js';
+
+const METHODS = /^[A-Z]+(?:, [A-Z]+)*$/;
+
+/** The rest of the URL after this prefix is the key on which the caller needs a right. */
+const API = '/api/v1/';
+const NAME_OFFSET = `${API}plugins/`.length;
+/** Matches paths that need decoding or checks. Any other path is used as the key unchanged. */
+const UNUSUAL = /[^!-$&-~]|\/\./;
 
 /** For a larger body, the node asks whether the plugin would reject the call before it receives the body. */
 const LARGE_BODY_BYTES = 64 << 10;
@@ -176,4 +191,74 @@ function answer(exchange: Exchange, result: AnswerMessage | CairnError): void {
   }
   const headers = `application/problem+json${node}${pluginProblemHeaders(result.problem)}`;
   exchange.answerValues(headers, json, 'deadline_exceeded', statusOfProblem(result.problem));
+}
+
+interface PluginPath {
+  readonly name: string;
+  /** What follows the name, not decoded. */
+  readonly path: string;
+  /** `plugins/{name}{path}`, decoded. */
+  readonly key: string;
+}
+
+/**
+ * The right is checked on the path that the plugin routes. The plugin splits at slashes and then decodes each segment,
+ * so a slash within a segment stays `%2F` in the key, and a percent sign `%25`. The segments `.` and `..` are rejected,
+ * because a proxy might resolve them while the node does not.
+ */
+function pluginPath(url: string): PluginPath {
+  const slash = url.indexOf('/', NAME_OFFSET);
+  const path = slash === -1 ? '' : url.slice(slash);
+  const name = url.slice(NAME_OFFSET, url.length - path.length);
+  const key = url.slice(API.length);
+  if (key.length <= MAX_USER_KEY_BYTES && !UNUSUAL.test(key)) return { name, path, key };
+  const segments = key.split('/').map(segmentOfKey);
+  const decoded = segments.join('/');
+  const bytes = Buffer.byteLength(decoded);
+  if (bytes <= MAX_USER_KEY_BYTES) return { name: segments[1] ?? '', path, key: decoded };
+  throw invalidRequest(`the path: expected at most ${MAX_USER_KEY_BYTES} bytes behind ${API}, found ${bytes}`);
+}
+
+function segmentOfKey(encoded: string): string {
+  const segment = decodePercent(encoded, 'the path', 'invalid_request');
+  if (segment === '.' || segment === '..')
+    throw invalidRequest(`the path: expected no segment "${segment}", found one`);
+  return segment.replaceAll('%', '%25').replaceAll('/', '%2F');
+}
+
+/**
+ * An error of the plugin's client has the status that its code has in the rest of the API. The
+ * codes that only the client has say that the connection to the node has failed.
+ */
+export function statusOfProblem({ status, code, extra }: PluginProblem): number {
+  if (status !== undefined) return status;
+  if (extra?.['outcome'] === 'unknown') return 504;
+  return isErrorCode(code) ? statusOf(code) : 503;
+}
+
+/** Clients of the Open Inference Protocol read only the member `error`. */
+function pluginProblemJson(problem: PluginProblem, requestId: string): string {
+  const { code, message, extra } = problem;
+  const words = code.replaceAll('_', ' ');
+  const own = { type: `urn:cairn:problem:${code}`, title: words.charAt(0).toUpperCase() + words.slice(1) };
+  const kind = isErrorCode(code) ? problemObject(new CairnError(code, message)) : own;
+  const status = statusOfProblem(problem);
+  return JSON.stringify({ error: message, ...extra, ...kind, status, detail: message, code, requestId });
+}
+
+/** The header that HTTP demands beside the status, with its line break. No text of a caller gets into it. */
+function pluginProblemHeaders(problem: PluginProblem): string {
+  const { allow, retryAfter } = problem.extra ?? {};
+  switch (statusOfProblem(problem)) {
+    case 401:
+      return '\r\nWWW-Authenticate: Bearer realm="cairn"';
+    case 405:
+      return `\r\nAllow: ${typeof allow === 'string' && METHODS.test(allow) ? allow : ''}`;
+    case 429:
+    case 503:
+    case 507:
+      return `\r\nRetry-After: ${Number.isSafeInteger(retryAfter) ? Math.max(0, Number(retryAfter)) : RETRY_AFTER_SECONDS}`;
+    default:
+      return '';
+  }
 }

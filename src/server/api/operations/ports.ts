@@ -1,6 +1,6 @@
 import { writeJson } from '../http/response/answer.js';
 import type { HttpPortName, OpenPorts } from './data-calls.js';
-import { boolean, integer, json, object, string } from './openapi-parts.js';
+import { boolean, integer, object, string, described } from './openapi-parts.js';
 import type { HttpOperation } from './operation.js';
 
 /**
@@ -26,18 +26,16 @@ export const PORTS: HttpOperation = {
       operationId: 'ports',
       summary: 'the ports on which this node listens; needs no token',
       responses: {
-        200: {
-          description: '`port` is the one that answers. A starting node lists those that are open',
-          content: json(
-            object({
-              nodeId: string,
-              ready: boolean,
-              port: { enum: ['http', 'management'] },
-              clusterId: string,
-              ports: object({ http: integer, management: integer, client: integer }, []),
-            }),
-          ),
-        },
+        200: described(
+          '`port` is the one that answers. A starting node lists those that are open',
+          object({
+            nodeId: string,
+            ready: boolean,
+            port: { enum: ['http', 'management'] },
+            clusterId: string,
+            ports: object({ http: integer, management: integer, client: integer }, []),
+          }),
+        ),
       },
       isUnlimited: true,
       handle(target, _request, _query, { portName: port, openPorts = { clusterId: '', ports: {} } }) {

@@ -12,8 +12,7 @@ import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks, type Fields
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
-import { checkRawContentType, isJsonContentType } from '../http/request/content-type.js';
-import { envelopeHint } from '../http/request/envelope-hint.js';
+import { checkRawContentType, isJsonContentType, mediaTypeOf } from '../http/request/content-type.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import { parseTtl } from '../http/request/ttl.js';
 import type { AnswerTarget } from '../http/response/answer.js';
@@ -35,6 +34,15 @@ import {
   written,
 } from './openapi-parts.js';
 import type { Operation } from './operation.js';
+
+const SPACE = 0x20;
+const OPEN_BRACE = 0x7b;
+const FIRST_OF_BYTE_ORDER_MARK = 0xef;
+/** A look at the first member costs the same for a value of any size. */
+const HEAD_BYTES = 64;
+const ENVELOPE_START = /^\s*\{\s*"(?:value|ttl)"\s*:/;
+/** `fetch()` sends the first for a string, and people guess the second. */
+const MISTAKEN_TYPE = /^text\/(?:plain|json)\s*(?:;|$)/i;
 
 /** What a body may have beyond its value: names, braces, the ttl and white space. */
 const ENVELOPE_BYTES = MAX_USER_KEY_BYTES + 1024;
@@ -205,5 +213,18 @@ export function putProblem(
     conditionProblem(put.condition) ??
     valueProblem(value.length, maxValueBytes) ??
     (contentType === '' ? checkJson(value, 0, value.length) : null)
+  );
+}
+
+/** What to tell a client whose raw value was probably meant as {"value": ...}; null for others. */
+function envelopeHint(contentType: string, value: Uint8Array): string | null {
+  const first = value.length === 0 ? 0 : value[0]!;
+  if (first !== OPEN_BRACE && first > SPACE && first !== FIRST_OF_BYTE_ORDER_MARK) return null;
+  if (!MISTAKEN_TYPE.test(contentType)) return null;
+  const head = Buffer.from(value.buffer, value.byteOffset, Math.min(value.length, HEAD_BYTES)).toString('utf8');
+  if (!ENVELOPE_START.test(head)) return null;
+  return (
+    `the whole body was stored as bytes that never expire, as its Content-Type is ${mediaTypeOf(contentType)}; ` +
+    'send Content-Type: application/json to store its "value" with its "ttl"'
   );
 }

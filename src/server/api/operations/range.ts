@@ -1,16 +1,18 @@
+import { GroupedKeys } from '../../../base/key-groups.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
+import { groupObject } from '../../../encoding/codec/items/list-item.js';
+import type { ItemView } from '../../../encoding/codec/versions.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { countItems } from '../../../database/reads/scan-items.js';
 import type { Scan } from '../../../database/reads/scan.js';
 import { RangeStream } from '../binary/range-stream.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
-import { encodeCursor } from '../http/request/cursor-token.js';
-import { nextPageHeader } from '../http/request/pages.js';
+import { nextPageHeader, encodeCursor } from '../http/request/pages.js';
 import { stalenessHeader, type Query } from '../http/request/query.js';
 import { readRangeQuery, type RangeRequest } from '../http/request/range-query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { acceptsNdjson } from '../http/response/line-stream.js';
-import { streamRange } from '../http/response/range-lines.js';
+import { acceptsNdjson, CHUNK_BYTES, streamLines } from '../http/response/line-stream.js';
 import { RangePage } from '../http/response/range-page.js';
 import { rangeNames } from './binary-request.js';
 import { connectionOperation } from './connection.js';
@@ -36,6 +38,8 @@ import {
   type Schema,
 } from './openapi-parts.js';
 import type { Operation } from './operation.js';
+
+const CHUNK_ITEMS = 1000;
 
 const RANGE_PATH = '/api/v1/kv/range';
 
@@ -178,4 +182,30 @@ async function answerCount(exchange: Exchange, range: RangeRequest, scan: Scan):
   }
   const headers = `application/json${exchange.context.dataHeaders(-1)}${stalenessHeader(range.isStale, scan.stalenessMs)}`;
   exchange.answer(200, headers, `{"count":${keys},"revision":${scan.revision}}`);
+}
+
+/** Sends a whole range. The last line is {"done":true,"count","revision"}. */
+function streamRange(exchange: Exchange, range: RangeRequest, scan: Scan, writer: ByteWriter): Promise<void> {
+  const limit = range.hasLimit ? range.limit : Number.MAX_SAFE_INTEGER;
+  let count = 0;
+  const groups = range.scan.groups === undefined ? null : new GroupedKeys(range.scan.groups);
+  const take = (item: ItemView): void => {
+    const { key, keyStart, keyLength } = item;
+    const group = groups?.next(key.subarray(keyStart, keyStart + keyLength)) ?? null;
+    if (group === 'again') return;
+    if (group === null) count += writeItemLines(writer, item, range.scan.keysOnly);
+    else {
+      writer.utf8(`${groupObject(group)}\n`);
+      count++;
+    }
+  };
+  const staleness = stalenessHeader(range.isStale, scan.stalenessMs);
+  const disposition = range.isDownload ? '\r\nContent-Disposition: attachment' : '';
+  return streamLines(exchange, writer, staleness + disposition, async (flush) => {
+    while (!scan.done && count < limit) {
+      await scan.read(Math.min(CHUNK_ITEMS, limit - count), CHUNK_BYTES, take);
+      if (!(await flush())) return;
+    }
+    writer.ascii(`{"done":true,"count":${count},"revision":${scan.revision}}\n`);
+  });
 }

@@ -7,8 +7,14 @@ import { keyLengthProblem } from '../../../database/commands/write-limits.js';
 import type { VersionsPage } from '../../../database/reads/scan.js';
 import { answerRead } from '../binary/unary-requests.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
-import { decodeCursor, encodeCursor } from '../http/request/cursor-token.js';
-import { cursorParameters, limitParameter, MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
+import {
+  cursorParameters,
+  limitParameter,
+  MAX_PAGE_BYTES,
+  nextPageHeader,
+  decodeCursor,
+  encodeCursor,
+} from '../http/request/pages.js';
 import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { invalidRequest, throwIf } from '../problem.js';

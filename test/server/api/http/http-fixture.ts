@@ -4,8 +4,11 @@ import { SILENT_LOGGER } from '../../../../src/base/logger.js';
 import { chooseServer } from '../../../../src/platform/http/choose-server.js';
 import { NodeClock } from '../../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../../src/platform/node-random.js';
-import { startHttpServer, type HttpServerOptions } from '../../../../src/server/api/http/http-server.js';
-import type { HttpServer } from '../../../../src/server/api/http/open-server.js';
+import {
+  startHttpServer,
+  type HttpServerOptions,
+  type HttpServer,
+} from '../../../../src/server/api/http/http-server.js';
 import { Metrics } from '../../../../src/server/observability/metrics.js';
 import { memoryIndexes } from './memory-indexes.js';
 import { memorySchemas } from './memory-schemas.js';

@@ -1,10 +1,10 @@
 import type { TestContext } from 'node:test';
+import type { HttpServer } from '../../../../src/server/api/http/http-server.js';
 import { Metrics } from '../../../../src/server/observability/metrics.js';
 import {
   startManagementServer,
   type ManagementServerOptions,
 } from '../../../../src/server/api/management/management-server.js';
-import type { HttpServer } from '../../../../src/server/api/http/open-server.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
 import { NodeHttp } from '../../../../src/platform/http/node-http.js';
 import { NodeClock } from '../../../../src/platform/node-clock.js';

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
+import { clusterStatus, withEncryptionOfAll } from '../../../../src/server/api/management/cluster-status.js';
 import { WITHOUT_KEYS } from '../../../../src/server/api/management/encryption-progress.js';
-import { withEncryptionOfAll } from '../../../../src/server/api/management/node-statuses.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { MemoryService } from '../../../database/service/memory-service.js';
 

@@ -1,12 +1,11 @@
 import { compareBytes } from '../../../../base/bytes.js';
-import { successorOfPrefix } from '../../../../base/key-ranges.js';
+import { withinPrefix } from '../../../../base/key-ranges.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
 import { rangeBehind, shortBound } from '../../../../database/reads/user-keys.js';
 import { invalidRequest } from '../../problem.js';
-import { decodeCursor } from './cursor-token.js';
 import { keyBytes } from './key.js';
-import { cursorParameters, limitParameter } from './pages.js';
+import { cursorParameters, limitParameter, decodeCursor } from './pages.js';
 import { booleanParameter, consistencyOf, LINEARIZABLE, timestampParameter, type Query } from './query.js';
 
 /** These parameters have no meaning for a count. */
@@ -36,11 +35,7 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
   let startKey = boundOf(query, 'startKey');
   // An empty `endKey` means the same as a missing one: to the end.
   let endKey = nonEmpty(boundOf(query, 'endKey'));
-  if (prefix.length > 0) {
-    if (compareBytes(startKey, prefix) < 0) startKey = prefix;
-    const prefixEnd = successorOfPrefix(prefix);
-    if (prefixEnd !== null && (endKey === null || compareBytes(prefixEnd, endKey) < 0)) endKey = prefixEnd;
-  }
+  if (prefix.length > 0) [startKey, endKey] = withinPrefix(prefix, startKey, endKey);
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
   const parameters = cursorParameters(query);
   const consistency = consistencyOf(query);

@@ -11,7 +11,7 @@ import type { AnswerTarget } from '../../http/response/answer.js';
 import { asCairnError, invalidRequest, statusOf } from '../../problem.js';
 import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
 import type { AccessCalls } from './calls.js';
-import { Accepted, type JsonRoute } from './json-route.js';
+import { Accepted, callerOf, type JsonRoute } from './json-route.js';
 
 export const AUTH_PATH = '/api/v1/auth';
 export const FOR_USERS = { right: 'user', isAboutAccess: true, isPrivate: true } as const;
@@ -61,11 +61,10 @@ export async function change(
   wanted: AccessChange,
   isInit = false,
 ): Promise<Stored> {
-  const { identity, address, requestId } = target;
   access.refuseOnMirror();
   // An anonymous request was admitted while there were no users. There may be one by now.
-  const user = isInit ? '' : requireUser(identity).principal;
-  const by = { user: identity?.user ?? null, address, requestId };
+  const user = isInit ? '' : requireUser(target.identity).principal;
+  const by = callerOf(target);
   try {
     const done = await access.change(user, wanted);
     onChanged({ ...describedChange(wanted), ...by, outcome: 'ok' });

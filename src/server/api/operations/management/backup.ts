@@ -8,7 +8,7 @@ import type { Exchange } from '../../http/exchange.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
 import { described, duration, integer, object, problem, string, type Schema } from '../openapi-parts.js';
 import type { ManagementCalls, BackupCalls } from './calls.js';
-import { jsonRoute, managementOperation } from './json-route.js';
+import { jsonRoute, managementOperation, callerOf } from './json-route.js';
 
 const DEFAULT_KEEP = '7d,4w,12m';
 const DEFAULT_FULL_EVERY = '1d';
@@ -151,11 +151,9 @@ function optionsOf(members: JsonMembers): BackupOptions {
 
 async function set(backups: BackupCalls, exchange: Exchange, options: BackupOptions): Promise<object> {
   await backups.set(options);
-  const { context, identity, address, requestId } = exchange;
-  const by = { user: identity?.user ?? null, address, requestId };
   const { endpoint } = options.settings;
-  context.logger.info(
-    { backup: options.address || null, endpoint, keyId: options.key, ...by },
+  exchange.context.logger.info(
+    { backup: options.address || null, endpoint, keyId: options.key, ...callerOf(exchange) },
     'the backup was changed',
   );
   return statusOf(backups);

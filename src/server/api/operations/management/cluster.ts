@@ -1,25 +1,23 @@
-import type { ClusterStatus } from '../../../../base/cluster-json.js';
+import { ZONE_WARNING_CODES, type ClusterStatus } from '../../../../base/cluster-json.js';
 import type { ClusterResponse } from '../../../../replication/cluster/members/requests.js';
-import { clusterStatus } from '../../management/cluster-status.js';
+import { clusterStatus, askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
-import { askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/node-statuses.js';
 import { invalidRequest } from '../../problem.js';
 import {
   array,
   described,
   inPath,
   integer,
-  json,
   object,
   problem,
   revision,
   string,
   time,
+  boolean,
   type Schema,
 } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
-import { zonesSchema } from './zone-schema.js';
 
 const PATH = '/api/v1/cluster';
 const MAX_BODY_BYTES = 4096;
@@ -92,6 +90,38 @@ const memberStatus = member({
   toCome: { ...integer, description: 'replicas that still have to come to the node' },
   toGo: { ...integer, description: 'replicas that still have to leave the node' },
 });
+
+const loss = object({ partitions: integer, meta: { ...boolean, description: 'the meta group' } });
+
+const zoneEntry = object({
+  name: string,
+  nodes: array(string),
+  down: { ...array(string), description: 'its nodes that the answering node does not reach' },
+  weight: { ...integer, description: 'sum of the weights of its nodes, without those that drain or leave' },
+  partitionsLed: integer,
+  mayFail: { ...boolean, description: 'every group keeps a majority without this zone and the nodes that are down' },
+  stops: { ...loss, description: 'the groups that would have none' },
+});
+
+/** The schema of `ZoneStatus`. */
+const zonesSchema: Schema = {
+  ...object({
+    state: {
+      enum: ['active', 'incomplete', 'needs_upgrade'],
+      description: 'active: placement follows the zones; incomplete: a node has no zone',
+    },
+    leaderZone: { type: ['string', 'null'] },
+    nodesWithoutZone: array(string),
+    items: array(zoneEntry),
+    stopped: { ...loss, description: 'the groups that have no majority already' },
+    unknownGroups: { ...integer, description: 'groups whose voters are not known; no zone may fail meanwhile' },
+    roundTrips: array(object({ from: string, to: string, ms: { type: 'number' } })),
+    summary: { ...string, description: 'says for people which zones may fail' },
+    warnings: array(object({ code: { enum: ZONE_WARNING_CODES }, message: string })),
+  }),
+  description: 'absent while no node has a zone',
+};
+
 const statusSchema = object(
   {
     nodeId: { ...string, description: 'the node that answers' },
@@ -142,27 +172,25 @@ export const CLUSTER = managementOperation(
     path: `${PATH}/nodes`,
     operationId: 'nodes',
     responses: {
-      200: {
-        description: 'the cluster as each of its nodes knows it',
-        content: json(
-          object(
-            {
-              items: { ...array(statusSchema), description: 'the node that answers comes first' },
-              unreachable,
-              zones: { ...zonesSchema, description: 'as in the first item, with the round trips from all nodes' },
-              encryption: {
-                ...object({
-                  state: { enum: ['unknown', 'rewriting', 'partial', 'encrypted', 'plain'] },
-                  isFinished: { type: 'boolean' },
-                  message: { ...string, description: 'says for people what they may do next' },
-                }),
-                description: 'absent while no node that answers needs a key',
-              },
+      200: described(
+        'the cluster as each of its nodes knows it',
+        object(
+          {
+            items: { ...array(statusSchema), description: 'the node that answers comes first' },
+            unreachable,
+            zones: { ...zonesSchema, description: 'as in the first item, with the round trips from all nodes' },
+            encryption: {
+              ...object({
+                state: { enum: ['unknown', 'rewriting', 'partial', 'encrypted', 'plain'] },
+                isFinished: { type: 'boolean' },
+                message: { ...string, description: 'says for people what they may do next' },
+              }),
+              description: 'absent while no node that answers needs a key',
             },
-            ['items', 'unreachable'],
-          ),
+          },
+          ['items', 'unreachable'],
         ),
-      },
+      ),
     },
     async answer(_, calls) {
       const status = ownStatus(calls);

@@ -21,7 +21,7 @@ import {
   FEED_START,
   STORED_FEED,
 } from './feed-schemas.js';
-import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { jsonRoute, managementOperation, callerOf, type JsonCall } from './json-route.js';
 
 const PATH = '/api/v1/feeds';
 /** The largest filter, and room for the prefix and the sink. */
@@ -212,8 +212,7 @@ function startNames({ since, initial }: FeedStart): Record<string, string> {
 
 /** A feed sends data out of the cluster, so each change is in the node's log, also without an audit log. */
 function record({ exchange, argument }: JsonCall, change: string, names: Record<string, string> = {}): void {
-  const { context, identity, address, requestId, audited } = exchange;
+  const { context, audited } = exchange;
   if (audited !== null) Object.assign(audited.names, names);
-  const by = { user: identity?.user ?? null, address, requestId };
-  context.logger.info({ feed: argument, change, ...names, ...by }, 'a feed was changed');
+  context.logger.info({ feed: argument, change, ...names, ...callerOf(exchange) }, 'a feed was changed');
 }

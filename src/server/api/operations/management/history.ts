@@ -1,6 +1,6 @@
 import { STEP_SECONDS } from '../../../observability/metrics-history.js';
 import { writeJson } from '../../http/response/answer.js';
-import { askAllNodes } from '../../management/node-statuses.js';
+import { askAllNodes } from '../../management/cluster-status.js';
 import { array, described, integer, object, string, time, type Schema } from '../openapi-parts.js';
 import { ownStatus, unreachable } from './cluster.js';
 import { jsonRoute, managementOperation } from './json-route.js';

@@ -9,7 +9,7 @@ import type { Query } from '../../http/request/query.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
 import { jsonBody, type ObjectSchema } from '../openapi-parts.js';
 import type { HttpOperation, Route } from '../operation.js';
-import type { ManagementCalls } from './calls.js';
+import type { ManagementCalls, RecordedChange } from './calls.js';
 
 export type ManagementRoute = Route<ManagementCalls>;
 
@@ -75,4 +75,13 @@ export function jsonRoute({ body, isPrivate, argument: argumentOf, answer, ...ro
       });
     },
   };
+}
+
+/** The fields that identify the caller in a log line about a change. */
+export function callerOf({
+  identity,
+  address,
+  requestId,
+}: AnswerTarget): Pick<RecordedChange, 'user' | 'address' | 'requestId'> {
+  return { user: identity?.user ?? null, address, requestId };
 }

@@ -11,7 +11,7 @@ import {
   string,
   time,
 } from '../openapi-parts.js';
-import { jsonRoute, managementOperation } from './json-route.js';
+import { jsonRoute, managementOperation, callerOf } from './json-route.js';
 
 const MAX_BODY_BYTES = 1024;
 
@@ -45,9 +45,9 @@ export const PROMOTION = managementOperation(
     },
     answer({ members, exchange }, { mirror }) {
       const force = members.has('force') && members.flag('force');
-      const { context, identity, address, requestId, audited } = exchange;
+      const { audited } = exchange;
       if (audited !== null) audited.names['force'] = String(force);
-      context.logger.info({ force, user: identity?.user ?? null, address, requestId }, 'a promotion was requested');
+      exchange.context.logger.info({ force, ...callerOf(exchange) }, 'a promotion was requested');
       return mirror.promote({ force });
     },
   }),
@@ -64,12 +64,9 @@ export const PROMOTION = managementOperation(
       404: problem('name_not_found'),
       503: problem('unavailable: the cluster map has no leader'),
     },
-    async answer({ argument: name, exchange: { context, identity, address, requestId } }, { mirror }) {
+    async answer({ argument: name, exchange }, { mirror }) {
       await mirror.forgetStandby(name);
-      context.logger.info(
-        { standby: name, user: identity?.user ?? null, address, requestId },
-        'a standby was forgotten',
-      );
+      exchange.context.logger.info({ standby: name, ...callerOf(exchange) }, 'a standby was forgotten');
       return { name };
     },
   }),
@@ -85,9 +82,9 @@ export const PROMOTION = managementOperation(
       404: problem('name_not_found: no former source is left to fence'),
       503: problem('unavailable: the cluster map has no leader'),
     },
-    async answer({ exchange: { context, identity, address, requestId } }, { mirror }) {
+    async answer({ exchange }, { mirror }) {
       await mirror.forgetFormerSource();
-      context.logger.warn({ user: identity?.user ?? null, address, requestId }, 'the former source was forgotten');
+      exchange.context.logger.warn(callerOf(exchange), 'the former source was forgotten');
       return { unfencedSource: false };
     },
   }),
