@@ -26,7 +26,7 @@ export async function* exportPages(client: BinaryClient, keys: CountOptions): As
 }
 
 /** Returns a revision for `at` that includes every acknowledged write. The user must be able to read `prefix`. */
-export async function presentInstant(client: BinaryClient, prefix: string): Promise<number> {
+export async function currentReadTimestamp(client: BinaryClient, prefix: string): Promise<number> {
   const pages = pagesOf(CALLS_OF.get(client)!, { prefix, limit: 1 }, { keysOnly: true, everywhere: true });
   let timestamp = 0;
   for await (const { revision } of pages) timestamp = revision;

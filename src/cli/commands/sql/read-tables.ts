@@ -1,6 +1,6 @@
 import { appendFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { exportPages, presentInstant } from '../../../client/bulk.js';
+import { exportPages, currentReadTimestamp } from '../../../client/bulk.js';
 import type { CairnClient } from '../../../client/index.js';
 import type { Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
@@ -33,7 +33,7 @@ export async function readTables(
 ): Promise<TableFile[]> {
   const first = tables[0]!.prefix;
   const past = await keysOf(terminal, client, first, options);
-  const at = past.at ?? (await presentInstant(client, first));
+  const at = past.at ?? (await currentReadTimestamp(client, first));
   const progress = startProgress(terminal, 'reading keys', 0);
   let count = 0;
   let hasFailed = false;
