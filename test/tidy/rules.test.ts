@@ -49,6 +49,8 @@ const ARROWS: readonly (readonly [string, string, string])[] = [
   ['a worker that reaches above the engine', 'workers/x.ts', `import '../src/replication/groups/group.js';`],
   ['the client on the engine', 'src/client/x.ts', `import '../storage/engine/engine.js';`],
   ['the engine on the client', 'src/storage/engine/x.ts', `import '../../client/index.js';`],
+  ['a feed on the client', 'src/streams/feeds/x.ts', `import '../../client/index.js';`],
+  ['a mirror on more than the connection', 'src/streams/mirror/x.ts', `import '../../client/index.js';`],
   ['main on the command line', 'src/main.ts', `import './cli/cairn.js';`],
   ['code of a node in the console', 'src/console/x.ts', `import { merge } from '../storage/lsm/merge.js';`],
   ['code of a node beside its types', 'src/console/x.ts', `import { type Bytes } from '../base/bytes.js';`],

@@ -7,10 +7,7 @@ import type { SourceTree } from './source-tree.js';
 
 // Each rule takes the sources and returns one sentence for each violation.
 
-/**
- * What lies outside of the order. The client is published alone, so it stands on codec, ports and
- * base only.
- */
+/** The folders that are not in the table of layers, each with the layers that it may import. */
 const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
   platform: [
     'platform',
@@ -41,27 +38,10 @@ const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
     'base',
   ],
 };
-/** Layers above the client's that must not use it. */
-const CLIENT_NOT_SEEN_BY: ReadonlySet<string> = new Set([
-  'server/node',
-  'server/api',
-  'database/access',
-  'server/observability',
-  'database/service',
-  'database/schemas',
-  'database/watch',
-  'database/reads',
-  'database/transactions',
-  'database/writes',
-  'database/commands',
-  'replication/cluster',
-  'replication/groups',
-  'replication/peers',
-  'storage/engine',
-  'storage/log',
-  'replication/raft',
-  'storage/lsm',
-]);
+/** The layers that may use the client. The layers of a node may not. */
+const CLIENT_USERS: ReadonlySet<string> = new Set(['cli', 'plugins/models', 'plugins/runtime']);
+/** A mirror connects to the client port of its source, so it shares the client's connection, and nothing else. */
+const CLIENT_CONNECTION = /^src\/client\/(?:channel|first-channel)\.ts$/;
 
 /** The console, and the folders that it shares with the command. scripts/prepare.mjs lists them too. */
 const BROWSER_CODE = /^src\/(?:console|client\/management|encoding\/import)\//;
@@ -77,7 +57,8 @@ const PLATFORM_IMPORTERS = [
 ];
 
 /**
- * The layer of a module: its folder in the table of layers or else below src/, `main` for src/main.ts, else the top folder.
+ * The layer of a module: its folder in the table of layers or else below src/,
+ * `main` for src/main.ts, else the top folder.
  */
 export function layerOf(file: string): string {
   const parts = file.split('/');
@@ -129,7 +110,8 @@ function arrowViolation({ from, target, kind, isTypeOnly }: Import): string | nu
   if (importer === imported) return null;
   if (below < above) return `${importer} lies below ${imported}, and imports point downward`;
   if (below === above) return `${importer} and ${imported} are siblings`;
-  return imported === 'client' && CLIENT_NOT_SEEN_BY.has(importer) ? `${importer} has no business with client` : null;
+  if (imported !== 'client' || CLIENT_USERS.has(importer)) return null;
+  return importer === 'streams/mirror' && CLIENT_CONNECTION.test(target) ? null : `${importer} may not use the client`;
 }
 
 function rankOf(layer: string): number {
