@@ -19,7 +19,7 @@ export function readCheckedJson(disk: SyncDisk, path: string): unknown {
   return JSON.parse(line);
 }
 
-/** The file has the old value or the new one, whatever happens. */
+/** Replaces the file atomically: after a crash, it contains either the old or the new value. */
 export function replaceCheckedJson(disk: SyncDisk, path: string, value: unknown): void {
   replaceFileSync(disk, path, `${path}.new`, encodeCheckedJson(value));
 }

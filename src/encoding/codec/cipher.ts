@@ -1,14 +1,13 @@
 /**
  * Encrypts the blocks and records of one file with AES-256-GCM (FORMAT.md).
  *
- * A nonce that is used twice under one key reveals both texts, and lets others forge tags. A counter
- * or an offset could repeat: a record is written again after a full disk, a file number is used
- * again after a crash, and a data directory may be copied. Random bytes can repeat too: two clones
- * of a running machine continue with the same state of OpenSSL's generator, which notices only a
- * `fork`. So a nonce is an HMAC of random bytes and of the text, like the synthetic IV of the SIV
- * modes. Clones then share a nonce only if their whole envelopes are equal (rule
- * nonces-never-repeat). Such nonces are safe for 2^32 texts under one key. Each file therefore has
- * its own key, and stays far below that.
+ * A nonce that is used twice under one key reveals both plaintexts, and lets others forge tags. A counter or an offset
+ * could repeat: a record is written again after a full disk, a file number is used again after a crash, and a data
+ * directory may be copied. Random bytes can repeat too: two clones of a running machine continue with the same state of
+ * OpenSSL's generator, which notices only a `fork`. So a nonce is an HMAC of random bytes and of the plaintext, like
+ * the synthetic IV of the SIV modes. Clones then share a nonce only if their whole envelopes are equal
+ * (rule nonces-never-repeat). Such nonces are safe for 2^32 messages under one key. Each file therefore has its own
+ * key, and stays far below that.
  *
  * A call of node:crypto costs more than encrypting 4 KiB, so callers encrypt whole blocks and never
  * single entries.
@@ -71,7 +70,7 @@ export class FileCipher {
     return NONCE;
   }
 
-  /** The text in an envelope, in new memory. Throws CorruptionError, which names `where`. */
+  /** Decrypts an envelope into a new buffer. Throws a CorruptionError that names `where`. */
   decrypt(envelope: Uint8Array, associated: Uint8Array, where: string): Uint8Array {
     const keyId = keyIdOfEnvelope(envelope, where);
     if (keyId !== this.keyId) throw new CorruptionError(where, `key ${keyName(this.keyId)}`, `key ${keyName(keyId)}`);

@@ -26,7 +26,7 @@ const TAG_SESSION_SLOT = 0x10;
 const TAG_SESSION_SEQUENCE = 0x19;
 const TAG_SESSION_REPEATED = 0x20;
 export const SESSION_CLIENT_BYTES = 16;
-/** A slot takes two bytes of a row's key. A client gives no name to writes beyond these slots. */
+/** A slot number takes two bytes of a row key. A client sends further concurrent writes without a session. */
 export const MAX_SESSION_SLOTS = 0x1_0000;
 const TAG_KEY = 0x0a;
 const TAG_GET_CONSISTENCY = 0x18;
@@ -293,9 +293,9 @@ export function writePageFrame(
   return writeVarint(target, at + 1, stalenessMs);
 }
 
-/** Names a write of a client: see Session in proto/client.proto. */
+/** Identifies a client's write, so that a retry is recognized. See Session in proto/client.proto. */
 export interface WriteName {
-  /** SESSION_CLIENT_BYTES. */
+  /** The client's id, of length SESSION_CLIENT_BYTES. */
   readonly client: Uint8Array;
   readonly slot: number;
   readonly sequence: number;
@@ -356,7 +356,7 @@ export interface PutSpans {
   readonly valueLength: number;
 }
 
-/** The frame of a Batch. It copies each value once, and the generated code three times. */
+/** Encodes the frame of a Batch. Copies each value once, where the generated code would copy it three times. */
 export function encodeBatchFrame(id: number, puts: readonly PutSpans[], name: WriteName | null): Uint8Array {
   let bodyBytes = 0;
   for (const put of puts) bodyBytes += bytesFieldBytes(bytesFieldBytes(putBytes(put)));
@@ -465,7 +465,7 @@ export class HotRequestReader extends HotReader {
   /** These two belong to a Get. */
   isStale = false;
   minRevision = 0;
-  /** Where the name of the client begins in a Put; -1 without a session. */
+  /** The offset of the client's id in a Put; -1 without a session. */
   clientStart = -1;
   slot = 0;
   sequence = 0;

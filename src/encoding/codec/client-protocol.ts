@@ -7,15 +7,15 @@ import { cairn } from './generated/client.js';
 export const PROTOCOL_MAGIC = 0x4e52_4943;
 export const PROTOCOL_MAJOR = 1;
 export const PROTOCOL_MINOR = 11;
-/** The last one whose nodes ignore the names of repeated writes. */
+/** The last minor version whose nodes ignore sessions, and therefore do not deduplicate retried writes. */
 export const MINOR_WITHOUT_SESSIONS = 4;
-/** The first one whose nodes answer queries, and filter watches. */
+/** The first minor version that supports queries and filtered watches. */
 export const MINOR_WITH_QUERIES = 9;
-/** The first one whose nodes obey `min_revision`. */
+/** The first minor version that supports `min_revision`. */
 export const MINOR_WITH_MIRRORS = 10;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
-/** A batch of 10,000 puts has up to 80,000. */
+/** A batch of 10,000 puts has up to 80,000 fields. */
 const MAX_REQUEST_FIELDS = 100_000;
 
 /**
@@ -162,7 +162,7 @@ function structureOf(json: string | null | undefined): ErrorExtra[string] | unde
   try {
     return JSON.parse(json) as ErrorExtra[string];
   } catch {
-    // The code and the message of the error are more important than this.
+    // Ignore malformed details, so that the error's code and message still reach the caller.
     return undefined;
   }
 }

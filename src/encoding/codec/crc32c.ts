@@ -7,7 +7,7 @@ const SHORT_BYTES = 256;
 /** The Castagnoli polynomial, bits reversed (RFC 3720, appendix B.4). */
 const POLYNOMIAL = 0x82f63b78;
 
-/** What a byte does to the checksum when 0, 1, 2 or 3 bytes follow. Four bytes take one step. */
+/** Slicing-by-4 tables: the effect of a byte on the checksum when 0, 1, 2 or 3 more bytes follow. */
 const [LAST, THIRD, SECOND, FIRST] = makeTables();
 
 function makeTables(): readonly [Int32Array, Int32Array, Int32Array, Int32Array] {

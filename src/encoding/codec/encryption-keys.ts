@@ -7,7 +7,7 @@ import { CairnError } from '../../base/errors.js';
 import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
 
 export const KEY_BYTES = 32;
-/** Lines with a key in one text. */
+/** The maximum number of keys in one key list. */
 export const MAX_KEYS = 64;
 
 const KEY_PREFIX = 'cairn-key-';
@@ -24,7 +24,7 @@ export interface MasterKey {
 export interface KeyList {
   /** The key of new files, or PLAIN. */
   readonly writingId: KeyId;
-  /** All of them read. Plain files need no key. */
+  /** The keys that are available for decryption. Plain files need no key. */
   readonly keys: readonly MasterKey[];
 }
 
@@ -40,8 +40,8 @@ export function keyLine({ secret }: MasterKey): string {
 }
 
 /**
- * Reads one key or the word `plain` from each line, and skips empty lines and comments. `source`
- * names the text in errors. They never quote a line, because it may be a key with a small mistake.
+ * Reads one key or the word `plain` from each line, and skips empty lines and comments. `source` names the text in
+ * errors. Errors never quote a line, because it may be a key with a small mistake.
  */
 export function parseKeys(text: string, source: string): KeyList {
   const refuse = (problem: string): CairnError => new CairnError('configuration', `${source}: ${problem}`);

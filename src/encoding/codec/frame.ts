@@ -6,7 +6,7 @@ export const FRAME_HEADER_BYTES = 4;
 
 const NO_BYTES = new Uint8Array(0);
 const FIRST_BUFFER_BYTES = 4096;
-/** A frame up to this size gets all its room when this share of it has arrived. */
+/** A frame up to this size gets its full buffer as soon as a minimum share of its bytes has arrived. */
 const MAX_EAGER_BYTES = 1 << 20;
 const EAGER_SHARE = 1 / 8;
 
@@ -16,7 +16,7 @@ export function writeFrameHeader(target: Uint8Array, offset: number, messageByte
 
 /** Limits the memory of several splitters together. */
 export interface FrameBudget {
-  /** Takes room for a buffer that grows. Returns an error when there is none, else null. */
+  /** Reserves memory for a growing buffer. Returns an error if the budget is exhausted, or else null. */
   grow(fromBytes: number, toBytes: number): CairnError | null;
   giveBack(bytes: number): void;
 }
@@ -62,7 +62,7 @@ export class FrameSplitter {
     }
   }
 
-  /** Drops an incomplete frame. Needed at the end if there is a budget. */
+  /** Drops an incomplete frame. Call this when the stream ends, to return its memory to the budget. */
   drop(): void {
     if (this.#partial !== null) this.#budget?.giveBack(this.#partial.length);
     this.#partial = null;
@@ -128,7 +128,7 @@ export class FrameSplitter {
   #collect(count: number): void {
     const total = this.#partialLength + count;
     if (total > this.#partial!.length) {
-      // It grows only behind the first bytes, which have the length of the frame.
+      // The buffer grows only after the length prefix has arrived.
       const frameBytes = FRAME_HEADER_BYTES + readUint32(this.#partial!, 0);
       const grown = this.#buffer(bufferBytes(total, Math.max(total, this.#partial!.length * 2), frameBytes));
       grown.set(this.#partial!.subarray(0, this.#partialLength));

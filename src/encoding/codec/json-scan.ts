@@ -311,7 +311,7 @@ export class JsonScanner {
     }
   }
 
-  /** Skips bytes of a string that need no check, five times as fast as one by one. It may leave some. */
+  /** Skips string bytes that need no validation, five times as fast as a byte loop. May stop early. */
   #skipPlainWords(from: number): number {
     const bytes = this.#bytes;
     const words = (this.#words ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length));
@@ -449,9 +449,9 @@ export function jsonProblem(bytes: Uint8Array, start: number, length: number): C
 }
 
 /**
- * Has one of HIGH_BITS if one of the four bytes is special in a string. A subtraction sets the bit
- * of a byte that is too small. Flipping bit 1 moves the quote next to the control characters, and
- * the second flip turns a backslash into 0.
+ * The result has one of HIGH_BITS set if one of the four bytes is special in a string. A subtraction sets the bit of a
+ * byte that is too small. Flipping bit 1 moves the quote next to the control characters, and the second flip turns a
+ * backslash into 0.
  */
 function specialBits(word: number): number {
   return word | ((word ^ 0x0202_0202) - 0x2121_2121) | ((word ^ 0x5c5c_5c5c) - 0x0101_0101);

@@ -5,7 +5,7 @@ import { NO_KEYS, type KeyList } from './encryption-keys.js';
 
 /** The keys of one data directory. Plain data, so that it can be sent to a thread. */
 export interface DirectoryKeys extends KeyList {
-  /** From identity.json. It gives the files of each directory other keys. */
+  /** From identity.json. Used as the salt, so that each data directory has different file keys. */
   readonly incarnation: string;
 }
 
@@ -13,7 +13,7 @@ export const NO_DIRECTORY_KEYS: DirectoryKeys = { ...NO_KEYS, incarnation: '' };
 
 export type EncryptedKind = 'table' | 'log' | 'manifest';
 
-/** Ciphers that a thread keeps. Deriving one takes as long as decrypting two blocks. */
+/** The number of ciphers that a thread caches. Deriving a cipher takes as long as decrypting two blocks. */
 const MAX_CACHED_CIPHERS = 4096;
 
 /** Gives one thread the ciphers of a data directory's files. */
@@ -32,8 +32,8 @@ export class Keyring {
   }
 
   /**
-   * The cipher of a file that names `keyId` under a valid checksum. So a key that is missing is no
-   * damage, and throws `configuration` (rule wrong-key-is-not-damage).
+   * The cipher of an existing file. The caller has verified the checksum over `keyId`, so a missing key is not
+   * corruption, and throws `configuration` (rule wrong-key-is-not-damage).
    */
   forReading(kind: EncryptedKind, fileNumber: number, keyId: KeyId): FileCipher {
     const name = `${kind} ${fileNumber} ${keyId}`;

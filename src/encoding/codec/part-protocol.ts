@@ -15,10 +15,7 @@ export interface PartRange {
   readonly countOnly?: true;
   /** The value of an item is its whole record (lsm/record.ts), with the exact expiry. */
   readonly stored?: true;
-  /**
-   * Of each group only one key matters, the first one in the direction of the range, without its
-   * value. Others may come too.
-   */
+  /** Only the first key of each group in scan order is needed, without its value. Other keys may be returned too. */
   readonly groups?: KeyGroups;
   /** The user for whom the range is read, if authentication is on. */
   readonly user?: Principal;
@@ -29,7 +26,7 @@ export interface PartPage {
   readonly range: PartRange;
   /** The most items of the page. */
   readonly limit: number;
-  /** True for all pages but the first. The node then keeps the revision for the next page. */
+  /** True for all pages but the first. The node then pins the revision for the next page. */
   readonly isLater: boolean;
 }
 

@@ -89,7 +89,7 @@ export class FieldReader {
     throw malformed('an integer below 2^53', at >= end ? 'a part of one' : 'a larger one');
   }
 
-  /** Moves past a field of a later version. */
+  /** Skips an unknown field. */
   protected skip(tag: number): void {
     const type = tag & 7;
     let bytes = 0;
@@ -97,7 +97,7 @@ export class FieldReader {
     else if (type === WIRE_FIXED32) bytes = 4;
     else if (type === WIRE_BYTES) bytes = this.varint();
     else if (type === WIRE_VARINT) {
-      // Unlike the integers of this version it may have up to 10 bytes.
+      // An unknown varint can have up to 10 bytes, unlike the known fields, which are below 2^53.
       while (this.at < this.end && this.bytes[this.at]! >= 0x80 && bytes < 10) {
         this.at++;
         bytes++;

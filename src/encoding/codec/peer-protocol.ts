@@ -15,9 +15,9 @@ export const MAX_PEER_HELLO_BYTES = 16 << 10;
 /** The most messages, heartbeats, entries, requests and answers in one frame: each costs memory. */
 export const MAX_FRAME_ITEMS = 1 << 18;
 /**
- * The largest revision and clock in a message (all fields of type fixed64). A node that relies on a
- * timestamp gives later revisions only. This leaves a year of them below 2^53, so no peer can make
- * a node end or keep it from starting (rule revisions-only-rise).
+ * The largest revision or clock that a message may contain (all fixed64 fields). After accepting a timestamp, a node
+ * issues only higher revisions. This limit leaves a year of revisions below 2^53, so that a peer cannot crash a node or
+ * keep it from starting (rule revisions-only-rise).
  */
 export const MAX_PEER_REVISION: number = Number.MAX_SAFE_INTEGER - 365 * 86_400_000 * 4096;
 

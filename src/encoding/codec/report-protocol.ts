@@ -7,7 +7,7 @@ export interface ReportedMember {
   readonly role: 'voter' | 'learner' | 'leaving';
   /** Its disk has nearly all of the leader's log. */
   readonly isCaughtUp: boolean;
-  /** It votes in the older half of a joint configuration. Only a cluster with zones reports this. */
+  /** The member is an outgoing voter of a joint configuration. Only a cluster with zones reports this. */
   readonly isOutgoing?: true;
 }
 

@@ -20,14 +20,11 @@ export interface ItemView extends VersionView {
   readonly key: Uint8Array;
   readonly keyStart: number;
   readonly keyLength: number;
-  /**
-   * Of a range with `countOnly` or `lines`: for how many keys it stands, the last of which it
-   * shows. Default: 1.
-   */
+  /** With `countOnly` or `lines`: the number of keys that this item represents. `key` is the last. Default: 1. */
   readonly count?: number;
 }
 
-/** A version in memory of its own. */
+/** A version that owns its bytes, unlike `VersionView`. */
 export interface StoredVersion {
   /** JSON text, or raw bytes when `contentType` is not ''. */
   readonly value: Uint8Array;
@@ -40,7 +37,7 @@ export interface StoredVersion {
 export interface PastVersion extends StoredVersion {
   /** The key was deleted, so there is no value. */
   readonly deleted: boolean;
-  /** The value expired before the next version was written; of the newest one: it has expired. */
+  /** The value expired before the next version was written. For the newest version: the value has expired by now. */
   readonly expired: boolean;
 }
 

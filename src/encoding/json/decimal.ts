@@ -65,7 +65,7 @@ export function isMultiple(source: string, divisor: string): boolean {
   const shift = number.exponent - unit.exponent;
   // Then the number is less than its divisor.
   if (-shift > number.digits.length) return false;
-  // More zeros change nothing: a number of n digits has less than 4n factors of 2 and of 5.
+  // More zeros cannot change the result, because an n-digit divisor has fewer than 4n factors of 2 or of 5.
   const zeros = Math.min(shift, 4 * unit.digits.length);
   const scaled = (digits: string, by: number): bigint => BigInt(digits) * 10n ** BigInt(Math.max(0, by));
   return scaled(number.digits, zeros) % scaled(unit.digits, -shift) === 0n;

@@ -33,7 +33,7 @@ export class Run {
   }
 }
 
-/** One element or member that was reached into, changed or added. */
+/** One element or member that an operation has accessed, changed or added. */
 export class Item {
   /** Its position among the children of the text, or `ABSENT` for a new one. */
   readonly child: number;
@@ -96,9 +96,7 @@ export class Container {
     return new TextValue(this.text, this.isArray ? entry : entry + 1);
   }
 
-  /**
-   * Makes an element or member an item. Returns its position in `pieces`, `ABSENT` or `REPEATED`.
-   */
+  /** Splits off an element or member as an `Item`. Returns its position in `pieces`, `ABSENT` or `REPEATED`. */
   reach(step: string): number {
     if (!this.isArray) return this.#reachMember(step);
     const index = arrayIndex(step);

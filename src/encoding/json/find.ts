@@ -2,10 +2,7 @@ import type { JsonText } from './json-text.js';
 import { MemberFinder } from './member-finder.js';
 import { arrayIndex, type Pointer } from './pointer.js';
 
-/**
- * The value at a pointer that begins at `from`. Null if there is none, or if an object on the way
- * has the name several times: nobody can tell which member is meant.
- */
+/** The value at a pointer, relative to `from`. Null if it is missing, or if a duplicate name makes it ambiguous. */
 export function findValue(text: JsonText, { steps }: Pointer, from = 0): number | null {
   let value = from;
   for (const step of steps) {

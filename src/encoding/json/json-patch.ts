@@ -126,7 +126,7 @@ class PatchedDocument {
     return value;
   }
 
-  /** Turns a value that operations have reached into back into text, so that it can be copied. */
+  /** Serializes a value that earlier operations have split into pieces, so that it can be copied. */
   #asText(item: Item, path: Pointer): TextValue {
     if (item.draft instanceof TextValue) return item.draft;
     const text = writeDraft(item.draft, this.#readable);

@@ -172,7 +172,7 @@ export class JsonText {
   }
 }
 
-/** A short array comes from the pool of `Buffer`: memory of its own costs more than outlining a request. */
+/** Short arrays come from the `Buffer` pool, because a separate allocation costs more than indexing a request. */
 function zeros(length: number): Uint32Array {
   if (length > MAX_POOLED_NUMBERS) return new Uint32Array(length);
   const { buffer, byteOffset } = Buffer.allocUnsafe(length * Uint32Array.BYTES_PER_ELEMENT);

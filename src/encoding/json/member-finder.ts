@@ -8,7 +8,7 @@ export const REPEATED = -2;
 
 /** Names of smaller objects are compared one by one, which costs less than a table. */
 const MIN_TABLE_NAMES = 9;
-/** Chains get this long only when somebody has chosen names with the same hash. */
+/** Only deliberate hash collisions produce chains of this length. */
 const MAX_CHAIN = 64;
 const NO_TABLE = new Uint32Array(0);
 

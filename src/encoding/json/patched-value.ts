@@ -1,10 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { jsonProblem } from '../codec/json-scan.js';
 
-/**
- * Checks the text of a patched value; null is a text above the limit. Throws `too_large`, or
- * `patch_failed` for too deep nesting.
- */
+/** Validates a patched value. Throws `too_large` if `text` is null, or `patch_failed` if it is nested too deeply. */
 export function patchedValue(text: Uint8Array | null, maxValueBytes: number): Uint8Array {
   if (text === null) {
     throw new CairnError('too_large', `the patched value: expected at most ${maxValueBytes} bytes, found more`, {

@@ -41,7 +41,7 @@ function writeRun({ text, children, isArray }: Container, { first, end }: Run, t
   return target.copy(text.bytes, text.beforeSpace(text.start(children[first]!)), text.end(isArray ? last : last + 1));
 }
 
-/** Memory that grows with what is written, up to a limit. */
+/** A buffer that grows as needed, up to a limit. */
 export class TextWriter {
   readonly #maxBytes: number;
   #bytes = new Uint8Array(1024);

@@ -8,7 +8,7 @@ import type { PeerTransport } from '../peers/transport.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 
-/** What a node gives to each of its features, so that the feature can open itself. */
+/** The dependencies that a node passes to each of its features. */
 export interface ClusterContext {
   readonly nodeId: string;
   readonly host: GroupHost;

@@ -7,8 +7,8 @@
 // If a named owner is silent, the leader removes the name, and so runs the job itself. Each job has
 // its own setting, so two jobs can settle on different nodes (rule one-owner-for-a-job).
 //
-// An owner that is cut off keeps running until it hears of its successor. So a job must fence what
-// it writes. The backup does that with a lease, which the leader grants only after `requireOwner`.
+// An owner that is cut off keeps running until it hears of its successor. A job must therefore guard against writes by
+// a former owner. The backup does that with a lease, which the leader grants only after `requireOwner`.
 import { CairnError } from '../../base/errors.js';
 import { backOffMs, succeedsWithin } from '../../ports/backoff.js';
 import type { Clock, Timer } from '../../ports/clock.js';
@@ -19,7 +19,7 @@ import { defineSetting, type Setting, type Settings, type Versioned } from './se
 export interface JobSpec<Plan, Run, Status> {
   /** Names the job in its setting and in messages. */
   readonly name: string;
-  /** Returns what is to be done, or null for nothing. A plan with a new epoch gets a new run. */
+  /** Returns the current plan, or null if there is no work. A plan with a new epoch gets a new run. */
   wanted(): Plan | null;
   /** Starts a run on the owner. If it throws or rejects with a CairnError, it is started again. */
   run(plan: Plan): Run;
@@ -30,7 +30,7 @@ export interface JobSpec<Plan, Run, Status> {
   isFailing(status: Status): boolean;
   /** Carries a request to `handle` of the job on any node. Each job uses an RPC of its own. */
   call(nodeId: string, request: JobRequest<Plan>, timeoutMs?: number): Promise<Status>;
-  /** While the job is failing, the leader looks for a better owner so often. */
+  /** How often the leader looks for a better owner while the job is failing. */
   readonly probeIntervalMs: number;
   logFields?(plan: Plan): object;
 }
@@ -48,7 +48,7 @@ interface JobOwner extends Versioned {
   readonly nodeId: string | null;
 }
 
-/** This node's work on one plan, in one tenure. */
+/** This node's work on one plan, during one period of ownership. */
 interface Duty<Run> {
   readonly tenure: string;
   readonly planEpoch: number;
@@ -60,7 +60,7 @@ interface Duty<Run> {
 
 const TICK_MS = 1000;
 const CALL_TIMEOUT_MS = 3000;
-/** A named owner that has not answered for so long loses the job. */
+/** A named owner that has not responded for this long loses the job. */
 const MAX_SILENCE_MS = 2000;
 /** The first and the longest pause before a failed run is started again. */
 const RESTART_PAUSES_MS = [2000, 30_000] as const;
@@ -88,8 +88,8 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
   #duty: Duty<Run> | null = null;
   #timers: readonly Timer[] = [];
   /**
-   * On the leader: when it sent the first of the calls that the named owner has not answered. The
-   * silence counts only in its term, because the owner may have answered another leader since then.
+   * On the leader: the time of the first call to which the named owner has not responded. Valid only within `term`,
+   * because the owner may have responded to another leader since.
    */
   #silence: { readonly term: number; readonly sinceMs: number } | null = null;
   #nextProbeMs = -Infinity;
@@ -118,7 +118,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     return this.#owner.current?.nodeId ?? null;
   }
 
-  /** This node's work on the current plan. For up to a tick, `#duty` is still that of the last. */
+  /** This node's work on the current plan. For up to a tick, `#duty` can still belong to the previous plan. */
   get duty(): Readonly<Duty<Run>> | null {
     return this.#duty?.planEpoch === this.#spec.wanted()?.epoch ? this.#duty : null;
   }
@@ -146,13 +146,13 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     if (owner !== nodeId) throw new CairnError('not_ready', `the ${this.#spec.name} has moved to node ${owner}; retry`);
   }
 
-  /** Starts and stops the run of this node. Each tick does that, and a job may for a new plan at once. */
+  /** Starts or stops the local run. Called on every tick. A job can also call it to apply a new plan immediately. */
   reconcile(): void {
     const { host, nodeId, clock } = this.#context;
     const { namedOwner } = this;
     const plan = this.#spec.wanted();
     const isOwner = namedOwner === nodeId || (host.meta.isServing && !namedOwner);
-    // A tenure has one owner: an epoch of the setting names one node, and a term has one leader.
+    // This id implies one owner: an epoch of the setting names one node, and a term has one leader.
     const tenure = `${this.#owner.current?.epoch ?? 0}/${namedOwner === null ? host.meta.raft.term : ''}`;
     if (!isOwner || this.duty?.tenure !== tenure) {
       this.#duty?.run?.stop();
@@ -219,9 +219,9 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     if (others.length === 0 || (await canRun(owner))) return;
     const answers = await Promise.all(others.map(canRun));
     const able = others.filter((_, i) => answers[i]);
-    // What was missing may just have come back for all nodes.
+    // Check the owner again, because the missing resource may have just become available to all nodes.
     if (able.length === 0 || (await canRun(owner)) || !host.meta.isServing) return;
-    // A fixed choice could hit the same node again and again, one that is able but soon silent.
+    // Choose randomly, so that the job does not keep returning to a node that passes the check and then fails.
     const peer = able[random.uint32() % able.length]!;
     if (movesLeader) host.leadership.give(host.meta, peer);
     else await this.#assign(epoch, peer);

@@ -1,9 +1,8 @@
-// Only the leader of a Raft group can change it, and leadership moves at any time. So a caller
-// looks up the leader, calls it (without the network if it is this node), and retries with backoff
-// when that node refuses. The two classes here differ in what they do when a response is lost:
-// `RpcEndpoint` sends the request again, so its requests must be idempotent. `LeaderCalls` sends a
-// request at most once, as two-phase commit needs. Requests of clients take neither way: they have
-// their own, faster one in service/routing/.
+// Only the leader of a Raft group can change it, and leadership moves at any time. So a caller looks up the leader,
+// calls it (without the network if it is this node), and retries with backoff when that node refuses. The two classes
+// here differ in what they do when a response is lost: `RpcEndpoint` sends the request again, so its requests must be
+// idempotent. `LeaderCalls` sends a request at most once, as two-phase commit needs. Client requests use a separate,
+// faster path in database/service/routing/.
 import { CairnError } from '../../base/errors.js';
 import type { Group } from '../groups/group.js';
 import { jsonCodec, type Rpc } from '../peers/rpc.js';
@@ -11,7 +10,7 @@ import { Backoff } from '../../ports/backoff.js';
 import type { ClusterContext } from './context.js';
 import type { PartitionMap } from './partition-map.js';
 
-/** After these errors nothing was executed, and a later leader may do it. */
+/** These errors guarantee that the request was not executed, so it can be retried on another leader. */
 const REFUSALS: ReadonlySet<string> = new Set(['not_leader', 'not_ready', 'shutting_down', 'unavailable']);
 /** An idempotent request is also repeated if it may have been executed. */
 const RETRYABLE: ReadonlySet<string> = new Set([...REFUSALS, 'overloaded', 'deadline_exceeded']);
@@ -136,8 +135,8 @@ export class LeaderCalls {
   }
 
   /**
-   * Calls the leader of the partition, and a later one if that refuses. Rejects with `unavailable`
-   * at the deadline, or with the leader's error. A request whose response is lost is not repeated.
+   * Calls the partition's leader, and retries if leadership has moved. Rejects with `unavailable` at the deadline, or
+   * with the leader's error. A request whose response is lost is not retried.
    */
   ask<Request, Response>(
     partition: number,
@@ -148,7 +147,7 @@ export class LeaderCalls {
   ): Promise<Response> {
     const { map, ask, clock } = this.#options;
     let backoff: Backoff | null = null;
-    // This avoids `retry` and async functions: nearly all calls succeed at once, at half the cost.
+    // Avoiding `retry` and async functions halves the cost of the common case, in which the first attempt succeeds.
     const once = (): Promise<Response> => {
       const leader = map.leaderOf(partition);
       if (leader === null)

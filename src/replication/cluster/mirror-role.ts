@@ -2,7 +2,7 @@ import type { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../groups/group.js';
 
-/** Holds back the jobs that send data out of the cluster, while a standby may have replaced it as the source. */
+/** Pauses the jobs that send data out of the cluster, while a standby may have replaced this cluster as the source. */
 export interface JobHold {
   /** False in a cluster without standbys, which never holds its jobs. */
   readonly isPossible: boolean;
@@ -16,11 +16,11 @@ export const NO_JOB_HOLD: JobHold = { isPossible: false, reason: null, pass: () 
 
 /** Whether the cluster is a mirror, for the features below `mirror/`. */
 export interface MirrorRole {
-  /** As far as this node has heard. */
+  /** This node's view, which may be stale. */
   readonly isMirror: boolean;
-  /** A mirror that has neither passwords nor a key to sign with. */
+  /** An edge is a mirror without passwords and without a key for signing tokens. */
   readonly isEdge: boolean;
-  /** On the leader of the meta group: its log has no change of the role that `isMirror` does not show. */
+  /** On the leader of the meta group: true if `isMirror` reflects every role change in the log. */
   readonly isSettled: boolean;
   readonly jobHold: JobHold;
   /** Makes `isMirror` a linearizable read. Null if the cluster is no mirror, and never had one. */
@@ -28,8 +28,8 @@ export interface MirrorRole {
   /** Returns `read_only` on a mirror. `what` names the call, as in "a change of users". */
   changeRefusal(what: string): CairnError | null;
   /**
-   * On a mirror, no value or deletion that the leader of this partition has applied lies above this
-   * revision, nor does the mark. Null while that is not known, as on a source whose fence has not ended.
+   * On a mirror, an upper bound for the watermark and for all revisions that this partition's leader has applied. Null
+   * while the bound is unknown, for example on a former source that is still being fenced.
    */
   highestRevision(group: Group): Promise<Revision | null>;
 }

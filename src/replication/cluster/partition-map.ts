@@ -24,8 +24,8 @@ export interface PartitionMap {
   /** The other nodes that are known to have a replica, the leader first. */
   holdersOf(partition: number): readonly string[];
   /**
-   * A node refused a request for the partition. `leader`: the one that it named, '' for none, null
-   * if it did not answer. Without a replica here, the map learns in this way of new leaders.
+   * Records that a node rejected a request. `leader` is its hint: '' for none, null for no response. This is how a node
+   * without a replica learns of new leaders.
    */
   refused(partition: number, nodeId: string, leader: string | null): void;
 }

@@ -44,11 +44,11 @@ export interface SettingSpec<T> {
   readonly defaults?: Partial<T>;
   /** The setting can't be written before the cluster version has this feature. */
   readonly feature?: Feature;
-  /** A mirror has this setting from its source, and refuses any other change. The text names one. */
+  /** Set if a mirror copies this setting from its source. The text describes a rejected change in the error. */
   readonly mirrorRefuses?: string;
   /**
-   * By default a backup has the whole document, and a restore puts it back. `false` leaves it out.
-   * `members` gives its own part of the backup's settings file, and needs its own code to restore.
+   * By default a backup has the whole document, and a restore puts it back. `false` leaves it out. `members` returns
+   * custom fields for the backup's settings file, which need custom restore code.
    */
   readonly backup?: false | { members(document: T | null): object };
 }
@@ -88,7 +88,7 @@ const SWAP_TIMEOUT_MS = 2000;
 
 /** All settings that are open on this node. */
 export class Settings {
-  /** `mirror/` sets it before the node serves anybody. */
+  /** Set by streams/mirror/ before the node serves requests. */
   role: MirrorRole = NO_MIRROR;
   readonly #context: ClusterContext;
   readonly #byName = new Map<string, Setting<Versioned>>();
@@ -105,7 +105,7 @@ export class Settings {
     return [...this.#byName.values()];
   }
 
-  /** Resolves when the version on disk was read. `onChanged` gets that and each newer one. */
+  /** Resolves when the stored version has been read. `onChanged` receives that version and each newer version. */
   async open<T extends Versioned>(
     definition: SettingDefinition<T>,
     onChanged?: (document: T) => void,
@@ -143,7 +143,7 @@ export class Settings {
   async restore(name: string, document: unknown): Promise<number> {
     this.refuseOnMirror('a restore of a setting');
     const setting = this.#byName.get(name);
-    // The others have rules and rights of their own, which this would bypass.
+    // Settings with a `backup` option have their own validation and rights, which this generic restore would bypass.
     if (setting === undefined || setting.definition.backup !== undefined) {
       throw new CairnError('name_not_found', `this release has no setting "${name}" that is restored as a whole`);
     }
@@ -193,12 +193,12 @@ export class Setting<T extends Versioned> {
     this.#key = { bytes, hash: xxHash32(bytes, 0, bytes.length) };
   }
 
-  /** The newest version that this node knows. Null if there is none, or it has not heard of it. */
+  /** The newest version on this node. Null if the setting was never written, or has not been replicated here yet. */
   get current(): T | null {
     return this.#current;
   }
 
-  /** On the leader of the meta group: `current` has every version that is in its log. */
+  /** On the leader of the meta group: true if `current` reflects every change in the log. */
   get isSettled(): boolean {
     return this.#refreshCount === 0 && !this.#context.host.meta.findUnapplied(CLUSTER_DATA, this.#key);
   }
@@ -233,8 +233,8 @@ export class Setting<T extends Versioned> {
   }
 
   /**
-   * For a setting whose changes the leader must check itself: sends it a request of the setting's
-   * own RPC with the latest epoch. The handler passes that epoch to `compareAndSwap`.
+   * Changes a setting whose changes the leader must validate. Sends the leader a request of the setting's own RPC, with
+   * the latest epoch. The handler passes that epoch to `compareAndSwap`.
    */
   submit<Request, Response>(
     endpoint: RpcEndpoint<Request, Response>,
@@ -283,7 +283,7 @@ export class Setting<T extends Versioned> {
     if (mirrorRefuses !== undefined) this.#settings.refuseOnMirror(mirrorRefuses);
   }
 
-  /** A change behind the entry of a fence would be answered, and yet might not reach the successor. */
+  /** A change appended after this source was fenced would be acknowledged, but might not reach the new source. */
   #mustBeSource(): void {
     this.refuseOnMirror();
     if (this.definition.mirrorRefuses === undefined || this.#settings.role.isSettled) return;
@@ -319,7 +319,7 @@ export class Setting<T extends Versioned> {
     if (feature !== undefined) requireFeature(this.#context.features, feature, `the setting "${name}"`);
   }
 
-  /** Refuses a document that no node could read again: it would stop all later changes. */
+  /** Rejects a document that could not be decoded again, because it would block all later changes. */
   #encode(document: T): Uint8Array {
     const bytes = Buffer.from(JSON.stringify(document));
     try {
@@ -359,7 +359,7 @@ export class Setting<T extends Versioned> {
     }
   }
 
-  /** Reads may overtake each other; the newest version counts. */
+  /** Concurrent reads can complete out of order, so only the newest version is kept. */
   async #load(): Promise<void> {
     const { engine, host } = this.#context;
     const { bytes, hash } = this.#key;
@@ -380,8 +380,8 @@ export class Setting<T extends Versioned> {
 }
 
 /**
- * Whether a node that has just started may have known a newer version of a setting before it
- * stopped: the unapplied tail of its log, which may be committed, has one, or has lost entries.
+ * Whether this node may have known a newer version of the setting before its restart. This is the case if the unapplied
+ * tail of its log, which may be committed, writes the setting or has lost entries.
  */
 export function isSettingInTail(
   meta: { readonly raft: Pick<Raft, 'lastIndex' | 'entry' | 'repairing'>; readonly appliedIndex: number },

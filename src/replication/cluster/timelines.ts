@@ -20,7 +20,7 @@ import type { ClusterContext } from './context.js';
 import { every } from './jobs.js';
 import { defineSetting, type Setting, type SettingDefinition, type Settings, type Versioned } from './settings.js';
 
-/** How far a store had come when it stopped, or how far a reader has read. */
+/** The point that a cluster had reached when it stopped, or the point up to which a reader has read. */
 export interface Position {
   /** The revision of the last write. */
   readonly lastChange: Revision;
@@ -59,7 +59,7 @@ const TIMELINES: SettingDefinition<StoredTimelines> = defineSetting({
 /** A token that is older than all stored timelines can't be checked, and is accepted. */
 export const MAX_TIMELINES = 200;
 const RENEWAL_MS = 2000;
-/** The end of a timeline that the store has never had. Every reader is beyond it. */
+/** The end of a timeline that this cluster never had. Every reader is beyond this position. */
 const NEVER_BEGUN: Position = { lastChange: 0, revision: 0 };
 
 export interface TimelinesOptions extends ClusterContext {
@@ -103,8 +103,8 @@ export class Timelines {
   }
 
   /**
-   * A single node stores its timeline before it takes a write. After a crash that write would hide
-   * where the log had ended. A failure, as on a full disk, does not stop the start.
+   * A single node stores its timeline before it accepts writes. Otherwise, after another crash, those writes would hide
+   * where the log had ended. A failure, such as a full disk, does not prevent startup.
    */
   async start(): Promise<void> {
     this.#timer = every(this.#options.clock, RENEWAL_MS, () => void this.#renewIfDue());
@@ -116,7 +116,7 @@ export class Timelines {
     this.#timer?.cancel();
   }
 
-  /** Whether the meta group has the timeline of this process. A full disk may refuse it for long. */
+  /** Whether the meta group has stored this process's timeline. A full disk can delay that indefinitely. */
   get isStored(): boolean {
     return this.#token !== '';
   }
@@ -133,7 +133,7 @@ export class Timelines {
 
   /** Stores the timeline, at a revision above all that this node has read. Rejects as a write does. */
   async renew(): Promise<void> {
-    // Thousands of edges may ask at once, so they share a write. A write that has begun may be too early.
+    // Thousands of edges may call at once, so they share a write. A write in flight may have too low a revision.
     if (this.#renewal !== null) await this.#renewal.catch(errorOrThrow);
     await (this.#renewal ??= this.#store().finally(() => (this.#renewal = null)));
   }
@@ -162,7 +162,7 @@ export class Timelines {
     const isKnown = timelines.some((timeline) => timeline.id === id && timeline.epoch >= epoch);
     const isForgotten = timelines.length === MAX_TIMELINES && epoch < timelines[0]!.epoch;
     if (!isKnown && !isForgotten) return NEVER_BEGUN;
-    // The start of the process that has issued the token does not end what that process has sent.
+    // The start of the process that issued the token does not end that process's own timeline.
     const next = this.#starts(issuer).find((start) => start.epoch > epoch);
     return next === undefined ? null : { lastChange: next.lastChange, revision: next.revision };
   }

@@ -13,8 +13,8 @@ export function entryKindOf(kind: EntryKind): number {
 }
 
 /**
- * Marks entries that tail-copy.ts has copied to the end of the log. A copy may take many log
- * records. It counts only when its last entry is there, which has COPY_ENDS too.
+ * Flags an entry that tail-copy.ts has copied to the end of the log. A copy can span many log records, and is valid
+ * only if its last entry is present. That entry also has the flag COPY_ENDS.
  */
 export const COPIED = 0x40;
 export const COPY_ENDS = 0x80;

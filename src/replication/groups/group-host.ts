@@ -57,7 +57,7 @@ export interface GroupHostOptions {
   readonly clock: Clock;
   readonly revisionClock: RevisionClock;
   readonly transport: RaftTransport;
-  /** The one that the cores of the partitions share. */
+  /** The `Pacing` that the cores of all partitions share. */
   readonly pacing: Pacing;
   /** See `BatchWindowsOptions`. */
   readonly readersStayMs?: number | undefined;
@@ -73,7 +73,7 @@ export interface GroupHostOptions {
    * neither it nor a higher one.
    */
   readonly firstReadToken: number;
-  /** Returns the members that have not met this data directory yet. The default is none. */
+  /** Returns the initial members that have not recorded this data directory yet (`PeerBindings`). Default: none. */
   readonly missingMembers?: () => readonly string[];
   /** Makes a Raft core with an empty log. */
   readonly newCore: (group: Group, id: MemberId) => Raft;
@@ -146,8 +146,8 @@ export class GroupHost {
   }
 
   /**
-   * Members that have not met this data directory yet. Until all have, this node neither votes nor
-   * acknowledges (rule new-directory-new-member): its cores get no messages and no ticks.
+   * The initial members that have not recorded this data directory yet. Until all have, this node's cores receive no
+   * messages and no ticks, so they neither vote nor acknowledge (rule new-directory-new-member).
    */
   get missingMembers(): readonly string[] {
     return this.#missingMembers();
@@ -169,10 +169,7 @@ export class GroupHost {
     this.#loop.persisting.durable(sequence);
   }
 
-  /**
-   * The log no longer has the entries of these replicas up to `maxIndex`. Those that are not in
-   * memory either are gone.
-   */
+  /** The log has released these replicas' entries up to `maxIndex`. Entries that are not in memory are compacted. */
   logReleased(ranges: Iterable<ReplicaRange>): void {
     for (const { group: groupId, replicaId, maxIndex } of ranges) {
       const group = this.allGroups[groupId];
@@ -207,8 +204,7 @@ export class GroupHost {
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
       } else if (type === 'append_reply' || type === 'heartbeat_reply' || type === 'append_reject') {
-        // Each answer to a leader carries the wall clock of its sender. Those of a frame mostly
-        // have the same.
+        // Every reply to a leader carries the sender's wall clock, which is usually the same throughout a frame.
         if (message.clock !== heardClock) this.clusterClocks.heard(from.nodeId, (heardClock = message.clock));
       } else if (type === 'read' && group !== this.meta) hasReads = true;
       group.raft.step(type === 'append' || type === 'tail' ? this.#withOwnEntries(group, message) : message);
@@ -219,9 +215,7 @@ export class GroupHost {
     this.#loop.hearCores();
   }
 
-  /**
-   * The transport is about to send. If this turn has something for other nodes, it goes with that.
-   */
+  /** Called before the transport sends, so that this turn's Raft messages can share its frames. */
   beforeSending(): void {
     this.#loop.turns.endNow();
   }
@@ -229,7 +223,7 @@ export class GroupHost {
   #withOwnEntries(owner: Group, message: AppendMessage | TailMessage): Message {
     const entries = this.#memory.own(owner, message.entries);
     if (message.type === 'tail') return { ...message, entries };
-    // Not a spread: its result would have another shape for V8 than other appends.
+    // Avoid object spread, whose result would have a different V8 shape than other appends.
     const { type, group, from, to, term, prevIndex, prevTerm, commit } = message;
     return { type, group, from, to, term, prevIndex, prevTerm, commit, entries };
   }
@@ -244,14 +238,13 @@ export class GroupHost {
     return !this.leadership.isLeaving && !this.#logWatch.isHanging && !this.proposing.isUnable;
   }
 
-  /** Takes a snapshot that another node streams. */
+  /** Receives a snapshot stream from another node. */
   receiveBulk(header: Uint8Array, source: BulkSource): void {
     if (this.#stopped) source.refuse('the receiving node shuts down');
     else if (this.missingMembers.length > 0) source.refuse('the receiving node has not met all members yet');
     else this.snapshots.receive((groupId) => this.allGroups[groupId], header, source);
   }
 
-  /** What this node's wall clock shows. */
   get wallClock(): Revision {
     return this.#revisionClock.wall;
   }
@@ -314,7 +307,7 @@ export class GroupHost {
     return this.#loop.reads.token;
   }
 
-  /** Another node reads, so followers get entries and commit notices at once for a while. */
+  /** Reports a read on another node, which suspends the deferring of entries and commit notices for a while. */
   readElsewhere(): void {
     this.#loop.windows.readElsewhere();
   }
@@ -325,17 +318,16 @@ export class GroupHost {
   }
 
   /**
-   * How far this node's wall clock is ahead of its revisions, as long as these can't follow it:
-   * after a start it has not heard the clocks of enough other nodes. Usually 0. Soon the revisions
-   * may jump by the time for which the node was off, and what is written now must not expire by
-   * that.
+   * How far the revision clock lags behind the wall clock. This is 0 except after startup, until enough peers have
+   * reported their clocks. The revision clock may then jump forward by the node's downtime, and that jump must not
+   * expire keys that are written now.
    */
   get clockLag(): Revision {
     if (this.clusterClocks.isKnown || bugPlanted('cluster-clock-lag-ignored')) return 0;
     return Math.max(0, this.wallClock - this.#revisionClock.now());
   }
 
-  /** The latest timestamp that another node may make this one rely on. */
+  /** The highest timestamp that this node accepts from another node. */
   get latestTrusted(): Revision {
     return this.clusterClocks.latestTrusted(this.now());
   }
@@ -364,9 +356,9 @@ export class GroupHost {
   }
 
   /**
-   * Passes a ReadIndex round. Resolves when this replica has applied all that was answered before
-   * the call, to the timestamp at which the read judges expiry. Rejects with `not_leader` or
-   * `not_ready` if no leader confirms the read, and with `unavailable` after the request timeout.
+   * Runs a ReadIndex round, and waits until this replica has applied every write acknowledged before the call. Resolves
+   * to the timestamp at which the read evaluates expiry. Rejects with `not_leader` or `not_ready` if no leader confirms
+   * the read, and with `unavailable` after the request timeout.
    */
   linearize(group: Group): Promise<Revision> {
     if (this.readsAlone(group) || bugPlanted('cluster-read-without-round')) return Promise.resolve(this.now());
@@ -381,12 +373,12 @@ export class GroupHost {
     return group.appliedIndex >= index ? null : this.#loop.applying.reached(group, index);
   }
 
-  /** Nothing above `revision` commits in the group; Infinity removes the fence. */
+  /** Sets a commit fence: the group commits nothing above `revision`. Infinity removes the commit fence. */
   fenceCommits(group: Group, revision: Revision): void {
     this.#fences.fence(group, revision);
   }
 
-  /** Resolves when no fence lies below the timestamp; null if none does. */
+  /** Resolves when there is no commit fence below the timestamp. Returns null if that is already true. */
   whenNotFenced(group: Group, timestamp: Revision): Promise<void> | null {
     return this.#fences.whenNotFenced(group, timestamp);
   }
@@ -408,9 +400,7 @@ export class GroupHost {
     return this.#loop.applying.whenApplied(group);
   }
 
-  /**
-   * Binds all later revisions above the timestamp. Resolves when that is durable; null if it is.
-   */
+  /** Forces all later revisions above the timestamp. Resolves when that is durable; null if it already is. */
   rely(timestamp: Revision): Promise<void> | null {
     return this.#loop.bounds.rely(timestamp);
   }
@@ -457,10 +447,7 @@ export class GroupHost {
     await Promise.all(started);
   }
 
-  /**
-   * Refuses new writes. Resolves when the accepted ones are answered: after they are applied, or as
-   * unknown after the request timeout.
-   */
+  /** Rejects new writes. Resolves when each accepted write has been applied, or has timed out with outcome unknown. */
   async close(): Promise<void> {
     this.proposing.close();
     await this.barrier().catch(() => undefined);

@@ -17,7 +17,7 @@ import { TrackedReads } from './tracked-reads.js';
  */
 export type EntryDone<Answer> = (outcome: Answer | CairnError) => void;
 
-/** Hears of all that a group's replica here applies, in the order of the log. */
+/** Is notified of every entry that the local replica applies, in log order. */
 export interface AppliedListener {
   entry(entry: Entry): void;
   /** Entries were skipped: a snapshot replaced them, or the group has another replica here now. */
@@ -31,10 +31,10 @@ export interface PendingEntry<Answer = unknown> {
   readonly keyHash: number;
   readonly rowCount: number;
   readonly appendedAtMs: number;
-  /** It is kept here, so that a write needs no closure to keep it. */
+  /** The response. Storing it here avoids a closure per write. */
   readonly answer: Answer;
   done: EntryDone<Answer> | null;
-  /** Its rows. Null until they are in the index. */
+  /** The entry's rows. Null until they are added to `#newestRows`. */
   rows: UnappliedRow[] | null;
 }
 
@@ -52,7 +52,7 @@ interface UnappliedRow {
   older: UnappliedRow | null;
 }
 
-/** A walk over so few rows costs less than an index of them. */
+/** Up to this many rows, a linear search is cheaper than building an index. */
 const MAX_WALKED = 32;
 
 /**
@@ -74,23 +74,19 @@ export interface GroupStart {
 }
 
 /**
- * What a node has of one group: the Raft core of its replica, the applied index, and the overlay.
- * The overlay holds the writes that this replica appended as leader and has not applied yet.
- * Conditions are evaluated over it. Without a replica the core is no member and does nothing.
- * Replicas come and go while the node runs.
+ * The local state of one group: its Raft core, its applied index, and the *overlay*. The overlay contains the writes
+ * that this replica appended as leader and has not applied yet, which the conditions of new writes must see. Replicas
+ * are added and removed at runtime. While the node has no replica, the core is an inactive placeholder.
  */
 export class Group {
   readonly groupId: number;
   readonly partition: number;
-  /** The engine's replica that holds the data. A snapshot brings another one. */
+  /** The id under which the engine stores the data. Installing a snapshot changes the id. */
   replicaId: number;
-  /** Don't keep it: the group gets another core when its replica leaves or a new one comes. */
+  /** Do not cache this: the core is replaced when the replica is removed or added. */
   raft: Raft;
   lastMemberId: MemberId;
-  /**
-   * Rises when the data here are dropped or a new, empty replica comes. What was known of the old
-   * data no longer holds.
-   */
+  /** Incremented when the data is dropped or replaced by an empty replica, which invalidates derived state. */
   generation = 0;
   appliedIndex: number;
   appliedTerm: number;
@@ -102,31 +98,24 @@ export class Group {
   /** The rows that waiting writes have read from disk. */
   readonly trackedReads = new TrackedReads();
   readonly #listeners: AppliedListener[] = [];
-  /**
-   * Hears of each entry with rows of the namespace TRANSACTIONS, when the rows are stored and
-   * before their write is answered.
-   */
+  /** Called for each entry with TRANSACTIONS rows, after the rows are stored and before the write is acknowledged. */
   onTransaction: ((entry: Entry) => void) | null = null;
   /** Rises with each applied entry that has rows of the namespace CLUSTER_DATA, for caches of them. */
   clusterDataChanges = 0;
-  /** The data may have locks or decisions of transactions. */
+  /** Whether the data may contain intents or commit records of transactions. */
   hasOpenTransactions: boolean;
   /**
-   * A snapshot or an empty replica is taking the place of the data. Until then nothing is applied,
-   * and neither manifest nor log records the state of the group.
+   * A snapshot or an empty replica is replacing the data. Until then nothing is applied, and neither manifest nor log
+   * records the state of the group.
    */
   isInstalling = false;
-  /**
-   * The overlay is this queue of unapplied entries itself, so a write that reads nothing has no
-   * second structure to keep in step.
-   */
+  /** The unapplied entries. This queue is the overlay, so a write that reads nothing maintains no other structure. */
   readonly #pending = new Fifo<PendingEntry>();
   /** The number of rows in all pending entries. */
   #pendingRows = 0;
   /**
-   * The newest unapplied row by its key's hash. Filled only when somebody looks among many, so
-   * plain writes pay nothing. Without it, 10,000 deletes over an unapplied batch of the same size
-   * took 2.7 s.
+   * The newest unapplied row for each key hash. Built only for a lookup among many rows, so plain writes pay nothing.
+   * Without this index, 10,000 deletes over an unapplied batch of the same size take 2.7 s.
    */
   readonly #newestRows = new Map<number, UnappliedRow>();
   /** How many of the pending entries have their rows in `#newestRows`. */
@@ -152,7 +141,7 @@ export class Group {
     this.hasOpenTransactions = start.hasOpenTransactions ?? false;
   }
 
-  /** What error messages call it. The meta group has no partition; it holds the cluster map. */
+  /** The group's name in error messages. The meta group has no partition; it stores the cluster map. */
   get name(): string {
     return this.partition < 0 ? 'the cluster map' : `partition ${this.partition}`;
   }
@@ -163,9 +152,8 @@ export class Group {
   }
 
   /**
-   * Whether reads may wait until this replica has everything. A replica that is far behind may take
-   * minutes. One that is leaving or was removed gets no more entries. Other nodes serve their
-   * reads.
+   * Whether reads should wait for this replica to catch up. Other nodes serve the reads if the replica is far behind,
+   * which could take minutes, or if it is being removed and will receive no more entries.
    */
   get isCurrent(): boolean {
     const isBehind = this.heardCommit - this.appliedIndex > MAX_BEHIND;
@@ -179,8 +167,8 @@ export class Group {
   }
 
   /**
-   * Whether this replica leads and has applied the first entry of its term. Then it has everything
-   * that earlier leaders have answered, and may evaluate writes.
+   * Whether this replica leads and has applied the first entry of its term. Then it has every write that earlier
+   * leaders acknowledged, and may evaluate writes.
    */
   get isServing(): boolean {
     const isAhead = this.appliedTerm === this.raft.term || bugPlanted('replica-serves-before-own-entry');
@@ -211,10 +199,9 @@ export class Group {
   }
 
   /**
-   * An entry is applied. Answers its write, and removes the pending writes that it proves to be
-   * replaced: those of another term up to its index, and those of an earlier term behind it. They
-   * never take effect, so no condition may see them. This matters for the first entry of a new term
-   * of this leader too: the overlay may still have writes of an earlier term.
+   * Responds to the write of an applied entry, and removes the pending writes that can no longer commit: writes of
+   * another term up to the entry's index, and writes of an earlier term after it. Conditions must not see these writes.
+   * They can also exist when this replica applies the first entry of its own new term.
    */
   applied(entry: Entry): void {
     const { index, term, revision } = entry;
@@ -371,10 +358,7 @@ function lost(): CairnError {
   );
 }
 
-/**
- * Terms never fall along a log, so behind an applied entry of `term` there is none of an earlier
- * term.
- */
+/** Terms never decrease along a log, so no entry of an earlier term can follow an applied entry of `term`. */
 function isReplaced(entry: Entry, term: number): boolean {
   return entry.term < term && !bugPlanted('replica-overlay-kept');
 }

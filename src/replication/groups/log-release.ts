@@ -7,20 +7,16 @@ import type { FlushedIndexOf } from '../../storage/log/segments.js';
 import type { Group } from './group.js';
 import { copyTail } from './tail-copy.js';
 
-/**
- * With this many segments or fewer nothing is copied: the entries that keep the oldest one may be
- * committed and flushed soon.
- */
+/** Up to this many segments, no entries are copied, because they may soon be committed and flushed anyway. */
 export const FEW_SEGMENTS = 3;
 
-/** The log keeps so much for members that are behind. Then they need another snapshot. */
+/** The maximum log size that is retained for lagging members. Beyond it, they need another snapshot. */
 const MAX_KEPT_BYTES = 2 * 2 ** 30;
 
 /**
- * Releases log segments when all their entries are in tables or copied to the end of the log. So
- * the log has at most four segments, or twice the bytes that wait for a quorum. What waits for a
- * flush and a copy in progress come on top, and what other nodes need to catch up. Segments under
- * an old key are released as soon as possible, however few they are.
+ * Releases log segments once all their entries are flushed or copied to the end of the log. This limits the log to four
+ * segments, or twice the bytes that wait for a quorum. The limit excludes unflushed entries, a copy in progress, and
+ * entries retained for lagging members. Segments with an old encryption key are released as soon as possible.
  */
 export class LogRelease {
   readonly #engine: Engine;
@@ -66,7 +62,7 @@ export class LogRelease {
     }
   }
 
-  /** Call it when disk space is short. Flushes if only that keeps the oldest segment. */
+  /** Call this when disk space is short. Flushes if only unflushed entries pin the oldest segment. */
   async shrink(): Promise<void> {
     await this.run(true);
     const pinning = this.#log.pinning(this.#flushedIndexes());
@@ -75,10 +71,7 @@ export class LogRelease {
     if (pinning.length > 0 && pinning.every(isApplied)) await this.#flush();
   }
 
-  /**
-   * Call it now and then until the log has no segment under an old key. An idle node would never
-   * flush by itself. What one call can't release yet, a later one does.
-   */
+  /** Call this periodically until no segment uses an old key, because an idle node would never flush by itself. */
   async retireOldKeys(): Promise<void> {
     if (!this.#log.keepsOldKeys || bugPlanted('log-old-keys-stay')) return;
     const indexes = this.#engine.flushedIndexes();
@@ -115,8 +108,7 @@ export class LogRelease {
    * segments that the log has now.
    */
   #flushedIndexes(): FlushedIndexOf {
-    // From the manifest, not from what the flush captured: a replica that came since has its
-    // entries only in the log.
+    // Use the manifest, not the state captured by the flush, which misses replicas that were created since.
     const indexes = this.#engine.flushedIndexes();
     const keepsForOthers =
       !this.#isShort && this.#log.sizeBytes < MAX_KEPT_BYTES && !bugPlanted('log-released-under-snapshot');
@@ -136,12 +128,12 @@ export class LogRelease {
   }
 
   /**
-   * Drops the data of replicas that have left and whose entries keep the oldest segment. The
-   * manifest then says that they left, so their log is not needed.
+   * Drops the data of removed replicas whose entries pin the oldest segment. Once the manifest records the removal,
+   * their entries are no longer needed.
    */
   async #releaseLeft(): Promise<void> {
     let released = 1;
-    // When one segment is released, another replica that has left may keep the next.
+    // After a segment is released, another removed replica may pin the next segment.
     while (released > 0) {
       const pinning = new Set(this.#log.pinning(this.#flushedIndexes()).map(({ replicaId }) => replicaId));
       const left = this.#groups.filter(({ isPresent, replicaId }) => !isPresent && pinning.has(replicaId));
@@ -152,9 +144,9 @@ export class LogRelease {
   }
 
   /**
-   * Copies the last entries of groups without a quorum to the end of the log. These entries can be
-   * neither committed nor flushed. They would keep all segments from there on until the disk is
-   * full. True if the oldest segment can be released now.
+   * Copies the last entries of groups without a quorum to the end of the log. These entries can be neither committed
+   * nor flushed. They would pin their segment and all later segments until the disk is full. True if the oldest segment
+   * can be released now.
    */
   async #copyTails(): Promise<boolean> {
     if (bugPlanted('cluster-tail-kept')) return false;
@@ -168,7 +160,7 @@ export class LogRelease {
       tails.push({ group, flushed });
       bytes += group.raft.bytesInMemory;
     }
-    // The log must be twice as large, so at most half of what is written to it are copies.
+    // Copy only if the log is at least twice as large as the copy, so that copies are at most half of all writes.
     if (this.#log.sizeBytes < 2 * bytes && !this.#log.keepsOldKeys) return false;
     for (const { group, flushed } of tails) {
       if (!(await copyTail(this.#log, this.#clock, group, flushed))) return false;

@@ -12,13 +12,12 @@ export const MAX_REVISION: Revision = Number.MAX_SAFE_INTEGER - 1;
  * this.
  */
 const BOUND_LEAD = 3_000 * REVISIONS_PER_MS;
-/** When less than this is left of the bound, the next log record renews it. */
+/** The next log record renews the bound when the clock is this close to it. */
 const BOUND_RENEWAL = 1_500 * REVISIONS_PER_MS;
 
 /**
- * The speed of this clock while it is ahead of the wall clock, after a crash or because the wall
- * clock was set back. It is a little slower than real time, so that the lead ends: the 3 s of a
- * crash in 48 s. Meanwhile a ttl lasts a little longer.
+ * The rate of this clock while it is ahead of the wall clock, after a crash or a backward clock step. It runs at 15/16
+ * of real time, so the wall clock makes up the 3 s of a crash in 48 s. Meanwhile a ttl lasts slightly longer.
  */
 const REVISIONS_PER_MS_AHEAD = (REVISIONS_PER_MS * 15) / 16;
 
@@ -46,10 +45,7 @@ export class RevisionClock {
   #isStopped = false;
   readonly #capAt: (monotonicMs: number) => Revision;
 
-  /**
-   * `capAt`: the latest timestamp up to which this clock follows the wall clock, as the clocks of
-   * other nodes show much less. Infinity on a node alone.
-   */
+  /** `capAt` limits how far this clock follows a wall clock that is ahead of the peers. Infinity on a single node. */
   constructor(clock: Clock, recoveredBound: Revision, capAt: (monotonicMs: number) => Revision = () => Infinity) {
     this.#clock = clock;
     this.#capAt = capAt;
@@ -64,7 +60,7 @@ export class RevisionClock {
     return this.#floor;
   }
 
-  /** The highest timestamp that somebody relies on or that an entry has. `now()` may be later. */
+  /** The highest timestamp that a read or an entry has used. `now()` may be later. */
   get promised(): Revision {
     return this.#given > this.#floor ? this.#given : this.#floor;
   }
@@ -79,9 +75,9 @@ export class RevisionClock {
   }
 
   /**
-   * The current timestamp: at least the wall clock up to its cap, all timestamps that were relied
-   * on, and all revisions that were given. A write judges expiry at its revision. A read that
-   * judged it earlier could bring back a key that the write found expired.
+   * The current timestamp: at least the wall clock up to its cap, all timestamps that were relied on, and all revisions
+   * that were given. A write evaluates expiry at its revision. A read that used an earlier timestamp could return a key
+   * that the write found expired.
    */
   now(): Revision {
     return this.#time(this.promised);
@@ -98,7 +94,7 @@ export class RevisionClock {
     return now;
   }
 
-  /** At least `least`, at least the wall clock up to its cap, and never back. */
+  /** Never goes backwards, and is at least `least` and the capped wall clock. */
   #time(least: Revision): Revision {
     const nowMs = this.#clock.monotonicMs();
     const running = this.#isStopped
@@ -113,20 +109,19 @@ export class RevisionClock {
     return shown;
   }
 
-  /** An entry took the revision. */
+  /** Records that an entry was assigned this revision. */
   give(revision: Revision): void {
     if (revision > this.#given) this.#given = revision;
   }
 
-  /** Binds all later revisions to be above `timestamp`. */
+  /** Forces all later revisions above `timestamp`. */
   raise(timestamp: Revision): void {
     if (timestamp > this.#floor) this.#floor = timestamp;
   }
 
   /**
-   * The current timestamp, but at most the durable bound. Later revisions are above it. For
-   * timestamps that go to disk, as the history floor does: a higher one would be above all scans
-   * after a crash with the wall clock set back.
+   * The current timestamp, capped at the durable bound. Later revisions are above it. Use this for persisted timestamps
+   * such as the history floor, which could otherwise be ahead of all reads after a crash and a backward clock step.
    */
   boundNow(): Revision {
     const timestamp = Math.min(this.now(), this.#durableBound);

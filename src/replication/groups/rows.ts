@@ -16,14 +16,14 @@ import { PayloadSlabs } from '../../base/payload-slabs.js';
  *   key
  *   record               lsm/record.ts
  *
- * A row's own revision is below the entry's. It is that of a transaction's decision
- * (transactions/README.md), or that which the change has at the source of a mirror. Only on a mirror
- * may an entry have several versions of a key, the newest one last.
+ * A row's own revision is below the entry's. It is the revision of a transaction's commit record
+ * (transactions/README.md), or the revision of the change at a mirror's source. Only on a mirror may an entry have
+ * several versions of a key, the newest one last.
  */
 export const ROW_HEADER_BYTES = 7;
 const REVISION_BYTES = 8;
 const OWN_REVISION = 0x8000;
-/** When room runs out, at most so much more than needed is reserved. */
+/** The maximum extra space that is reserved when the buffer grows. */
 const MAX_SPARE_BYTES = 64 << 10;
 /** In `RowWriter.keyHash`: the entry has several rows. */
 export const MANY_KEYS = -1;
@@ -146,8 +146,8 @@ export class RowWriter {
   }
 
   /**
-   * Puts a row that is never the only one of its entry, and so needs no hash. Its key is
-   * `keys[start .. end)`, which saves a view.
+   * Adds a row that accompanies other rows, and therefore needs no key hash. The key is passed as `keys[start .. end)`
+   * to avoid allocating a view.
    */
   putDerived(
     namespace: number,

@@ -12,8 +12,8 @@ import type { SnapshotMessage } from '../raft/message.js';
 import type { Group } from './group.js';
 
 /**
- * A stream of bytes to another node. The chunks may arrive cut at other places. Calls reject with
- * `overloaded` if the receiver has no room for the stream now.
+ * A stream of bytes to another node. Chunk boundaries are not preserved. Calls reject with `overloaded` if the receiver
+ * has no room for the stream now.
  */
 export interface BulkSink {
   write(chunk: Uint8Array): Promise<void>;
@@ -44,10 +44,7 @@ export interface SnapshotStreamsOptions {
   readonly onFatal: (error: Error) => void;
 }
 
-/**
- * Streams at a time. Each costs two batches of memory on the receiver and a pinned view on the
- * sender.
- */
+/** The maximum number of concurrent streams. Each uses two import batches on the receiver and a view on the sender. */
 const MAX_SENT = 2;
 const MAX_RECEIVED = 2;
 const NOTHING = new Uint8Array(0);
@@ -59,9 +56,9 @@ const NOTHING = new Uint8Array(0);
 export class SnapshotStreams {
   readonly #options: SnapshotStreamsOptions;
   readonly #sending = new Set<string>();
-  /** Groups that receive one now, or wait to install it. */
+  /** The groups that are receiving a snapshot, or waiting to install it. */
   readonly #receiving = new Set<Group>();
-  /** How many of them still need memory. */
+  /** The number of incoming snapshots that still use buffer memory. */
   #incoming = 0;
   sent = 0;
   received = 0;
@@ -138,7 +135,7 @@ export class SnapshotStreams {
           floor,
         },
       });
-      // From now on the log keeps what comes behind it.
+      // From now on, the log retains the entries that follow the snapshot.
       raft.snapshotBegun(member, appliedIndex);
       const sink = await openBulk(to, header);
       try {
@@ -169,7 +166,7 @@ export class SnapshotStreams {
       } finally {
         this.#incoming--;
       }
-      // During the install this node can't vote in the group.
+      // Wait for compaction now to keep the install short, because this node cannot vote during the install.
       await importer.pauseCompactions();
       this.received++;
       onReceived(group, message, importer);

@@ -16,10 +16,9 @@ const PAUSE_MS = 10;
 const MAX_WAITS = 100;
 
 /**
- * Copies the entries of a group behind `from` to the end of the log, so that older segments can be
- * released. They may be more than the log takes at once, so they go in slices. After a restart, the
- * copy counts only if its last entry is there. Resolves to false if the copy was not finished: a
- * leader replaced the entries, or a quorum commits them.
+ * Copies the entries of a group after `from` to the end of the log, so that older segments can be released. They may be
+ * more than the log takes at once, so they go in slices. After a restart, the copy counts only if its last entry is
+ * there. Resolves to false if the copy was not finished: a leader replaced the entries, or a quorum commits them.
  */
 export async function copyTail(log: Log, clock: Clock, group: Group, from: number): Promise<boolean> {
   const { raft } = group;
@@ -29,8 +28,7 @@ export async function copyTail(log: Log, clock: Clock, group: Group, from: numbe
   for (let waits = 0; waits < MAX_WAITS;) {
     // Gives up if new entries are on their way to the log, or if a copied one was replaced since.
     const isSettled = raft.durableIndex === raft.lastIndex && raft.termAt(copied) === copiedTerm;
-    // What a quorum commits is applied, and memory may let go of it. The next flush has it in
-    // tables.
+    // Committed entries need no copy, because the next flush stores them. They may also be evicted from memory.
     const isCommitting = raft.commitIndex > from;
     if (group.raft !== raft || group.isInstalling || isCommitting || !isSettled) return false;
     const before = copied;

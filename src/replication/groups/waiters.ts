@@ -14,7 +14,7 @@ interface Waiter {
   readonly done: Done;
 }
 
-/** Callers that wait until a number is reached. */
+/** Callers that wait until an increasing value, such as an index or a timestamp, reaches their target. */
 export class Waiters {
   #waiting: Waiter[] = [];
 
@@ -22,7 +22,7 @@ export class Waiters {
     return this.#waiting.length;
   }
 
-  /** When the first of them began to wait. */
+  /** When the oldest waiter began to wait. */
   get oldestMs(): number {
     return this.#waiting.reduce((oldest, { sinceMs }) => Math.min(oldest, sinceMs), Infinity);
   }

@@ -3,7 +3,7 @@ import type { Clock } from '../../ports/clock.js';
 /** Time by which senders may run ahead of the rate. */
 const BURST_MS = 20;
 
-/** A rate that all bulk streams of a node share, first come, first served. */
+/** A rate limiter that all bulk streams of a node share, first come, first served. */
 export class Bandwidth {
   readonly #clock: Clock;
   readonly #bytesPerMs: number;

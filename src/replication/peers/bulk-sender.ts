@@ -47,13 +47,13 @@ export class BulkSender implements SocketOwner {
   #hasResponse = false;
   #isBusy = false;
   #totalBytes = 0;
-  /** A write waits for the system to take bytes. */
+  /** Set while a write waits for the socket to drain. */
   #roomWaiting: Waiting<void> | null = null;
   #responseWaiting: Waiting<Uint8Array> | null = null;
   #waitSweeps = 0;
   #lastBuffered = 0;
 
-  /** The hello of `socket` is complete. */
+  /** Both hellos must already have been exchanged on `socket`. */
   constructor(
     host: PeerHost,
     bandwidth: Bandwidth,

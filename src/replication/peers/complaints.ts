@@ -6,8 +6,8 @@ const REPEAT_MS = 60_000;
 const MAX_KINDS = 256;
 
 /**
- * Logs warnings that a faulty peer could cause again and again. Each kind appears at most once a
- * minute, with the number of warnings left out (`heldBack`).
+ * Rate-limits warnings that a faulty peer could cause repeatedly. Each kind is logged at most once a minute, with the
+ * number of suppressed warnings (`heldBack`).
  */
 export class Complaints {
   readonly #logger: Logger;
@@ -20,7 +20,7 @@ export class Complaints {
     this.#clock = clock;
   }
 
-  /** Logs once for each node, whichever end has called: nothing changes until an operator acts. */
+  /** Logs once per node, whichever end connected, because nothing changes until an operator acts. */
   format1Peer(nodeId: string, address: string): void {
     if (this.#format1Nodes.has(nodeId) || this.#format1Nodes.size >= MAX_KINDS) return;
     this.#format1Nodes.add(nodeId);
@@ -35,7 +35,7 @@ export class Complaints {
       return;
     }
     this.#logger.warn(known === undefined ? fields : { ...fields, heldBack: known.heldBack }, message);
-    // To the end of the map, whose first kind is the oldest.
+    // Move the kind to the end of the map, so that the map is ordered from oldest to newest.
     this.#kinds.delete(kind);
     this.#kinds.set(kind, { loggedMs: nowMs, heldBack: 0 });
     if (this.#kinds.size > MAX_KINDS) this.#kinds.delete(this.#kinds.keys().next().value!);

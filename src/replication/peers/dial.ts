@@ -113,10 +113,7 @@ export class Dial implements SocketOwner {
     complaints.warn(`dial ${this.#nodeId} ${code}`, fields, 'cannot connect to a peer');
   }
 
-  /**
-   * After a pause of the process, bytes that wait are read before the timer counts (rule
-   * sockets-before-timers).
-   */
+  /** After a process pause, pending input is read before the timeout applies (rule sockets-before-timers). */
   #giveUpAfter(delayMs: number, failure: string): Timer {
     let isCancelled = false;
     const { clock } = this.#host;

@@ -1,9 +1,6 @@
 import type { PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 
-/**
- * Nodes with data format 1 speak this major version. Their entries have other bytes, so the two
- * kinds never talk.
- */
+/** The major protocol version of release 0.1.0. Its entries use data format 1, so its nodes are always rejected. */
 export const FORMAT_1_MAJOR = 1;
 
 /** Both ends log this, so it names neither as "this node". */
@@ -14,10 +11,7 @@ export function format1Problem(who: string): string {
   );
 }
 
-/**
- * Whether a node of format 1 has sent this. It refuses a hello before it sends its own, so only the
- * text tells.
- */
+/** Whether a node of release 0.1.0 sent this refusal. Such a node sends no hello, so only the text identifies it. */
 export function isRefusalOfFormat1({ code, text }: NonNullable<PeerFrameFields['refusal']>): boolean {
   return code === 'version' && text?.startsWith(`expected peer protocol ${FORMAT_1_MAJOR}.x,`) === true;
 }

@@ -5,9 +5,8 @@ const SLAB_BYTES = 64 << 10;
 const MIN_ROOM_BYTES = 4 << 10;
 
 /**
- * Builds the next frame of one connection. Items are written straight into the frame, so their
- * bytes are copied once. Frames that were taken belong to the network and are never written again.
- * The next one follows them in the slab.
+ * Builds the next frame of one connection. Items are encoded directly into a slab, so their bytes are copied only once.
+ * A finished frame is never overwritten: the next frame follows it in the slab.
  */
 export class FrameBuilder {
   bytes: Uint8Array = new Uint8Array(0);

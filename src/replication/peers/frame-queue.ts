@@ -6,14 +6,13 @@ import type { PeerSocket } from './peer-socket.js';
 type Output = Pick<PeerSocket, 'write' | 'bufferedBytes'>;
 
 /**
- * Frames that wait for one connection, in their order. Long frames are cut into parts, and the
- * socket gets about one part at a time. So heartbeats, which go straight to the socket, pass the
- * rest.
+ * The output queue of one connection. Long frames are split into parts, and the socket receives about one part at a
+ * time. Heartbeats are written directly to the socket, and can therefore overtake the queued frames.
  */
 export class FrameQueue {
   readonly #partBytes: number;
   readonly #frames = new Fifo<Uint8Array>();
-  /** Bytes of the first frame's body that the socket has. */
+  /** How many bytes of the first frame's body have been written to the socket. */
   #sentBytes = 0;
   #bytes = 0;
 

@@ -27,7 +27,7 @@ export interface ReceivedRequest extends ReceivedCall {
 export interface ReceivedResponse {
   readonly id: number;
   readonly body: Uint8Array;
-  /** A number of AnswerStatus; one that this version does not know counts as lost. */
+  /** A value of the enum AnswerStatus. An unknown value is treated as `LOST`. */
   readonly status: number;
 }
 
@@ -40,7 +40,7 @@ export class FrameReader extends FieldReader {
   messages: Message[] = [];
   requests: ReceivedRequest[] = [];
   responses: ReceivedResponse[] = [];
-  /** The newest ids, or 0. */
+  /** The ids of the latest ping and pong, or 0. */
   ping = 0;
   pong = 0;
   /** The clock that came with the newest pong, or 0. */
@@ -71,7 +71,7 @@ export class FrameReader extends FieldReader {
     return taken;
   }
 
-  /** Throws `protocol_error`. The lists then hold what was in front of the fault. */
+  /** Throws `protocol_error`. The lists then contain the items that precede the malformed bytes. */
   read(bytes: Uint8Array, start: number, end: number): void {
     this.bytes = bytes;
     this.at = start;
@@ -188,7 +188,7 @@ export class FrameReader extends FieldReader {
     }
   }
 
-  /** `start`: where the message begins that was just passed. */
+  /** Decodes the message that was just skipped, which begins at `start`. */
   #rareMessage(start: number): void {
     const message = readRareMessage(this.bytes.subarray(start, this.at));
     if (message === null) this.unknownMessages++;
@@ -222,7 +222,7 @@ export class FrameReader extends FieldReader {
     }
     this.leave(outer);
     const name = ENTRY_KINDS[kind];
-    // Without this entry the log would differ from the leader's.
+    // An entry of an unknown kind cannot be skipped, because the log would then differ from the leader's.
     if (name === undefined) throw malformed('a kind of entry', `${kind}`);
     return { term, index, kind: name, revision, data };
   }

@@ -10,7 +10,7 @@ export interface PeerSelf {
   readonly clusterId: string;
   /** The random id of the data directory. */
   readonly incarnation: string;
-  /** The newest cluster map that it knows, or 0. */
+  /** The epoch of the newest cluster map that the node knows, or 0. */
   readonly mapEpoch: number;
   /** Where other nodes reach it. Port 0 if unknown. */
   readonly address: PeerAddress;

@@ -5,7 +5,7 @@ import type { HeartbeatMessage, HeartbeatReply } from '../raft/message.js';
 import type { FrameBuilder } from './frame-builder.js';
 import { writeFixed, writeNumber } from './message-writer.js';
 
-/** A difference of clocks that zigzag keeps below 2^53. Larger ones begin a new batch. */
+/** The largest clock difference whose zigzag encoding stays below 2^53. A larger difference starts a new batch. */
 const MAX_DIFFERENCE = 2 ** 51;
 /**
  * A row has at most 7 numbers of 8 bytes; the head of a batch two tags, two lengths, one varint and
@@ -24,7 +24,7 @@ export class HeartbeatPacker {
   readonly #heartbeats: HeartbeatMessage[] = [];
   readonly #replies: HeartbeatReply[] = [];
 
-  /** About the most that `writeTo` writes. */
+  /** An approximate upper bound on the bytes that `writeTo` writes. */
   get maxBytes(): number {
     return (this.#heartbeats.length + this.#replies.length) * MAX_ROW_BYTES;
   }
@@ -48,10 +48,10 @@ export class HeartbeatPacker {
   }
 }
 
-/** Rows are written here first, as their length stands in front of them. */
+/** Rows are encoded here first, because their total length precedes them in the frame. */
 const scratch = new Uint8Array(MAX_ROWS * MAX_ROW_BYTES);
 
-/** Writes the heartbeats from `from` on that can share an item. Returns the index behind them. */
+/** Writes the heartbeats from `from` on that can share an item. Returns the index after them. */
 function writeHeartbeats(frame: FrameBuilder, heartbeats: readonly HeartbeatMessage[], from: number): number {
   const { token, clock, confirmedClock } = heartbeats[from]!;
   let length = 0;

@@ -25,10 +25,10 @@ export interface LinkListeners {
    * to it, so they may be kept.
    */
   readonly onMessages: (from: DataDirectory, messages: Message[]) => void;
-  /** Messages to this node are sent from now on. The other direction may still be down. */
+  /** Called when the outgoing connection is established. The incoming connection may still be down. */
   readonly onPeerUp: (nodeId: string) => void;
   readonly onPeerDown: (nodeId: string, reason: string) => void;
-  /** What the wall clock of a connected node shows, twice a second. */
+  /** Reports the wall clock of a connected node, twice a second. */
   readonly onClock?: (nodeId: string, clock: Revision) => void;
 }
 
@@ -44,9 +44,9 @@ export interface PeerHost {
   readonly listeners: LinkListeners;
   /** Where to connect to the node. */
   addressOf(nodeId: string): PeerAddress | undefined;
-  /** Where it may be otherwise. */
+  /** Fallback addresses of the node. */
   otherAddressesOf(nodeId: string): readonly PeerAddress[];
-  /** Null if the peer is welcome. */
+  /** Returns why the peer is rejected, or null to accept it. */
   admit(peer: PeerIdentity): Refusal | null;
   /** A connection is in use from now on, until `unlinked`. */
   linked(peer: PeerIdentity): void;

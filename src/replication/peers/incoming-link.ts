@@ -14,7 +14,7 @@ import { refusalOf, type Refusal } from './refusal.js';
 
 /** What an incoming connection needs from its transport. */
 export interface IncomingHost extends PeerHost {
-  /** Null if the peer is welcome. */
+  /** Returns why the peer is rejected, or null to accept it. */
   admitIncoming(peer: PeerIdentity): Refusal | null;
   /** Both hellos are exchanged. A second connection of a node replaces the first. */
   accepted(link: IncomingLink, peer: PeerIdentity): void;
@@ -28,10 +28,7 @@ export interface IncomingHost extends PeerHost {
 const MAX_RESPONSE_FIELDS_BYTES = 40;
 const { ANSWERED, REFUSED, LOST } = peerWire.AnswerStatus;
 
-/**
- * A connection that a peer made. It brings the peer's messages and requests. A fault ends only this
- * connection.
- */
+/** A connection that a peer opened, with the peer's messages and requests. An error closes only this connection. */
 export class IncomingLink implements SocketOwner, Flushable {
   readonly #host: IncomingHost;
   readonly #socket: PeerSocket;
@@ -74,7 +71,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     this.#socket.destroy(reason);
   }
 
-  /** Sends what waits, then closes. */
+  /** Sends the queued output, then closes. */
   close(reason: string): void {
     this.flush();
     const isDrained = this.#openRequests === 0;
@@ -118,7 +115,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     } catch (error) {
       fault = refusalOf(error);
     }
-    // What arrived whole before a fault counts.
+    // Messages that were fully decoded before an error are still delivered.
     const messages = reader.takeMessages();
     if (messages.length > 0) {
       counters.receivedMessages += messages.length;

@@ -6,10 +6,7 @@ export const DEFAULT_PEER_LIMITS = {
   frameTargetBytes: 1 << 20,
   /** A longer frame travels in parts, so that heartbeats can pass between them. */
   partBytes: 128 << 10,
-  /**
-   * Output that waits for one peer. Messages with entries and requests may use seven eighths, so
-   * that heartbeats find room.
-   */
+  /** Queued output per peer. Requests and messages with entries may use 7/8, which leaves room for heartbeats. */
   maxQueuedBytes: 64 << 20,
   /** Requests in progress to one peer, and from one peer. */
   maxRequests: 16_384,
@@ -29,15 +26,15 @@ export const DEFAULT_PEER_LIMITS = {
   /** A frame must be complete within this time after its first byte. */
   frameTimeoutMs: 60_000,
   pingIntervalMs: 500,
-  /** Timeouts have room for a round trip below this, and follow a longer one. */
+  /** Round trips shorter than this are not added to timeouts. */
   nearMs: 10,
   /** A connection without a sign of life ends after this time. */
   silentMs: 3000,
   minBackOffMs: 50,
   maxBackOffMs: 2000,
-  /** A commit notice waits at most this long for a frame that leaves anyway. */
+  /** A commit notice waits at most this long to share a frame with other output. */
   noticeDelayMs: 3,
-  /** After a connection that lived this long, the back-off begins again. */
+  /** The backoff is reset after a connection has lasted this long. */
   healthyMs: 5000,
   /** How long a closing connection may take to send its last bytes. */
   lingerMs: 1000,

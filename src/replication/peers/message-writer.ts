@@ -23,11 +23,11 @@ const { RaftMessageType, MemberRole } = peerWire;
 export const ENTRY_KINDS: readonly Entry['kind'][] = ['normal', 'noop', 'config'];
 export const MEMBER_ROLES = ['none', 'learner', 'voter'] as const;
 /**
- * All fields of a message but entries and snapshot: at most 10 integers of 9 bytes and flags. One
- * byte holds this length.
+ * The maximum size of a message without entries and snapshot: 10 integers of 9 bytes, and flags. This length fits into
+ * a one-byte varint.
  */
 const MAX_PLAIN_BYTES = 120;
-/** Those of an append in a group with some thousand entries. */
+/** The typical size of these fields, for an append in a group with a few thousand entries. */
 const USUAL_PLAIN_BYTES = 18;
 const MAX_LENGTH_BYTES = 5;
 /** Up to about this length a loop is faster than `set`. */
@@ -116,8 +116,8 @@ function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): n
 }
 
 /**
- * The length in front of the fields varies in size. So they are written behind room for the likely
- * one, and moved if that was wrong: `copyWithin` costs more than writing them.
+ * The length prefix is a varint, so its size is not known in advance. The fields are written after room for the likely
+ * size, and are moved only if that guess was wrong, because `copyWithin` costs more than writing them.
  */
 function writeEntries(frame: FrameBuilder, message: AppendMessage | TailMessage, room: number): boolean {
   const { entries } = message;

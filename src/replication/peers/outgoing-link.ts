@@ -34,11 +34,11 @@ export class OutgoingLink implements SocketOwner, Flushable {
   readonly #host: PeerHost;
   /** The address in its hello when the peer last connected to this node. */
   #saidAddress: PeerAddress | null = null;
-  /** Failed attempts since then. */
+  /** Failed connection attempts since the peer last connected to this node. */
   #misses = 0;
   #dial: Dial | null = null;
   #retry: Timer | null = null;
-  /** Since the last connection that lived long, for the back-off. */
+  /** Failures since the last long-lived connection. Determines the backoff. */
   #failures = 0;
   #isClosed = false;
   /** This and the fields below belong to the current connection. */
@@ -49,11 +49,11 @@ export class OutgoingLink implements SocketOwner, Flushable {
   readonly #frame = new FrameBuilder();
   /** Frames that wait for the network, mostly with appends and requests. */
   readonly #queue: FrameQueue;
-  /** Messages that pass the queue. */
+  /** Messages that bypass the queue. */
   readonly #urgent = new FrameBuilder();
   readonly #heartbeats = new HeartbeatPacker();
   readonly #reader = new FrameReader();
-  /** About what socket and queue hold. The exact number is read only near a limit. */
+  /** An estimate of the bytes in the socket and the queue. The exact number is read only near a limit. */
   #bufferedBytes = 0;
   #isAwake = false;
   #noticeTimer: Timer | null = null;
@@ -84,7 +84,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     return this.#roundTrips.medianMs;
   }
 
-  /** The round trip that timeouts add. */
+  /** The round-trip time that is added to timeouts. */
   get travelMs(): number {
     return this.#roundTrips.travelMs;
   }
@@ -100,9 +100,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
   }
 
   /**
-   * Where this node connects to. The peer may have moved, and the cluster map can name its new
-   * address only after others have reached it there. So each failed attempt is followed by one at
-   * the next address that is known.
+   * The address for the next attempt. Failed attempts cycle through all known addresses, because the cluster map cannot
+   * contain a moved peer's new address until other nodes have reached it there.
    */
   get dialAddress(): PeerAddress {
     const said = this.#saidAddress === null ? [] : [this.#saidAddress];
@@ -121,9 +120,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
   }
 
   /**
-   * The peer has just connected to this node, so it can be reached, at the address in its hello. An
-   * attempt that began while its machine was off would wait for a second or more until the system
-   * repeats a lost packet. So a new one begins.
+   * Called when the peer has connected to this node, which shows that it is reachable at the address in its hello. A
+   * pending attempt is restarted, because it could wait a second or more for a TCP retransmission.
    */
   peerCalled({ address }: PeerIdentity): void {
     this.#saidAddress = address.port > 0 ? address : null;
@@ -163,7 +161,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#retry = clock.setTimer(delayMs, () => this.connect());
   }
 
-  /** Sends what waits, then closes for good. */
+  /** Sends the queued output, then closes without reconnecting. */
   close(reason: string): void {
     this.#isClosed = true;
     this.#dial?.cancel();
@@ -212,7 +210,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
 
   // --- Output ---
 
-  /** Drops the message if there is no connection or too much waits for it. */
+  /** Drops the message if there is no connection or the queue is full. */
   send(message: Message): void {
     if (this.#socket === null) {
       this.#host.counters.droppedMessages++;
@@ -240,10 +238,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     else this.#wakeOrFlush();
   }
 
-  /**
-   * Nobody waits for a commit notice. It leaves with the next frame, or alone if there is none
-   * soon.
-   */
+  /** A commit notice is not urgent. It is sent with the next frame, or alone after a short delay. */
   #wakeLater(): void {
     this.#noticeTimer ??= this.#host.clock.setTimer(this.#host.limits.noticeDelayMs, () => {
       this.#noticeTimer = null;
@@ -401,7 +396,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     // Messages and requests never come on a connection that this end made.
     reader.messages.length = 0;
     reader.requests.length = 0;
-    // What arrived whole before a fault counts.
+    // Responses that were fully decoded before an error are still delivered.
     for (const response of reader.takeResponses()) this.#requests.onResponse(response);
     if (reader.pong === this.#pingId && this.#isPingUnderWay) this.#ponged();
     if (fault !== null) {

@@ -6,8 +6,8 @@ import type { PeerLimits } from './limits.js';
 import type { Refusal } from './refusal.js';
 
 /**
- * So many bytes in one sweep are a sign of life: they belong to a long frame. Fewer bytes without a
- * whole frame are none, as the length of the frame may be damaged.
+ * Receiving this many bytes of a long frame in one sweep shows that the peer is alive. Fewer bytes without a complete
+ * frame do not, because the frame's length field may be corrupt.
  */
 const LONG_FRAME_BYTES = 4096;
 
@@ -15,17 +15,16 @@ const LONG_FRAME_BYTES = 4096;
 export interface SocketOwner {
   /** A chunk came; complete frames can be taken. */
   received(frames: PeerFrameSplitter): void;
-  /** All output was taken by the system. */
+  /** Called when the operating system has accepted all output. */
   drained?(): void;
   /** Called once, as the last event. */
   closed(reason: string): void;
 }
 
 /**
- * One connection between two nodes, at either end. It reads and writes frames, and looks for signs
- * of life. Time is counted in sweeps, not read from the clock: after a pause of the process one
- * sweep is late, and the bytes that wait in the socket are read before the next (rule
- * sockets-before-timers).
+ * One connection between two nodes, at either end. It reads and writes frames, and detects a dead peer. Time is
+ * measured in *sweeps* (periodic checks), not by the clock. A process pause therefore counts as only one sweep, and
+ * pending input is read before the next sweep (rule sockets-before-timers).
  */
 export class PeerSocket {
   readonly frames = new PeerFrameSplitter(MAX_PEER_HELLO_BYTES);
@@ -115,7 +114,7 @@ export class PeerSocket {
   finish(last: PeerFrameFields | null, reason: string): void {
     if (!this.#isOpen) return;
     if (last !== null) this.writeFields(last);
-    // Reads on, to drop what still comes.
+    // Keep reading, to discard any further input.
     if (this.#isPaused) this.#stream.resume();
     this.#stream.end();
     this.#clock.setTimer(this.#limits.lingerMs, () => {
@@ -159,8 +158,8 @@ export class PeerSocket {
   }
 
   /**
-   * A peer that takes bytes of a backlog is alive, even if a ping waits behind all of it. Without a
-   * backlog, writes say nothing: the system accepts them for a while after the peer is gone.
+   * A peer that reads from a backlog is alive, even if a ping is stuck in that backlog. Without a backlog, successful
+   * writes prove nothing, because the operating system accepts them for a while after the peer has died.
    */
   #hasProgress(): boolean {
     const buffered = this.#stream.bufferedBytes;

@@ -53,7 +53,7 @@ export class PendingRequests {
 
   onResponse({ id, body, status }: ReceivedResponse): void {
     const pending = this.#pending.get(id);
-    // It has timed out.
+    // The request has already timed out.
     if (pending === undefined) return;
     this.#pending.delete(id);
     if (status === peerWire.AnswerStatus.ANSWERED) pending.onResponse(body);
@@ -85,7 +85,7 @@ export class PendingRequests {
     }
   }
 
-  /** The node has responded to all requests that it took. */
+  /** The peer is shutting down and has responded to all accepted requests, so the others were not executed. */
   drained(why: string): void {
     const pending = [...this.#pending.values()];
     this.#pending.clear();

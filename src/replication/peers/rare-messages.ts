@@ -37,7 +37,7 @@ export function readRareMessage(bytes: Uint8Array): Message | null {
   }
 }
 
-/** Refuses an invalid configuration, as its constructor would end the process. */
+/** Validates the configuration first, because an invalid configuration would crash the process in its constructor. */
 function snapshotOf(fields: SnapshotFields): SnapshotMeta {
   const members = (fields.members ?? []).map((member): Member => {
     const incoming = MEMBER_ROLES[member.incoming ?? 0];

@@ -5,7 +5,7 @@
 // Pings measure the round trip, but they also wait while a process stalls. A stall only ever adds
 // time, so the lowest of the last samples is the time of the network.
 
-/** The round trips that timeouts add. Both are 0 on fast links, and for nodes that are not connected. */
+/** The round-trip times to add to timeouts. Both are 0 on fast links, and for nodes that are not connected. */
 export interface RoundTrips {
   toMs(nodeId: string): number;
   /** To the farthest node. */
@@ -15,17 +15,17 @@ export interface RoundTrips {
 /** For a node without peers. */
 export const NO_ROUND_TRIPS: RoundTrips = { toMs: () => 0, longestMs: 0 };
 
-/** Timeouts follow no longer round trip. Raft's election timeout is only twice as long. */
+/** The maximum round-trip time that is added to timeouts. Raft's election timeout is only twice as long. */
 export const MAX_ROUND_TRIP_MS = 500;
-/** The pings of four seconds. */
+/** Four seconds of pings. */
 const SAMPLES = 8;
 
 /** The last round trips of one connection. */
 export class RoundTripSamples {
   readonly #samples: number[] = [];
-  /** What operators see. Null until measured. */
+  /** The round-trip time that is shown to operators. Null until measured. */
   medianMs: number | null = null;
-  /** What timeouts add. It is 0 after the first sample, which alone may be a stall. */
+  /** The time to add to timeouts. It remains 0 after the first sample, because a single sample may be a stall. */
   travelMs = 0;
   readonly #nearMs: number;
 

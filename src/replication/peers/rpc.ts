@@ -63,7 +63,7 @@ export function jsonCodec<T extends object>(expected: string, isWhole: (value: T
   };
 }
 
-/** A request as it travels. Its body is a view. */
+/** An undecoded request. Its body is a view of the received frame. */
 export interface ReceivedCall {
   readonly rpc: number;
   readonly body: Uint8Array;
@@ -92,7 +92,7 @@ export class PeerRequests<From = string> {
     });
   }
 
-  /** Rejects only with what must end the process. */
+  /** Rejects only with fatal errors, which must end the process. */
   handle(request: ReceivedCall, from: From): Promise<WireResponse> {
     const handler = this.#handlers.get(request.rpc);
     if (handler !== undefined) return handler(request, from);

@@ -6,9 +6,9 @@ const NO_COUNTS = {
   receivedMessages: 0,
   receivedFrames: 0,
   receivedBytes: 0,
-  /** Messages that were not sent: no connection, or too much output waits. */
+  /** Messages that were not sent, because there was no connection or the queue was full. */
   droppedMessages: 0,
-  /** Dropped messages for which there was a connection. */
+  /** Messages that were dropped because the queue was full. */
   overflowedMessages: 0,
   sentRequests: 0,
   /** Requests of this node that were not sent, or that the peer refused unread. */
@@ -16,7 +16,7 @@ const NO_COUNTS = {
   /** Requests of this node that failed although the peer may have executed them. */
   unknownRequests: 0,
   receivedRequests: 0,
-  /** Responses to peers that were not sent because too much output waits. */
+  /** Responses that were dropped because the queue was full. */
   lostAnswers: 0,
   /** Connections, of either direction, that this node ended for a fault of the other end. */
   refusedConnections: 0,
@@ -39,7 +39,6 @@ export interface PeerState {
   readonly up: boolean;
   /** The median of the last pings; null until measured. */
   readonly roundTripMs: number | null;
-  /** Output that waits. */
   readonly queuedBytes: number;
   /** Requests without a response. */
   readonly requests: number;

@@ -60,23 +60,22 @@ export interface PeerTransportOptions {
    * nodes that are no longer in it are closed.
    */
   readonly addresses: () => ReadonlyMap<string, PeerAddress>;
-  /** Where a node may be that is not at its address. */
+  /** Fallback addresses to try if a node is unreachable at its address. */
   readonly otherAddresses?: (nodeId: string) => readonly PeerAddress[];
   /**
-   * Why the peer is refused, or null. Called when it connects, and again while it is connected. It
-   * can compare incarnations with those that the cluster knows. Without it, all nodes with an
-   * address are welcome.
+   * Why the peer is refused, or null. Called when it connects, and again while it is connected. It can compare
+   * incarnations with those that the cluster knows. Without it, all nodes with an address are accepted.
    */
   readonly admit?: (peer: PeerIdentity) => Refusal | null;
   readonly logger: Logger;
   readonly limits?: Partial<PeerLimits>;
 }
 
-/** Who hears of what comes from other nodes, from the moment when the transport listens. */
+/** The callbacks for input from other nodes, which are passed to `listen`. */
 export interface PeerListeners extends LinkListeners {
   /** Called at the end of a loop turn, before its frames leave. What is sent now shares them. */
   readonly beforeSending?: () => void;
-  /** The response to a request failed with what must end the process. */
+  /** Called when a request handler fails with a fatal error, which must end the process. */
   readonly onFatal: (error: Error) => void;
   /** Without it bulk streams are refused. */
   readonly onBulk?: BulkHandler;
@@ -103,14 +102,14 @@ export class PeerTransport implements IncomingHost {
   readonly #options: PeerTransportOptions;
   readonly #bandwidth: Bandwidth;
   #listener: Listener | null = null;
-  /** Null until it listens: nothing comes before. */
+  /** Null until `listen` is called. No input arrives before that. */
   #listeners: PeerListeners | null = null;
   readonly #outgoing = new Map<string, OutgoingLink>();
   readonly #incoming = new Set<IncomingLink>();
   /** The newest incoming connection of each node. */
   readonly #accepted = new Map<string, IncomingLink>();
   readonly #handlers = new PeerRequests();
-  /** These serve nodes that belong to no cluster yet. */
+  /** Handlers for requests from nodes that have not joined a cluster yet. */
   readonly #joinHandlers = new PeerRequests<PeerIdentity>();
   readonly #bulkReceivers = new Set<BulkReceiver>();
   readonly #joins = new Set<RequestReceiver>();
@@ -155,7 +154,7 @@ export class PeerTransport implements IncomingHost {
     this.#bandwidth = new Bandwidth(options.clock, this.limits.bulkBytesPerSecond);
   }
 
-  /** Listens, then calls the other nodes. Rejects with a NetworkError when the port is taken. */
+  /** Listens, then connects to the other nodes. Rejects with a NetworkError if the port is in use. */
   async listen(listeners: PeerListeners): Promise<void> {
     assert(this.#listeners === null && !this.#isClosed, 'a transport listens once');
     this.#listeners = listeners;
@@ -188,10 +187,7 @@ export class PeerTransport implements IncomingHost {
     else link.send(message);
   }
 
-  /**
-   * Sends a request, and rejects as a `PeerCall` does. Time-outs are looked at every `sweepMs`, so
-   * they come up to twice that later.
-   */
+  /** Sends a request, and rejects like a `PeerCall`. A timeout can be reported up to twice `sweepMs` late. */
   call<Request, Response>(
     rpc: Rpc<Request, Response>,
     nodeId: string,
@@ -294,7 +290,7 @@ export class PeerTransport implements IncomingHost {
     };
   }
 
-  // --- Life ---
+  // --- Lifecycle ---
 
   /** Applies changes of the addresses at once instead of at the next sweep. */
   refresh(): void {
@@ -318,7 +314,7 @@ export class PeerTransport implements IncomingHost {
     }
   }
 
-  /** Sends what waits, then closes everything. Requests without a response are rejected. */
+  /** Sends the queued output, then closes all connections. Requests without a response are rejected. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;

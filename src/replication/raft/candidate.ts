@@ -5,8 +5,8 @@ import type { Message, VoteReply } from './message.js';
 import { voteResult } from './quorum.js';
 
 /**
- * Stands for election. First it asks in a pre-vote whether it would win (thesis 9.6), which changes
- * nothing on any member. Then it stands in a new term.
+ * Campaigns for leadership. A pre-vote (thesis 9.6) first checks whether the candidate would win, without changing any
+ * member's state. Only then does the candidate start a new term.
  */
 export class Candidate implements Role {
   readonly name: 'pre_candidate' | 'candidate';
@@ -16,7 +16,7 @@ export class Candidate implements Role {
   readonly #votes = new Map<MemberId, boolean>();
   /** The highest clock among the votes. */
   #clock = 0;
-  /** The write that carries this candidate's vote for itself. */
+  /** The number of the disk write that persists this candidate's vote for itself. */
   readonly #ownVoteAt: number;
 
   /** Unless `pre` is set, the core has already entered the new term and voted for itself. */
@@ -46,8 +46,8 @@ export class Candidate implements Role {
       lastIndex: log.lastIndex,
       lastTerm: log.lastTerm,
     } as const;
-    // If the request left before term and log are durable, this node could crash, ask again in the
-    // same term with a shorter log, and count the votes for the longer one.
+    // Term and log must be durable before the request is sent. Otherwise this node could crash, campaign again in the
+    // same term with a shorter log, and count votes that were granted for the longer log.
     if (this.#pre) this.#core.send(request);
     else this.#core.sendWhenDurable(request);
   }

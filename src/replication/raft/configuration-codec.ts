@@ -6,7 +6,7 @@ import { Configuration, type Member } from './configuration.js';
  * The payload of a configuration entry. It holds the whole configuration, so that no earlier entry
  * is needed.
  *
- *   format varint (1), joint varint (0 or 1), member count varint, then per member:
+ *   format varint (2), joint varint (0 or 1), member count varint, then per member:
  *   id varint, role varint (0 none, 1 learner, 2 voter; +4 when it votes in the outgoing half),
  *   node id length varint, node id UTF-8, incarnation length varint, incarnation UTF-8
  *
@@ -42,7 +42,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return bytes;
 }
 
-/** Throws CorruptionError when the bytes are no configuration. */
+/** Throws CorruptionError if the bytes are not a valid configuration. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const reader = new VarintReader(bytes, 0, bytes.length, 'configuration entry');
   const format = reader.varint();

@@ -27,9 +27,9 @@ export function isDirectoryOf(member: DataDirectory, found: DataDirectory): bool
  */
 export interface Member extends DataDirectory {
   readonly id: MemberId;
-  /** The role in the newer half; `none` if the member leaves when the joint configuration ends. */
+  /** The role in the incoming configuration; `none` if the member is removed when joint consensus ends. */
   readonly incoming: 'voter' | 'learner' | 'none';
-  /** Whether it votes in the older half. */
+  /** Whether the member votes in the outgoing configuration. */
   readonly outgoing: boolean;
 }
 
@@ -37,11 +37,11 @@ export class Configuration {
   /** Ascending by id. */
   readonly members: readonly Member[];
   readonly joint: boolean;
-  /** Voters of the newer half, or of the only one. */
+  /** The voters. In a joint configuration, these are the incoming voters. */
   readonly voters: readonly MemberId[];
-  /** Voters of the older half; empty unless joint. */
+  /** Empty unless the configuration is joint. */
   readonly outgoingVoters: readonly MemberId[];
-  /** The voter of a group that has only one. Every read of a single node asks for it. */
+  /** Set if the group has exactly one voter. Precomputed, because every read on a single node checks it. */
   readonly soleVoter: MemberId | undefined;
 
   constructor(members: readonly Member[], joint: boolean) {
@@ -67,12 +67,12 @@ export class Configuration {
     return this.member(id) !== undefined;
   }
 
-  /** Whether it belongs to the newer half, or to the only one. */
+  /** Whether `id` is a member, and remains a member after joint consensus ends. */
   keeps(id: MemberId): boolean {
     return (this.member(id)?.incoming ?? 'none') !== 'none';
   }
 
-  /** A voter of either half. */
+  /** Whether `id` is an incoming or outgoing voter. */
   isVoter(id: MemberId): boolean {
     return this.voters.includes(id) || this.outgoingVoters.includes(id);
   }
@@ -101,11 +101,10 @@ export interface ConfigChange {
 }
 
 /**
- * The first configuration that a change leads to. It is joint if the voters change, so that two
- * disjoint majorities never exist. Null if the change is invalid: unknown or repeated members, no
- * voter left, nothing to do, or a new member on a node that already has one. That holds even if the
- * old one leaves with this change: a new member on a node proves that the old one is gone.
- * `firstId` is the id of the first added member.
+ * The first configuration that a change leads to. It is joint if the voters change, so that two disjoint majorities
+ * never exist. Null if the change is invalid: unknown or repeated members, no voter left, nothing to do, or a new
+ * member on a node that already has one. The last rule applies even if this change removes the old member, because
+ * nodes treat a new member id as proof that the old member is gone. `firstId` is the id of the first added member.
  */
 export function changedConfiguration(
   current: Configuration,

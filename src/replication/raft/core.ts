@@ -16,12 +16,12 @@ import type { LoadRequest, ReadState, Ready, RoleName } from './ready.js';
  */
 export interface Role {
   readonly name: RoleName;
-  /** A message of this term. */
+  /** Handles a message of the current term. */
   step(message: Message): void;
   tick(): void;
-  /** `ready()` calls this before it collects messages: sends what covers a whole loop turn. */
+  /** Sends the messages that are batched per loop turn. `ready()` calls this before it collects messages. */
   flush(): void;
-  /** More of the log or the hard state is durable. */
+  /** Called when more of the log or the hard state has become durable. */
   persisted(): void;
   readIndex(token: number): boolean;
   leave(): void;
@@ -51,12 +51,9 @@ export class Core {
   vote: MemberId;
   commit: number;
   leader: MemberId = NO_MEMBER;
-  /**
-   * Since the start. Groups that start together have the same count, so their heartbeats share
-   * frames.
-   */
+  /** Ticks since startup. Groups that start together have the same count, so their heartbeats share frames. */
   ticks = 0;
-  /** Since the leader's last message or the start of an election. Ends at `electionTimeout`. */
+  /** Ticks since the leader's last message or the start of an election. Compared with `electionTimeout`. */
   electionElapsed = 0;
   electionTimeout: number;
   /** This member has not heard of a leader or an election since its start. */
@@ -186,7 +183,7 @@ export class Core {
 
   // --- log
 
-  /** A leader's own entry. */
+  /** Appends an entry that this member creates as leader. */
   appendOwn(kind: EntryKind, revision: number, data: Uint8Array): Entry {
     const entry = { term: this.term, index: this.log.lastIndex + 1, kind, revision, data };
     this.append(entry);
@@ -221,7 +218,7 @@ export class Core {
     return true;
   }
 
-  /** A snapshot takes the place of the whole log. */
+  /** Replaces the whole log with a snapshot. */
   install(snapshot: SnapshotMeta): void {
     assert(
       snapshot.index > this.commit || bugPlanted('raft-snapshot-goes-back'),

@@ -19,10 +19,7 @@ export class Durability {
   /** Numbers of the last write handed out and the last one that completed. */
   sequence = 0;
   completedSequence = 0;
-  /**
-   * For each write behind `completedSequence`: the log is durable up to this index after it.
-   * Replacing entries lowers it.
-   */
+  /** For each write in flight, the last index that it makes durable. Replacing entries lowers these indexes. */
   readonly #writing = new Fifo<number>();
   readonly #held = new Fifo<{ readonly sequence: number; readonly message: Message }>();
 
@@ -62,7 +59,7 @@ export class Durability {
     }
   }
 
-  /** Keeps a message back until the write with this number is complete. */
+  /** Withholds a message until the write with this number is complete. */
   hold(sequence: number, message: Message): void {
     this.#held.push({ sequence, message });
   }

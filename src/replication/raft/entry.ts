@@ -21,7 +21,7 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** Counted for each entry beside its data, so that limits also bound many empty entries. */
+/** Added to the size of each entry, so that byte limits also apply to empty entries. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
 export function entryBytes(entry: Entry): number {

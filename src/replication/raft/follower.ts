@@ -10,7 +10,7 @@ import type { ReadState } from './ready.js';
 import type { Repair } from './repair.js';
 import { UNKNOWN_TERM } from './term-runs.js';
 
-/** Takes the leader's log during one term. Learners and removed members are followers too. */
+/** Replicates the leader's log during one term. Learners and removed members are followers too. */
 export class Follower implements Role {
   readonly name = 'follower';
   readonly #core: Core;
@@ -177,7 +177,7 @@ export class Follower implements Role {
     if (index <= core.durability.lastIndex) this.#answerDue = true;
   }
 
-  /** This disk holds the leader's log up to here. */
+  /** The index up to which the local log is durable and matches the leader's log. */
   #durableMatch(): number {
     if (bugPlanted('raft-ack-before-durable')) return this.#matched;
     return Math.min(this.#matched, this.#core.durability.lastIndex);
@@ -235,7 +235,7 @@ export class Follower implements Role {
       return;
     }
     for (const [token, age] of this.#reads) this.#waitForRead(token, age + 1);
-    // Ask again, as the question or the answer may be lost.
+    // Retry, because the request or its reply may have been lost.
     if (core.repair !== null && core.leader !== NO_MEMBER && ++this.#repairTicks % core.options.heartbeatTicks === 0) {
       this.#askForRepair(core.repair);
     }
@@ -258,7 +258,7 @@ export class Follower implements Role {
       return;
     }
     this.#reads.set(token, age);
-    // Ask again, as the question or the answer may be lost. A second answer is ignored.
+    // Retry, because the request or its reply may have been lost. A duplicate reply is ignored.
     if (age % heartbeatTicks === 0) this.#askForRead(token);
   }
 

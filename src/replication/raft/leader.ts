@@ -22,9 +22,8 @@ export class Leader implements Role {
   readonly #transitions: Transitions;
   readonly #reads = new ReadRounds();
   /**
-   * The voter that answered the last heartbeat first, if it and this leader are a quorum. Rounds
-   * ask only this voter. Its answer is enough, and asking the other one too would cost CPU time on
-   * both nodes.
+   * The voter that replied first to the last heartbeat, if it forms a quorum with this leader. ReadIndex rounds contact
+   * only this voter, which saves CPU time on the leader and on the other follower.
    */
   #helper: MemberId = NO_MEMBER;
   #heartbeatDue = false;
@@ -35,11 +34,11 @@ export class Leader implements Role {
   #transferee: MemberId = NO_MEMBER;
   #transferTicks = 0;
   #transfereeTold = false;
-  /** Entries above this revision don't commit. Infinity if there is no hold. */
+  /** The commit fence: entries above this revision do not commit. Infinity if there is no commit fence. */
   #heldAbove = Infinity;
   /** The latest timestamp that a read of this term was given. */
   #readClock = 0;
-  /** A field, so that counting creates no closure. */
+  /** Stored in a field, so that computing the commit index allocates no closure. */
   readonly #matchOf = (id: MemberId): number => {
     if (id !== this.#core.id) return this.replicator.member(id)?.match ?? 0;
     if (bugPlanted('raft-leader-counts-unsynced')) return this.#core.log.lastIndex;
@@ -70,7 +69,7 @@ export class Leader implements Role {
   step(message: Message): void {
     const progress = this.replicator.member(message.from);
     if (progress === undefined) {
-      // A removed member that does not know it yet. Its node can read elsewhere.
+      // The sender does not know yet that it was removed. Its node can read from another replica.
       if (message.type === 'read') this.#refuseRead(message.from, message.token);
       return;
     }
@@ -139,18 +138,15 @@ export class Leader implements Role {
     this.#finishChange();
   }
 
-  /**
-   * See `Raft.holdCommit`. An entry of this term is committed, so a hold affects only entries of
-   * this term.
-   */
+  /** See `Raft.holdCommit`. Earlier terms are already committed, so the commit fence affects only this term. */
   holdCommit(revision: number): void {
     this.#heldAbove = bugPlanted('raft-hold-ignored') ? Infinity : revision;
     this.#maybeCommit();
   }
 
   /**
-   * The last entry at or below `revision`, or the commit index if that is higher. During a hold
-   * each acknowledgement calls this, so it searches by halves.
+   * The last entry at or below `revision`, or the commit index if that is higher. Uses binary search, because every
+   * acknowledgement calls this during a commit fence.
    */
   lastIndexUpTo(revision: number): number {
     const { log, commit } = this.#core;
@@ -169,10 +165,7 @@ export class Leader implements Role {
     return Math.max(this.#core.log.lastRevision, this.electionClock, this.#readClock);
   }
 
-  /**
-   * Ends a committed joint configuration, also one of an earlier leader. Then a removed leader
-   * leaves.
-   */
+  /** Ends a committed joint configuration, even if an earlier leader began it. A removed leader then hands over. */
   #finishChange(): void {
     const { membership, configuration, commit, id, committedInTerm } = this.#core;
     if (configuration.soleVoter === id || membership.currentIndex > commit || !committedInTerm) return;
@@ -185,10 +178,7 @@ export class Leader implements Role {
     } else if (!configuration.isVoter(id)) this.#handOver();
   }
 
-  /**
-   * A leader that is no longer a voter hands over to the voter that has most of its log. It stays
-   * while no voter could lead.
-   */
+  /** A removed leader transfers leadership to the most up-to-date voter. It keeps leading until a voter can. */
   #handOver(): void {
     if (this.#transferee !== NO_MEMBER) return;
     const heirs = this.#core.configuration.voters.filter((id) => this.#couldDecide(id));
@@ -252,16 +242,15 @@ export class Leader implements Role {
     const next = changedConfiguration(joined ? leftConfiguration(configuration) : configuration, change, firstId);
     if (next === null) return 'invalid_change';
     if (!(change.promote ?? []).every((id) => this.isCaughtUp(id))) return 'not_caught_up';
-    // Without a quorum of the new voters a joint configuration commits nothing, not even its own
-    // end.
+    // Without a quorum of the new voters, a joint configuration could not even commit the entry that ends it.
     if (next.joint && !isQuorum(leftConfiguration(next), (id) => this.#couldDecide(id))) return 'not_caught_up';
     this.#membersAdded += count;
     return { entry: this.#appendConfiguration(next), added: Array.from({ length: count }, (_, i) => firstId + i) };
   }
 
   /**
-   * Whether the member answers and has nearly the whole log. The log alone proves little: in a
-   * quiet group a dead member has all of it.
+   * Whether the member responds and has nearly the whole log. Both conditions are needed, because in an idle group even
+   * a dead member has the whole log.
    */
   isCaughtUp(id: MemberId): boolean {
     const { commit, options } = this.#core;
@@ -291,8 +280,8 @@ export class Leader implements Role {
   #addRead(from: MemberId, token: number): void {
     const { environment, commit, committedInTerm } = this.#core;
     const index = committedInTerm || bugPlanted('raft-read-before-own-commit') ? commit : -1;
-    // During a commit fence no read may judge expiry above the fence. Else it could find a key
-    // expired that the scan at that timestamp still shows.
+    // A read must not evaluate expiry above the commit fence. Otherwise it could report a key as expired that a
+    // snapshot read at the fenced timestamp still returns.
     const clock = Math.max(Math.min(environment.clock(), this.#heldAbove), this.#readClock, this.electionClock);
     if (clock > this.#readClock) this.#readClock = clock;
     environment.raiseClock(clock);
@@ -314,9 +303,8 @@ export class Leader implements Role {
   }
 
   /**
-   * Whether this leader and the member are a quorum, as two of three voters are. Then a read of
-   * that member needs no round: it asked in this term, so neither had moved on when the read began,
-   * and nobody led a later term.
+   * Whether this leader and the member form a quorum, as two of three voters do. The member's read then needs no round:
+   * both were still in this term when the read began, so no later leader existed.
    */
   #isQuorumWith(from: MemberId): boolean {
     const { id, configuration } = this.#core;
@@ -331,7 +319,7 @@ export class Leader implements Role {
     for (;;) {
       const read = this.#reads.take(confirmed, completed);
       if (read === undefined) return;
-      // Without a round only the asking member's clock is bound, and only when it has the answer.
+      // Without a round, only the requesting member bounds its clock, and only after it receives the reply.
       if (read.round > 0 && read.clock > core.confirmedClock) core.confirmedClock = read.clock;
       this.#answerRead(read, false);
     }
@@ -374,18 +362,14 @@ export class Leader implements Role {
 
   #tellTransferee(again: boolean): void {
     const progress = this.replicator.member(this.#transferee);
-    // The acknowledgement that completes its log triggers the message. Ticks repeat it, as it may
-    // be lost.
+    // `timeout_now` is sent once the target has the whole log, and again on ticks in case it was lost.
     if (progress === undefined || progress.match < this.#core.log.lastIndex) return;
     if (this.#isRemoved) this.#goAway();
     else if (again || !this.#transfereeTold) this.#sendTimeoutNow(this.#transferee);
     this.#transfereeTold = true;
   }
 
-  /**
-   * Steps down. The next leader sends nothing to a removed member, so this one can't wait to hear
-   * of it.
-   */
+  /** Steps down without waiting for the next leader, which sends nothing to a removed member. */
   #goAway(): void {
     // The other members should know what is committed.
     this.flush();
@@ -395,8 +379,8 @@ export class Leader implements Role {
   }
 
   /**
-   * In this term the member has acknowledged no entry behind the end of this log: see `Repair`. It
-   * can't lead until it is whole.
+   * Replies with the last index, which bounds what the member can have acknowledged in this term (see `Repair`). The
+   * member cannot lead until its repair ends.
    */
   #onRepair(progress: Progress, token: number): void {
     const { id, group, term, log, options } = this.#core;

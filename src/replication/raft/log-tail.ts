@@ -3,9 +3,8 @@ import { entryBytes, NO_MEMBER, type Entry } from './entry.js';
 import type { TailMessage, VoteMessage } from './message.js';
 
 /**
- * A member whose log is damaged may have entries behind the damage that no other live member has.
- * It can't lead, and votes for nobody who lacks them. So it gives them to whoever asks for its
- * vote: README.md, "A member that lost entries".
+ * Sends a candidate the readable entries after the damaged part of this log. No other running member may have them, and
+ * this member can neither lead nor vote for a candidate that lacks them. See README.md, "A member that lost entries".
  */
 export function offerTail(core: Core, { from, lastIndex, lastTerm }: VoteMessage, term: number): void {
   const tail = core.repair?.tailBehindDamage ?? [];
@@ -32,7 +31,7 @@ function behind(tail: readonly Entry[], lastIndex: number, lastTerm: number, max
   return tail.slice(start, end);
 }
 
-/** Appends the entries. False if they don't follow this log, or if a leader decides what does. */
+/** Appends the entries of a `tail` message. False if they do not follow this log, or if a leader is known. */
 export function takeTail(core: Core, { prevIndex, prevTerm, entries }: TailMessage): boolean {
   const { log, leader } = core;
   if (leader !== NO_MEMBER || log.lastIndex !== prevIndex || log.lastTerm !== prevTerm) return false;

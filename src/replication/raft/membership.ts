@@ -20,7 +20,7 @@ export interface ConfigurationAt {
 export class Membership {
   /** Ascending by index; the last one is in force. */
   #history: ConfigurationAt[];
-  /** That of the last one. Each message asks for it several times. */
+  /** The last configuration of `#history`. Cached, because each message needs it several times. */
   #current: Configuration;
 
   constructor(start: ConfigurationAt) {
@@ -54,7 +54,7 @@ export class Membership {
     assert(this.currentIndex < index, 'a configuration below the commit index stays');
   }
 
-  /** Everything up to `index` is applied: only the newest configuration there is still needed. */
+  /** Drops the configurations that are superseded at the applied index `index`. */
   forgetBelow(index: number): void {
     while (this.#history.length > 1 && this.#history[1]!.index <= index) this.#history.shift();
   }
@@ -65,8 +65,8 @@ export class Membership {
   }
 
   /**
-   * Whether `id` may stand for election: it is a voter, or only an uncommitted entry removes it.
-   * Others may lack that entry, and then only a member that has it can win (thesis 4.2.2).
+   * Whether `id` may campaign: it is a voter, or its removal is not committed yet. In the second case it may be the
+   * only member whose log can win an election (thesis 4.2.2).
    */
   mayStand(id: MemberId, commit: number): boolean {
     if (this.current.isVoter(id)) return true;

@@ -28,7 +28,7 @@ interface Envelope {
   readonly group: number;
   readonly from: MemberId;
   readonly to: MemberId;
-  /** The sender's term; in a pre-vote and its grant the term that the candidate would take. */
+  /** The sender's term. A pre-vote request and a granted pre-vote carry the term that the candidate would enter. */
   readonly term: number;
 }
 
@@ -67,7 +67,7 @@ export interface AppendReject extends Envelope {
   readonly clock: number;
 }
 
-/** Tells the commit index when no append carries it. Not answered. */
+/** A commit notice: announces the commit index when no append carries it. There is no reply. */
 export interface CommitMessage extends Envelope {
   readonly type: 'commit';
   readonly commit: number;
@@ -76,7 +76,7 @@ export interface CommitMessage extends Envelope {
 export interface HeartbeatMessage extends Envelope {
   readonly type: 'heartbeat';
   readonly commit: number;
-  /** The newest ReadIndex round that waits, or 0. */
+  /** The newest unconfirmed ReadIndex round, or 0. */
   readonly token: number;
   /**
    * The leader's clock, or 0 without a round. Whoever replies never lets its own clock fall below
@@ -99,7 +99,7 @@ export interface VoteMessage extends Envelope {
   readonly type: 'vote';
   /** A pre-vote: asks whether the member would vote, and changes nothing. */
   readonly pre: boolean;
-  /** The leader asked for this election, so voters answer although they hear from it. */
+  /** The leader requested this election, so members vote even though they still hear from the leader. */
   readonly transfer: boolean;
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -172,7 +172,7 @@ export interface SnapshotMeta {
   readonly floor: number;
 }
 
-/** The receiving host gives this to its own core when it has the data. */
+/** The receiving host passes this message to its own core after all snapshot data has arrived. */
 export interface SnapshotMessage extends Envelope {
   readonly type: 'snapshot';
   readonly snapshot: SnapshotMeta;

@@ -10,7 +10,7 @@ import type { UncommittedBytes } from './uncommitted-bytes.js';
 export interface RaftEnvironment {
   /** A uniform integer in [0, bound). */
   random(bound: number): number;
-  /** This node's idea of now. Never goes back while the node runs. */
+  /** The node's hybrid logical clock. Never goes backwards while the node runs. */
   clock(): number;
   /**
    * The highest timestamp that a read relies on (`raiseClock`) or an entry has. Later revisions are
@@ -21,7 +21,7 @@ export interface RaftEnvironment {
   wallClock(): number;
   /** The highest timestamp that the clock can't fall below after a restart. */
   durableClock(): number;
-  /** Somebody relies on `instant`: the clock never shows less from now on. */
+  /** Keeps the clock at or above `timestamp` from now on, because a read relies on that timestamp. */
   raiseClock(instant: number): void;
   /** A revision above `above` and the clock, for an entry that the core itself appends. */
   nextRevision(above: number): number;
@@ -31,27 +31,27 @@ export interface RaftEnvironment {
    * restart, so begin at a random one, for example.
    */
   readToken(): number;
-  /** Whether some node is so far away that a message is worth less than a round trip. Default: no. */
+  /** Whether a peer is so distant that saving a round trip matters more than saving a message. Default: false. */
   hasSlowLinks?(): boolean;
-  /** The cores of a node share it. */
+  /** Shared by all cores of a node. */
   readonly uncommitted: UncommittedBytes;
-  /** Without it a leader sends everything at once. */
+  /** If absent, a leader never defers messages. */
   readonly pacing?: Pacing | undefined;
 }
 
 export interface RaftOptions {
-  /** A follower waits for its leader for a random time between this and twice this. */
+  /** The election timeout is a random number of ticks between this value and twice this value. */
   readonly electionTicks: number;
   /**
-   * Used instead of `electionTicks` until a member has heard of a leader or an election since its
-   * start. Mostly the whole cluster has just started then. If there is a leader, the members that
-   * hear it refuse to vote (rule pre-vote-and-check-quorum).
+   * Replaces `electionTicks` after startup, until the member hears of a leader or an election. Usually the whole
+   * cluster has just started. If a leader exists, its followers ignore the early campaign
+   * (rule pre-vote-and-check-quorum).
    */
   readonly firstElectionTicks: number;
   readonly heartbeatTicks: number;
   /** An append carries at least one entry, then as many as fit. */
   readonly maxAppendBytes: number;
-  /** Appends in progress to one follower. */
+  /** The maximum number of appends in flight to one follower. */
   readonly maxSentMessages: number;
   readonly maxSentBytes: number;
   /**
@@ -91,9 +91,7 @@ export interface RaftStart extends RepairBound {
   readonly appliedIndex: number;
   /** The configuration in force at `appliedIndex`; later ones are in the log's entries. */
   readonly configuration: ConfigurationAt;
-  /**
-   * The entries between the damage of a log and its end, without a gap. Perhaps only the newest.
-   */
+  /** The consecutive readable entries after the damaged part of the log. May be limited to the newest entries. */
   readonly tailBehindDamage?: readonly Entry[];
 }
 
@@ -102,7 +100,7 @@ export interface RaftStart extends RepairBound {
  * damaged-is-not-absent): see `Repair`.
  */
 export interface RepairBound {
-  /** The last entry had at most this index. 0 if the log is whole. */
+  /** An upper bound on the last index before the damage. 0 if the log is intact. */
   readonly repairIndex: number;
   /** The last entry had at most this term. */
   readonly repairTerm: number;

@@ -1,18 +1,14 @@
-// A majority of three voters needs one follower. The other one, the *spare*, costs as much as the
-// first if it gets every entry at once: a packet, a sync and an acknowledgement in each loop turn.
-// So while writes come fast and nobody reads on other nodes, leaders defer what no commit waits
-// for: the appends to the spare, and all commit notices. The host lets them out in batches
-// (groups/host/batch-windows.ts). To Raft this is a network that delays some messages.
+// With three voters, a commit needs only one follower. Sending every entry immediately to the other follower, the
+// *spare*, would cost an extra packet, sync and acknowledgement per loop turn. While writes are frequent and no other
+// node reads, leaders therefore defer appends to the spare, and all commit notices. The host sends them in batches
+// (groups/host/batch-windows.ts). To Raft, this looks like network delay.
 
 /** Of two followers, the one whose node has the lower rank is the spare. */
 export interface NodeRank {
   value: number;
 }
 
-/**
- * The cores of a node share it. So all groups choose the same spare, and that node is left alone
- * between two batches.
- */
+/** Shared by all cores of a node, so that all groups choose the same spare, which is then idle between batches. */
 export class Pacing {
   /** While the host has set this, leaders defer what they may (rule deferred-messages-follow). */
   defers = false;
@@ -28,8 +24,8 @@ export class Pacing {
   }
 
   /**
-   * The node `first` has acknowledged an entry before `second`. Each batch is such a race, so a
-   * follower that is slow or gone becomes the spare.
+   * Records that node `first` acknowledged an entry before `second`. Every batch repeats this race, so a slow or failed
+   * follower becomes the spare.
    */
   cameFirst(first: NodeRank, second: NodeRank): void {
     if (first.value <= second.value) first.value = ++this.#highest;

@@ -2,7 +2,7 @@ import { Fifo } from '../../base/fifo.js';
 import { ENTRY_OVERHEAD_BYTES, type Entry, type EntryKind } from './entry.js';
 
 const KINDS: readonly EntryKind[] = ['normal', 'noop', 'config'];
-/** The numbers of one entry. */
+/** Offsets of the four numbers that represent an entry. */
 const REVISION = 0;
 const OFFSET = 1;
 const LENGTH = 2;
@@ -13,17 +13,16 @@ const FIRST_SLOTS = 16;
 const NO_NUMBERS = new Float64Array(0);
 
 /**
- * A queue of applied entries, which a replica keeps for slow followers. A node keeps hundreds of
- * thousands and seldom reads one. As objects they would be copied by two young collections and
- * marked by every full one, so an entry is four numbers. Neighbours mostly share the buffer of
- * their data, and then the reference to it.
+ * A compact queue of the applied entries that a replica keeps for slow followers. A node keeps hundreds of thousands of
+ * them and rarely reads any. As objects they would burden the garbage collector, so each entry is stored as four
+ * numbers. Adjacent entries whose data is in the same buffer share one reference to that buffer.
  */
 export class PackedEntries {
   readonly #buffers = new Fifo<ArrayBufferLike>();
   /** The number of the first of `#buffers`. */
   #firstBuffer = 0;
   #length = 0;
-  /** A ring whose length is a power of two. */
+  /** A ring buffer whose length is a power of two. */
   #numbers = NO_NUMBERS;
   #head = 0;
 
@@ -45,7 +44,7 @@ export class PackedEntries {
     numbers[at + BUFFER_AND_KIND] = bufferNumber * KINDS.length + (kind === 'normal' ? 0 : KINDS.indexOf(kind));
   }
 
-  /** The entry `position` places after the oldest. Only the log knows its term and index. */
+  /** The entry at `position`, where 0 is the oldest. The caller supplies term and index, which are not stored. */
   at(position: number, term: number, index: number): Entry {
     const numbers = this.#numbers;
     const at = this.#placeOf(position);

@@ -14,7 +14,7 @@ import type { NodeRank } from './pacing.js';
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
-/** More than any option allows. */
+/** Effectively unlimited: higher than any configured window. */
 const MAX_MESSAGES = 1 << 16;
 
 /** What a leader knows of one other member during one term. */
@@ -26,14 +26,14 @@ export class Progress {
   partner: Progress | null = null;
   /** The entries from `next` on that wait for the next batch. */
   deferredEntries = 0;
-  /** `RaftLog.appendedBytes` when it was last sent the end of the log. */
+  /** The value of `RaftLog.appendedBytes` when this member was last sent the end of the log. */
   sentUpToBytes = -Infinity;
   state: ProgressState = 'probe';
   /** The member's disk holds the leader's log up to here. */
   match = 0;
   /** The next entry to send. */
   next: number;
-  /** An append is in progress. It applies to the state `probe`. */
+  /** In the state `probe`: true while an append is in flight. */
   paused = false;
   /** Heard from since the last check of the quorum. */
   active = false;
@@ -44,13 +44,11 @@ export class Progress {
   retryTicks = 0;
   /** The index of the snapshot that is on its way in the state `snapshot`; 0 for none. */
   snapshotIndex = 0;
-  /** Snapshots in a row that the member did not take although it answers: its disk may be full. */
+  /** Consecutive snapshots that the member did not install although it responds. Its disk may be full. */
   refusedSnapshots = 0;
   /** Ticks since its last message. */
   silentTicks = 0;
-  /**
-   * Ticks in which the member counts as repairing, since it last said so. 0 if it does not repair.
-   */
+  /** The remaining ticks for which the member is considered to be repairing its log. 0 if it is not. */
   repairTicks = 0;
   /** Its wall clock in its last answer of this term, or 0. */
   clock = 0;
@@ -61,12 +59,12 @@ export class Progress {
   /** The first entry that the host is reading from disk for this member, or 0. */
   loadingFrom = 0;
   /**
-   * So many appends may be in progress in `replicate`. After a rejection it is one, and it doubles
-   * with each that arrives. Otherwise one late message could set off a flood: all behind it are
-   * rejected, and each rejection that comes late begins the same again.
+   * The number of appends allowed in flight in `replicate`. As in TCP slow start, it drops to 1 after a rejection and
+   * doubles with each success. Otherwise one delayed append could cause a flood: all later appends are rejected, and
+   * each delayed rejection makes the leader resend them.
    */
   mostMessages = MAX_MESSAGES;
-  /** Two numbers, and no object, for each append in progress: its last index, then its bytes. */
+  /** The last index and the size of each append in flight. Pairs of numbers avoid an object per append. */
   #window = new Fifo<number>();
   #windowBytes = 0;
 

@@ -4,7 +4,7 @@ import type { MemberId } from './entry.js';
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** Reused by every count; a group has at most a handful of voters. */
+/** Reused by every quorum calculation, to avoid allocations. */
 const scratch: number[] = [];
 
 /**
@@ -50,6 +50,6 @@ function majorityValue(voters: readonly MemberId[], valueOf: (id: MemberId) => n
     }
     scratch[at] = value;
   }
-  // With n voters, (n >> 1) + 1 of them have at least the value at this place.
+  // With n voters, (n >> 1) + 1 of them have at least the value at this position.
   return scratch[count - (count >> 1) - 1]!;
 }

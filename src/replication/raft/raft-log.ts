@@ -4,7 +4,7 @@ import { entryBytes, type Entry } from './entry.js';
 import { PackedEntries } from './packed-entries.js';
 import { TermRuns } from './term-runs.js';
 
-/** A run of entries with one term. It begins behind the previous run, or behind the base. */
+/** A run of entries with one term. It begins after the previous run, or after the base. */
 export interface TermRun {
   readonly lastIndex: number;
   readonly term: number;
@@ -36,7 +36,7 @@ export class RaftLog {
   #entries = new Fifo<Entry>();
   /** The revision of the entry before `#entries`. */
   #boundaryRevision: number;
-  /** A copy, as each write asks for it, and the last entry has often left the CPU's cache. */
+  /** Cached, because every write needs it and the last entry is often no longer in the CPU cache. */
   #lastRevision: number;
   #bytesInMemory = 0;
   #appendedBytes = 0;

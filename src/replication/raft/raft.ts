@@ -57,9 +57,9 @@ export interface MemberProgress {
 const NOTHING: readonly never[] = [];
 
 /**
- * One replica of one Raft group: a value machine without I/O, promises, clock or randomness of its
- * own. README.md says how a host drives it. This class handles terms and changes of role. The roles
- * are in `leader.ts`, `follower.ts` and `candidate.ts`.
+ * One replica of one Raft group: a state machine without I/O, promises, clock or randomness of its own. README.md says
+ * how a host drives it. This class handles terms and changes of role. The roles are in `leader.ts`, `follower.ts` and
+ * `candidate.ts`.
  */
 export class Raft implements Transitions {
   readonly #core: Core;
@@ -82,7 +82,7 @@ export class Raft implements Transitions {
    */
   step(message: Message): void {
     const core = this.#core;
-    // Messages have many shapes, so each read of a field is a look-up for V8.
+    // Read each field only once: messages have many shapes, which makes property access slow in V8.
     const { type, from, term } = message;
     if (message.group !== core.group || message.to !== core.id || from === core.id) return;
     core.changed = true;
@@ -135,10 +135,9 @@ export class Raft implements Transitions {
   }
 
   /**
-   * Keeps this leader from committing entries above `revision`, and from giving reads a later
-   * timestamp. The fence lasts until the next call or the end of the term; Infinity ends it.
-   * `revision` must be at least `latestInstant`, or that of the current hold. False unless an entry
-   * of this term is committed.
+   * Keeps this leader from committing entries above `revision`, and from giving reads a later timestamp. This commit
+   * fence lasts until the next call or the end of the term; Infinity ends it. `revision` must be at least
+   * `latestInstant`, or the revision of the current commit fence. False unless an entry of this term is committed.
    */
   holdCommit(revision: number): boolean {
     const core = this.#core;
@@ -175,10 +174,7 @@ export class Raft implements Transitions {
     core.log.releaseToBudget(index, isShared ? core.options.maxBytesInMemory : 0);
   }
 
-  /**
-   * The host takes back the buffers of applied entries up to `index`. Messages of earlier Readys
-   * must be encoded by now.
-   */
+  /** Releases the buffers of applied entries up to `index`. All messages of earlier Readys must already be encoded. */
   releasePayloadsTo(index: number): void {
     this.#core.log.releaseTo(Math.min(index, this.#core.applied));
   }
@@ -232,7 +228,7 @@ export class Raft implements Transitions {
     return this.#core.changed;
   }
 
-  /** Whether a `ready()` after the end of `Pacing.defers` has messages that waited for it. */
+  /** Whether deferred messages are waiting. `ready()` returns them after `Pacing.defers` is cleared. */
   get hasDeferred(): boolean {
     return this.#role.name === 'leader' && this.#role.replicator.hasDeferred;
   }
@@ -288,7 +284,7 @@ export class Raft implements Transitions {
     return this.#core.leader;
   }
 
-  /** Elections in which this member stood since its start, without pre-votes. */
+  /** The number of times that this member has campaigned since startup, not counting pre-votes. */
   get electionsStood(): number {
     return this.#electionsStood;
   }
@@ -366,8 +362,8 @@ export class Raft implements Transitions {
   }
 
   /**
-   * Whether this leader has committed an entry of its own term. Once that is applied, its state
-   * includes all that earlier leaders have answered.
+   * Whether this leader has committed an entry of its own term. Once that entry is applied, the state includes every
+   * write that earlier leaders acknowledged.
    */
   get committedInTerm(): boolean {
     return this.#role.name === 'leader' && this.#core.committedInTerm;
@@ -390,7 +386,7 @@ export class Raft implements Transitions {
     return this.#role.name === 'leader' ? this.#role.latestInstant : 0;
   }
 
-  /** On a leader: no entry behind this index has a revision at or below `revision`. */
+  /** On a leader: no entry after this index has a revision at or below `revision`. */
   indexToCommit(revision: number): number {
     return this.#role.name === 'leader' ? this.#role.lastIndexUpTo(revision) : this.#core.log.lastIndex;
   }
@@ -405,12 +401,12 @@ export class Raft implements Transitions {
     return this.#role.name === 'leader' ? this.#role.transferee : NO_MEMBER;
   }
 
-  /** Its disk lost entries that it has not got back: see RepairBound. */
+  /** Whether this member lost entries to corruption and has not recovered them yet. See `RepairBound`. */
   get repairing(): boolean {
     return this.#core.repair !== null;
   }
 
-  /** The last entry that damage took had at most this index. 0 if the log is whole. */
+  /** An upper bound on the last index before the damage. 0 if the log is intact. */
   get repairIndex(): number {
     return this.#core.repair?.lastIndex ?? 0;
   }
@@ -444,8 +440,7 @@ export class Raft implements Transitions {
     const sameOffice = this.#role.name === 'follower' && term === core.term;
     if (!sameOffice) {
       this.#role.leave();
-      // A candidate or leader that steps down restarts its election timer. A later term alone does
-      // not restart that of a follower.
+      // Stepping down resets the election timer. A follower that only learns of a later term keeps its timer.
       if (this.#role.name !== 'follower') core.resetElectionTimer();
       if (term > core.term) core.enterTerm(term, NO_MEMBER);
       this.#role = new Follower(core, this);

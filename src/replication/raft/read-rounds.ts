@@ -10,9 +10,7 @@ export interface WaitingRead {
   readonly token: number;
   /** The leader's clock when it was asked. */
   readonly clock: number;
-  /**
-   * The write after which this node's clock can't fall below `clock` again. 0 if it can't already.
-   */
+  /** The disk write that makes the clock bound reach `clock`. 0 if the durable bound is already high enough. */
   readonly durableAt: number;
   /** The commit index when it was asked. -1 until an entry of the leader's term is committed. */
   index: number;
@@ -54,8 +52,8 @@ export class ReadRounds {
   }
 
   /**
-   * The first entry of the term is committed. All that was committed before these reads lies below
-   * it, so its index serves them all.
+   * Called when the first entry of the term commits. Its index covers everything that was committed before the waiting
+   * reads began, so it becomes their read index.
    */
   committedInTerm(index: number): void {
     for (let i = 0; i < this.#waiting.length; i++) {
@@ -73,7 +71,7 @@ export class ReadRounds {
     return this.#waiting.shift();
   }
 
-  /** Any read, to refuse it. */
+  /** Removes and returns any waiting read, so that the caller can reject it. */
   takeAny(): WaitingRead | undefined {
     return this.#confirmed.shift() ?? this.#waiting.shift();
   }

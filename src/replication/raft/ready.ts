@@ -56,8 +56,8 @@ export interface LoadRequest {
 export type SnapshotVerdict = 'install' | 'log_has_it' | 'stale';
 
 /**
- * What the host must do next, in the order of the fields. Nothing here has to wait for `persist`:
- * the core itself keeps back what must.
+ * What the host must do next, in the order of the fields. No field has to wait for `persist`, because the core
+ * withholds everything that depends on a disk write.
  */
 export interface Ready {
   /**
@@ -117,5 +117,5 @@ export type TransferRefusal =
   | 'not_leader'
   | 'not_a_voter'
   | 'transferring'
-  /** Its disk lost entries. It does not stand for election until it has them again. */
+  /** The target lost entries, and cannot campaign until it has recovered them. */
   | 'repairing';

@@ -11,7 +11,7 @@ import type { RaftStart } from './options.js';
  *
  * - up to `lastIndex`, above which nothing was lost; or
  * - up to an entry of a term that began after the loss, which replaced all that was above; or
- * - up to the index that the leader answered to a question from after this member's start.
+ * - up to the index in the leader's reply to a `repair` request that was sent after this member started.
  *
  * README.md, "A member that lost entries", says why.
  */
@@ -19,13 +19,11 @@ export class Repair {
   /** The last lost entry had at most this index and this term. */
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /**
-   * The entries between the damage of the log and its end, without a gap. Perhaps only the newest.
-   */
+  /** The consecutive readable entries after the damaged part of the log. May be limited to the newest entries. */
   readonly tailBehindDamage: readonly Entry[];
   /** The member's term when it started. */
   readonly #term: number;
-  /** The question to the leader of `#askedTerm`. */
+  /** The token of the `repair` request to the leader of `#askedTerm`. */
   #token = 0;
   #askedTerm = 0;
   /** The last index of that leader's log, from its answer. 0 before that. */
@@ -38,9 +36,7 @@ export class Repair {
     this.#term = hardState.term;
   }
 
-  /**
-   * The token of the question to the leader of `term`, always the same one. 0 if it was answered.
-   */
+  /** The token for the `repair` request to the leader of `term`. Retries reuse it. 0 once the leader has replied. */
   question(term: number, newToken: () => number): number {
     if (this.#askedTerm !== term) {
       this.#askedTerm = term;
@@ -51,8 +47,8 @@ export class Repair {
   }
 
   /**
-   * Takes an answer of the current leader. A late answer to a question from before this start does
-   * not cover what this member acknowledged since, and is ignored.
+   * Handles the current leader's reply. A reply to a request from before the restart is ignored, because it does not
+   * cover the entries that this member acknowledged after that request.
    */
   answered({ term, token, lastIndex }: RepairReply): void {
     const isMine = term === this.#askedTerm && token === this.#token;

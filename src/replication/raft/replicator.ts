@@ -9,18 +9,18 @@ import { UNKNOWN_TERM } from './term-runs.js';
 
 /** The longest wait before a refused snapshot is sent again, in election timeouts: 30 s. */
 const MAX_TIMEOUTS = 30;
-/** So many bytes of entries are a batch by themselves, and are not deferred. */
+/** Pending entries of this total size are sent immediately instead of being deferred. */
 const BATCH_BYTES = 16_384;
 
 /** Sends a leader's log to the other members, and evaluates their answers. */
 export class Replicator {
   readonly #core: Core;
-  /** All members but this one, learners included. They are few, so a walk costs less than a map. */
+  /** All other members, including learners. They are few, so a linear search is faster than a map. */
   members: readonly Progress[] = [];
   /** Ticks since the last commit while entries wait to be committed. */
   #stuckTicks = 0;
   #lastCommit = 0;
-  /** A change of voters needs its messages at once. */
+  /** False during a change of voters, whose messages are never deferred. */
   #hasStableVoters = false;
   /** The last `flush` has left something for the next batch. */
   hasDeferred = false;
@@ -100,8 +100,8 @@ export class Replicator {
   }
 
   /**
-   * Whether the member is the spare, and lacks less than a batch. Its entries must not leave memory
-   * meanwhile.
+   * Whether appends can be deferred: the member is the spare, and is less than a batch behind. The deferred entries
+   * must stay in memory until they are sent.
    */
   #mayWait(progress: Progress): boolean {
     const { partner, rank, sentUpToBytes } = progress;
@@ -128,8 +128,7 @@ export class Replicator {
       return false;
     }
     if (next >= log.memoryFirst) return true;
-    // Entries from disk take memory for this member alone. So the next ones are read when less than
-    // one append is in progress.
+    // Entries loaded from disk use extra memory, so load more only when less than one full append is in flight.
     if (progress.loadingFrom === 0 && progress.sentBytes < options.maxAppendBytes) {
       progress.loadingFrom = next;
       loads.push({ follower: id, from: next, to: log.memoryFirst - 1, maxBytes: options.maxAppendBytes });
@@ -138,9 +137,9 @@ export class Replicator {
   }
 
   /**
-   * The members that answer still need the entries above this index, and memory does not have them
-   * all. Infinity if there is no such member. Without them a member that has got a snapshot would
-   * need the next one.
+   * The log on disk must keep the entries above this index, because a responding member needs them and they are not all
+   * in memory. Otherwise a member that has just received a snapshot would need another snapshot. Infinity if there is
+   * no such member.
    */
   get neededAbove(): number {
     const { log, options } = this.#core;
@@ -233,7 +232,7 @@ export class Replicator {
     if (!bugPlanted('raft-conflict-stuck')) progress.rejected(rejectedIndex, hint);
   }
 
-  /** A heartbeat was answered, so messages arrive. Makes up for those that were lost before. */
+  /** A heartbeat reply shows that the member is reachable, so this recovers from earlier lost messages. */
   heartbeatAnswered(progress: Progress, index: number): void {
     if (progress.state === 'probe') progress.paused = false;
     if (progress.state !== 'replicate') return;
@@ -249,9 +248,9 @@ export class Replicator {
   }
 
   /**
-   * A snapshot has arrived or failed; the member's next answer tells which. Without one the leader
-   * probes the member again after a while. This wait doubles with each snapshot that the member
-   * does not take although it answers.
+   * Called when a snapshot stream has ended. The member's next reply shows whether it installed the snapshot. Without
+   * progress, the leader probes the member after a delay, which doubles with each snapshot that a responding member
+   * fails to install.
    */
   snapshotReported(id: MemberId, wasBegun: boolean): void {
     const progress = this.member(id);
@@ -270,7 +269,7 @@ export class Replicator {
     for (const progress of this.members) {
       progress.silentTicks++;
       if (progress.repairTicks > 0) progress.repairTicks--;
-      // The quorum may lack just this member.
+      // Commits have stalled and may depend on this member, so retry soon.
       if (isStuck && progress.retryTicks > options.electionTicks) progress.retryTicks = options.electionTicks;
       if (progress.state !== 'snapshot' || progress.retryTicks === 0 || --progress.retryTicks > 0) continue;
       progress.becomeProbe(progress.match + 1);

@@ -14,9 +14,7 @@ export class TermRuns {
   #firsts: number[] = [];
   #terms: number[] = [];
   #lastIndex: number;
-  /**
-   * Copies of the last run, which nearly all calls ask about. Without a run it begins at the base.
-   */
+  /** The last run is cached, because nearly all lookups need it. If there is no run, it starts at the base. */
   #lastFirst: number;
   #lastTerm: number;
 
@@ -40,7 +38,7 @@ export class TermRuns {
     return this.#lastTerm;
   }
 
-  /** Adds the indexes behind the last one, up to `lastIndex`, all of one term. */
+  /** Adds the indexes after the last one, up to `lastIndex`, all of one term. */
   extend(lastIndex: number, term: number): void {
     if (!(lastIndex > this.#lastIndex))
       throw new AssertionFailure(`a log grows: from ${this.#lastIndex} to ${lastIndex}`);

@@ -14,7 +14,7 @@ export class UncommittedBytes {
     return this.#total;
   }
 
-  /** Entries were appended. Negative: they were committed, or their leader steps down. */
+  /** Positive when entries are appended. Negative when they commit or their leader steps down. */
   add(bytes: number): void {
     this.#total += bytes;
   }

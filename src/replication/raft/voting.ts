@@ -37,9 +37,9 @@ export function answerVote(core: Core, message: VoteMessage): boolean {
 }
 
 /**
- * Whether a pre-candidate gives up for a rival whose pre-vote it has granted (rule
- * rivals-give-way). Their requests have crossed, which is likely only over slow links. If both went
- * on, each would vote for itself, and the group would wait for another election timeout.
+ * Whether a pre-candidate withdraws after granting a rival's pre-vote (rule rivals-give-way). Their requests have
+ * crossed, which is likely only on slow links. If both continued, they would split the vote, and the group would wait
+ * for another election timeout.
  */
 export function givesWay(core: Core, rival: VoteMessage): boolean {
   if (core.environment.hasSlowLinks?.() !== true || bugPlanted('latency-rivals-both-stand')) return false;

@@ -12,7 +12,7 @@ import type { TreeView, VersionSet } from './tree/version-set.js';
 /** 512 entries take about a millisecond. */
 const SCAN_STEPS_PER_TURN = 512;
 
-/** Keeps the current memtables and tables until `release` (rule readers-pin-files). */
+/** Pins the current memtables and tables until `release` (rule readers-pin-files). */
 class Moment {
   readonly #memtables: MemtableSet;
   readonly #versions: VersionSet;
@@ -38,7 +38,7 @@ class Moment {
     openTables(this.#view.levels, bounds, cursors);
   }
 
-  /** Merges the sources by user key. Of each key it shows at least the version that `range` reads. */
+  /** Merges the sources by user key. For each key, the result includes at least the version that `range` reads. */
   openRange(range: ScanRange, orders: KeyOrders): Cursor {
     if (range.spaces.length <= 1) return mergeSpaces(range, (bounds, cursors) => this.open(bounds, cursors));
     const sources: Cursor[] = [];
@@ -49,7 +49,7 @@ class Moment {
     return isOverlay ? new OverlayCursor(sources[0]!, sources[1]!, range.at) : new MergingCursor(sources);
   }
 
-  /** No effect a second time. */
+  /** Idempotent. */
   release(): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
@@ -59,8 +59,8 @@ class Moment {
 }
 
 /**
- * Merges all versions in memtables and tables. Must be closed. It may also show rows outside of the
- * bounds, which only save it from opening sources.
+ * Merges all versions in memtables and tables. Must be closed. The bounds only select which sources are opened, so the
+ * cursor can also return rows outside the bounds.
  */
 export class EngineCursor extends MergingCursor {
   readonly #moment: Moment;

@@ -12,10 +12,7 @@ import type { Random } from '../../ports/random.js';
 import type { EngineJobs } from './jobs/jobs.js';
 import type { StretchLimits } from './stretches/survey.js';
 
-/**
- * What a memtable covers. It is captured between two entries, so that no entry is covered in part
- * (rule data-and-index-together).
- */
+/** The applied state that a memtable covers. Always captured between two entries (rule data-and-index-together). */
 export interface CapturedState {
   readonly groups: readonly GroupState[];
   readonly clockBound: Revision;
@@ -35,10 +32,7 @@ export interface EngineOptions {
   readonly historyWindowMs: number;
   /** Versions that are visible from this revision on stay readable for longer. Default: none. */
   readonly keepFrom?: Revision;
-  /**
-   * Writes must stop when so many frozen memtables wait and the active one is nearly full. Default:
-   * 2.
-   */
+  /** Writes must stop when this many frozen memtables wait and the active one is nearly full. Default: 2. */
   readonly maxFrozenMemtables?: number;
   /**
    * Size at which a compaction begins the next table. Default: the size of a memtable, at most 32
@@ -69,8 +63,8 @@ export interface EngineOptions {
    */
   readonly onFlushed?: (groups: readonly GroupState[]) => void;
   /**
-   * Called when the disk is full. Frees space that is only reserved, such as spare log segments,
-   * and resolves to whether there was any. Writes are refused only when there was none.
+   * Called when the disk is full, to free preallocated space such as spare log segments. Resolves to whether any space
+   * was freed. Writes are rejected only if none was.
    */
   readonly giveSpaceBack?: () => Promise<boolean>;
   /** Called once, for a failure that must end the node, such as EIO while a table is written. */

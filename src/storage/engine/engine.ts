@@ -77,7 +77,7 @@ export { ABSENT, BLOCKED, FOUND } from '../lsm/table/table-reader.js';
 export type Pressure = 'none' | 'slow' | 'stop';
 export type PressureReason = 'flush_behind' | 'level0' | 'disk_full';
 
-/** What a restart finds. */
+/** The state that was recovered from the manifest at startup. */
 export interface RecoveredState {
   /**
    * The state of each group, by groupId. The log entries after `appliedIndex` must be applied
@@ -103,7 +103,7 @@ export class Engine {
   readonly recovered: RecoveredState;
   /** What the last `lookup` found. */
   readonly hit: Hit = new Hit();
-  /** Brings the files under the first key. It does nothing until it is run. */
+  /** Re-encrypts files with the current key. Does nothing until `run` is called. */
   readonly keyRewrite: KeyRewrite;
 
   readonly #options: EngineOptions;
@@ -127,7 +127,7 @@ export class Engine {
   /** An Int32 each, which workers read. */
   readonly #flushesWaiting = new SharedArrayBuffer(4);
   readonly #closing = new SharedArrayBuffer(4);
-  /** The row of the last look-up, and how far the look-up came. */
+  /** The row key of the last lookup, and the state needed to continue that lookup. */
   readonly #row = new Uint8Array(MAX_ROW_KEY_BYTES);
   readonly #walk: TableWalk;
   readonly #reads: PointReads;
@@ -407,7 +407,7 @@ export class Engine {
     if (!fits) throw new AssertionFailure(`an insert of ${keyLength} + ${recordLength} bytes that was not prepared`);
   }
 
-  /** Work in the background brings it back to `none` (rule write-stalls-end). */
+  /** Flushes and compactions eventually return the pressure to `none` (rule write-stalls-end). */
   get pressure(): Pressure {
     const { diskFull } = this.#retry;
     const level0 = this.#versions.current.version.levels[0]!.length;
@@ -418,7 +418,7 @@ export class Engine {
     return behind || level0 >= this.#level0.slowTables ? 'slow' : 'none';
   }
 
-  /** Because of a damaged table. Level 0 then grows until no write is taken. */
+  /** True after compaction has hit a damaged table. Level 0 then grows until writes are rejected. */
   get hasStoppedCompacting(): boolean {
     return this.#compactor.failure !== null;
   }
@@ -428,7 +428,7 @@ export class Engine {
     return Math.max(0, this.#versions.current.version.levels[0]!.length - this.#level0.slowTables + 1);
   }
 
-  /** A flush or compaction has found too little disk space, so nobody may reserve any. */
+  /** True while a flush or compaction is short of disk space. Other components must not preallocate space then. */
   get needsSpace(): boolean {
     return this.#retry.needsSpace;
   }
@@ -507,7 +507,7 @@ export class Engine {
     return this.#memtables.rotationCount;
   }
 
-  /** `lookup` finds all that was inserted into this memtable or a later one without the disk. */
+  /** `lookup` needs no disk read for rows that were inserted into this memtable or a later memtable. */
   get oldestMemtable(): number {
     return this.#memtables.rotationCount - this.#memtables.frozen.length;
   }
@@ -525,7 +525,7 @@ export class Engine {
    */
   scan(range: ScanRange): Cursor {
     if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
-    // A stretch has one timestamp from which its keys are deleted or expired.
+    // A stretch uses one timestamp for both deletion and expiry, so it does not support a separate `expiryAt`.
     if (range.expiryAt !== undefined || !range.spaces.every(isScannedByUsers)) {
       return new ScanCursor(this.#scanSources, range, null);
     }
@@ -533,8 +533,8 @@ export class Engine {
   }
 
   /**
-   * As `scan`, but for another thread and without memtables, so flush first. It may have only the
-   * first part of the range. The tables stay until `release`.
+   * Like `scan`, but for another thread. Memtables are excluded, so flush first. The scan may cover only the first part
+   * of the range. The tables are pinned until `release`.
    */
   shareScan(wanted: ScanRange, maxTables = 256): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
@@ -549,8 +549,8 @@ export class Engine {
   }
 
   /**
-   * As `scan` of users' keys, but for another thread and only of the first piece (scan-piece.ts).
-   * The memtables and tables stay until `release`.
+   * Like `scan` of user keys, but for another thread, and limited to the first piece of the range (scan-piece.ts). The
+   * memtables and tables are pinned until `release`.
    */
   sharePiece(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
@@ -612,7 +612,7 @@ export class Engine {
     this.#history.keepFrom = revision;
   }
 
-  // --- Upkeep.
+  // --- Maintenance.
 
   /** Resolves when everything applied so far is in tables. Must not be called within an entry. */
   flush(): Promise<void> {
@@ -635,7 +635,7 @@ export class Engine {
     return versionCount === 0 ? null : { oldest: minRevision, newest: maxRevision };
   }
 
-  /** Whether the disk has room for the active memtable, and as much again. */
+  /** Whether the free disk space is at least twice the size of the active memtable. */
   async hasSpaceToFlush(): Promise<boolean> {
     const { disk, directory } = this.#options;
     const freeBytes = await disk.freeBytes(`${directory}/${TABLES_DIRECTORY}`).catch(() => 0);
@@ -652,10 +652,7 @@ export class Engine {
     return this.#compactor.collectGarbage();
   }
 
-  /**
-   * Call it now and then, so that writes stop paying for stretches that nobody reads. It also
-   * frees the spans of tables that are gone.
-   */
+  /** Call this periodically, because unused stretches slow down writes. Also frees the spans of removed tables. */
   forgetUnusedStretches(): void {
     this.#stretches.forgetUnused();
     this.#scanSources.orders.keepOnly(this.#versions.current);

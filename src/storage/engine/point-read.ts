@@ -42,7 +42,7 @@ export class TableWalk {
     this.#index = 0;
   }
 
-  /** A second walk that continues from the same place. */
+  /** A second walk that continues from the same position. */
   copy(): TableWalk {
     const walk = new TableWalk(this.view);
     walk.#level = this.#level;
@@ -190,7 +190,7 @@ export class PointRead implements BlockWaiter {
     }
   }
 
-  /** The block does not have the version. `before`: all its entries come before it. */
+  /** Continues after a block that lacks the version. `before` is true if all its entries sort before the target. */
   #proceed(before: boolean): void {
     try {
       const { length } = this.#row;

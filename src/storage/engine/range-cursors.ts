@@ -22,7 +22,7 @@ export interface ScanRange {
   readonly startKey: Uint8Array;
   readonly endKey: Uint8Array | null;
   readonly at: Revision;
-  /** The revision at which expiry is judged. Default: `at`. */
+  /** The revision at which expiry is evaluated. Default: `at`. */
   readonly expiryAt?: Revision;
 }
 

@@ -25,8 +25,8 @@ export class EngineClosing extends CairnError {
 }
 
 /**
- * Whether work that found the disk full is worth another try: there must be an eighth more space.
- * Each attempt writes until the disk is full, and other programs change the free space.
+ * Whether to retry work that failed on a full disk. Free space must have grown by an eighth, because each attempt fills
+ * the disk again, and other programs cause small fluctuations.
  */
 export function isMoreSpace(freeBytes: number, tooFewBytes: number): boolean {
   return freeBytes > tooFewBytes * (9 / 8);
@@ -38,7 +38,7 @@ export interface RetryOptions {
   /** A directory on the disk whose free space counts. */
   readonly directory: string;
   readonly log?: Logger;
-  /** Frees disk space that is only reserved, and resolves with whether there was any. */
+  /** Frees preallocated disk space, and resolves to whether any was freed. */
   readonly giveSpaceBack?: () => Promise<boolean>;
 }
 
@@ -52,7 +52,7 @@ export class Retry {
   readonly #freeBytes: () => Promise<number>;
   readonly #log: Logger;
   readonly #giveSpaceBack: () => Promise<boolean>;
-  /** How many tasks met a full disk and have not succeeded since. */
+  /** The number of tasks that hit a full disk and have not succeeded since. */
   #short = 0;
   /** How many of them wait because there was no reserved space to free. */
   #full = 0;

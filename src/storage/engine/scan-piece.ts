@@ -11,20 +11,20 @@ import type { ScanRange } from './range-cursors.js';
 import type { OpenTable } from './tree/table-store.js';
 
 export interface ScanPiece {
-  /** It begins with the range that was asked for, and may end before it. */
+  /** Starts where the requested range starts, but may end earlier. */
   readonly range: ScanRange;
   readonly memtables: readonly RowList[];
   readonly levels: readonly (readonly OpenTable[])[];
 }
 
-/** Each piece reads the block at its start again, so it takes at least this many. */
+/** The minimum size of a piece, because each piece rereads the block at its start. */
 const MIN_BLOCKS = 3;
-/** The main thread lists so many rows of a memtable in one or two milliseconds. */
+/** The main thread lists this many rows of a memtable in one or two milliseconds. */
 const MAX_LISTED_ROWS = 16_384;
 
 /**
- * The first piece of a range, and what has its rows. Each table and memtable gives each space at
- * most its share of `maxBytes`. The memtables are newest first.
+ * The first piece of a range, and the sources that contain its rows. Each table and memtable contributes at most its
+ * share of `maxBytes` per space. The memtables are ordered newest first.
  */
 export function firstPiece(
   memtables: readonly Memtable[],
@@ -71,7 +71,7 @@ function spacesIn({ file }: OpenTable, spaces: readonly number[]): number[] {
   return spaces.filter((space) => space >= first && space <= last);
 }
 
-/** The rows of a piece in one space after the other, while its end comes nearer. */
+/** The row key bounds of a piece, for one space at a time. The end key shrinks as sources are examined. */
 class PieceBounds {
   readonly lower: Uint8Array;
   upper: Uint8Array;

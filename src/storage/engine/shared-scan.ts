@@ -11,19 +11,19 @@ import type { OpenTable } from './tree/table-store.js';
 
 /** A scan for another thread. */
 export interface SharedScan {
-  /** It may end before the range that was asked for. */
+  /** May end earlier than the requested range. */
   readonly range: ScanRange;
   /** The rows of each memtable, newest first. */
   readonly memtables: readonly RowList[];
   /** The tables of each level. */
   readonly tables: readonly (readonly SharedTable[])[];
-  /** The keys that open these tables. */
+  /** The encryption keys of these tables. */
   readonly keys: DirectoryKeys;
 }
 
 /**
- * The part of a range for which about `most` tables are enough, and these tables. Each table that
- * goes to another thread costs the main thread some 10 us.
+ * The first part of a range that needs about `most` tables, and those tables. Passing a table to another thread costs
+ * the main thread about 10 us.
  */
 export function nearTables(
   levels: readonly (readonly OpenTable[])[],
@@ -63,8 +63,8 @@ export function shareTable({ file, reader: { meta, keyId } }: OpenTable, path: s
 }
 
 /**
- * Returns a function that opens a cursor for some of the scan's spaces. It shows their live keys in
- * order, and has no position yet. It ends the cursor before it.
+ * Returns a function that opens an unpositioned cursor over the live keys in some of the scan's spaces. Opening a
+ * cursor invalidates the previous cursor.
  */
 export function attachSharedScan(
   source: SyncBlockSource,

@@ -1,7 +1,7 @@
 /**
- * A start copies the records that no record states to be durable into its new segment (FORMAT.md,
- * "What recovery concludes", 4). The two segments may have different keys, or only one may have a
- * key. So each record is taken apart and built again, and may grow or shrink by its envelope.
+ * At startup, recovery copies the unconfirmed records into the new segment (FORMAT.md, "Unconfirmed records"). The two
+ * segments can use different keys, or only one of them may be encrypted. Each record is therefore decoded and encoded
+ * again, and can grow or shrink by the size of an envelope.
  */
 import { bugPlanted } from '../../base/mutations.js';
 import type { Keyring } from '../../encoding/codec/keyring.js';
@@ -38,9 +38,8 @@ export function fitsCopies(records: Uint8Array, from: Segment, to: Segment): boo
 }
 
 /**
- * Returns room for the header, then the unstated records of `from` as records of `to`, whose end
- * moves behind them. `from` still counts as the segment that has their entries: it is released
- * first, and only when they are flushed.
+ * Returns space for a segment header, followed by the unconfirmed records of `from` encoded for `to`, and advances
+ * `to.end`. Their entries stay attributed to `from`, which is released first, and only after they are flushed.
  */
 export function copyRecords(
   { directory, keyring, random }: CopyOptions,
@@ -56,8 +55,8 @@ export function copyRecords(
   for (const source of recordStarts(unstated)) {
     const items = recordItems(unstated, source, oldCipher, path, unstatedStart + source);
     const itemCount = recordItemCount(unstated, source);
-    // An empty one is left out: the new header repeats what it says of the clock. Right behind
-    // damaged records it stays, as it alone tells what they held.
+    // Skip an empty record, because the new header repeats its clock bound. Keep it directly after damaged records,
+    // where it is the only evidence of their contents.
     if (isEmptyRecord(itemCount, items) && !unstatedTellsLoss) continue;
     const at = to.end;
     const recordBytes = recordOverheadBytes(to.keyId) + items.length;
@@ -72,7 +71,7 @@ export function copyRecords(
   return bytes.subarray(0, to.end);
 }
 
-/** What the records take in `to`, empty ones included. */
+/** The size of the records in `to`, including empty records. */
 function copiedBytes(records: Uint8Array, from: Segment, to: Segment): number {
   const growth = recordOverheadBytes(to.keyId) - recordOverheadBytes(from.keyId);
   let bytes = 0;

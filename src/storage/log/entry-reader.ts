@@ -64,7 +64,7 @@ interface Place {
 
 /** How much is read at once, and searched in one step of the event loop. */
 const CHUNK_BYTES = 256 * 1024;
-/** A sweep ends when it has collected this much. */
+/** A sweep (one pass over the segments) ends when it has collected this many bytes. */
 const SWEEP_BYTES = 4 * 1024 * 1024;
 /** Sweeps pause to stay below these rates: the network and the main thread have other work. */
 const COLLECTED_BYTES_PER_MS = 64 * 1024;
@@ -86,12 +86,12 @@ export class EntryReader {
   readonly #seed: number;
   readonly #keyring: Keyring;
   readonly #maxRecordBytes: number;
-  /** Oldest first, without those that are given back. */
+  /** The segments that are not released, oldest first. */
   readonly #segments: () => readonly Segment[];
   #waiting: Waiting[] = [];
   /** The requests of the running sweep, by replica. */
   readonly #wanted = new Map<number, Waiting[]>();
-  /** Where a replica's next entry is, or a record before it. */
+  /** For each replica, the position of the record with its next entry, or of an earlier record. */
   readonly #places = new Map<number, Place & { readonly next: number }>();
   #collectedBytes = 0;
   #readBytes = 0;
@@ -167,7 +167,7 @@ export class EntryReader {
     return this.#wanted.size > 0 && !this.#closed;
   }
 
-  /** Moves the waiting requests into the sweep. Returns the first place that any of them needs. */
+  /** Moves the waiting requests into the sweep. Returns the earliest position that any of them needs. */
   #begin(): Place {
     let start: Place = { segment: Infinity, offset: 0 };
     for (const waiting of this.#waiting.splice(0)) {
@@ -223,7 +223,7 @@ export class EntryReader {
     }
   }
 
-  /** A buffer for a record that did not fit. `most`: as much as the segment has from there on. */
+  /** A larger buffer for a record that did not fit. `most` is the number of bytes left in the segment. */
   #largerBuffer(bytes: Uint8Array, length: number, most: number, where: string): Uint8Array<ArrayBuffer> {
     const isBegun = length >= RECORD_HEADER_BYTES && recordMagic(bytes, 0) === RECORD_MAGIC;
     const needed = isBegun ? RECORD_HEADER_BYTES + recordBodyBytes(bytes, 0) : 0;
@@ -269,7 +269,7 @@ export class EntryReader {
     this.#wanted.clear();
   }
 
-  /** `place`: where the sweep is. Missing when it met the end of the log or damage. */
+  /** `place` is where the sweep stopped. Absent if the sweep reached the end of the log or a damaged record. */
   #finish(waiting: Waiting, place?: Place): void {
     const { replicaId, next, entries, done } = waiting;
     const others = this.#wanted.get(replicaId)!.filter((other) => other !== waiting);

@@ -50,7 +50,7 @@ const AT_REVISION = 32;
 export const ITEM_HEADER_BYTES = 40;
 
 export const ITEM_ENTRY = 1;
-/** The vote is in the field of the index, the commit index in that of the revision. */
+/** A hard state stores the vote in the index field, and the commit index in the revision field. */
 export const ITEM_HARD_STATE = 2;
 /**
  * The kind of a hard state with a new term or vote, which must not be lost. The others repeat term
@@ -231,10 +231,10 @@ export function writeItemHeader(
 
 /** The count of records starts again from 0 at this number. */
 export const RECORD_COUNTS = 2 ** 32;
-/** The kind of an ITEM_PREVIOUS with all rows of `RecordContents`. */
+/** The kind of an ITEM_PREVIOUS whose payload contains the complete summary (`RecordContents`). */
 const CONTENTS_COMPLETE = 1;
 
-/** What a record tells about the records before it. */
+/** The counters that a record stores about the preceding records. */
 export interface Previous {
   /** How many records with entries or hard states the log has had, modulo 2^32. */
   readonly recordCount: number;

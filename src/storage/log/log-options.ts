@@ -26,21 +26,21 @@ export interface LogOptions {
    */
   readonly expectedLogId?: Uint8Array | null;
   /**
-   * Absent means no encryption. A start without any key does not look into the spares, so the caller
-   * refuses one until `Log.bytesByKey` has had nothing but PLAIN.
+   * Absent means no encryption. A start without keys does not inspect the spares, so the caller must not allow such a
+   * start until `Log.bytesByKey` has reported only PLAIN.
    */
   readonly keys?: DirectoryKeys;
   /** Largest payload of an entry. */
   readonly maxEntryBytes?: number;
   readonly segmentBytes?: number;
   readonly ringBytes?: number;
-  /** How many spares are made ahead. */
+  /** The number of spare segment files to preallocate. */
   readonly spareCount?: number;
   /** How many released segments are kept as spares; more are removed. */
   readonly maxSpareCount?: number;
   /**
-   * Other nodes have the entries too. So a start continues after damaged records, as long as no
-   * vote was lost with them, and tells the sink. Otherwise it refuses damage.
+   * True if other nodes also store the entries. Recovery then skips damaged records and reports them to the sink,
+   * unless a vote was lost. If false, any damage fails recovery.
    */
   readonly isRepairable?: boolean;
   /**
@@ -50,7 +50,7 @@ export interface LogOptions {
   readonly confirmAfterMs?: number;
   /** `onWarning` is called when the segments together are larger. */
   readonly sizeBoundBytes?: number;
-  /** Tables need disk space that they did not find. The log then keeps only its reserve. */
+  /** Returns true while the engine is short of disk space. The log then removes its spares, but keeps the reserve. */
   readonly isSpaceNeeded?: () => boolean;
   /** Called by the event loop when everything up to the sequence is on disk. The numbers rise. */
   readonly onDurable: (sequence: number) => void;
@@ -72,7 +72,7 @@ export interface LogSizes {
   readonly maxEntryBytes: number;
   readonly segmentBytes: number;
   readonly ringBytes: number;
-  /** While there is no spare: kept in the last segment for hard states and clock bounds. */
+  /** The space in the last segment that is reserved for hard states and clock bounds while there is no spare. */
   readonly urgentSegmentBytes: number;
   readonly urgentRingBytes: number;
   readonly reserveBytes: number;
@@ -80,9 +80,9 @@ export interface LogSizes {
   readonly maxSpareCount: number;
   readonly sizeBoundBytes: number;
   readonly confirmAfterMs: number;
-  /** Every record repeats the essentials of the one before: see `RecordContents`. */
+  /** If true, every record contains a summary of the previous record. See `RecordContents`. */
   readonly isRepairable: boolean;
-  /** The limit for these essentials. */
+  /** The maximum size of that summary. */
   readonly maxContentsBytes: number;
 }
 

@@ -72,7 +72,7 @@ interface DurableWaiter {
  * writer makes durable. FORMAT.md describes the bytes and the recovery.
  */
 export class Log {
-  /** The ring. An entry's room from `reserveEntry` is valid until its record is released. */
+  /** The ring buffer. The space from `reserveEntry` is valid until its record is released. */
   readonly bytes: Uint8Array;
   readonly logId: Uint8Array;
   readonly recovered: StartedLog;
@@ -94,7 +94,7 @@ export class Log {
   #voteCount: number;
   /** Records with entries or hard states so far. */
   #recordCount: number;
-  /** The essentials of the last of them, for the next record to repeat; and of the open record. */
+  /** The summary of the last such record, which the next record will contain, and the summary of the open record. */
   #lastContents: RecordContents;
   #contents: RecordContents;
   /** Position of the open record in the ring, or -1. */
@@ -177,15 +177,14 @@ export class Log {
     return this.#ring.find(bytes, false) < 0 ? 'overloaded' : 'open';
   }
 
-  /** Whether `admission` is 'disk_full'. Each write asks, so this does not search the ring. */
+  /** Whether `admission` is 'disk_full'. Every write checks this, so it avoids searching the ring buffer. */
   get isDiskFull(): boolean {
     return (this.#isStalled || this.#segments.spares.isDiskFull) && this.admission === 'disk_full';
   }
 
   /**
-   * Whether `count` entries with `bytes` of payloads in all, `lastBytes` of them in the last entry,
-   * would be taken now. It may err, because it does not know yet where records will end. When
-   * false, `refusal` says why.
+   * Estimates whether the log would accept `count` entries with `bytes` of payload in total, including `lastBytes` in
+   * the last entry. The record boundaries are not known yet, so the result can be wrong. If false, see `refusal`.
    */
   wouldTake(count: number, bytes: number, lastBytes: number): boolean {
     if (this.#failure !== null || this.#closing) return this.#refuse('failed') > 0;
@@ -193,7 +192,7 @@ export class Log {
     const needed = this.#openRecordBytes() + bytes + count * ITEM_HEADER_BYTES;
     if (!this.#segments.takes(needed)) return this.#refuseForSpare() > 0;
     if (this.#ring.find(needed, false) >= 0) return true;
-    // At the ring's end room for at most the last item is lost.
+    // Wrapping around the ring buffer wastes at most the size of the last item.
     const spread = needed + lastBytes + ADMISSION_BYTES;
     return spread <= this.#ring.freeBytes || this.#refuse('overloaded') > 0;
   }
@@ -232,19 +231,19 @@ export class Log {
   }
 
   /**
-   * The ids of all keys under which a file of the log may have bytes, PLAIN included, and the size of
-   * those segments. An id leaves when the removal of its last file is durable.
+   * The size of the segments for each key id that the log's files may use, including PLAIN. An id is listed until the
+   * removal of its last file is durable.
    */
   get bytesByKey(): ReadonlyMap<KeyId, number> {
     return this.#segments.bytesByKey;
   }
 
-  /** The size of the segments that are not under the key of new ones. */
+  /** The size of the segments that use an old encryption key. */
   get oldKeyBytes(): number {
     return this.sizeBytes - this.bytesByKey.get(this.#segments.current.keyId)!;
   }
 
-  /** Whether one of those segments is not given back yet. */
+  /** Whether a segment with an old key has not been released yet. */
   get keepsOldKeys(): boolean {
     const { kept, current } = this.#segments;
     return kept.some(({ keyId }) => keyId !== current.keyId);
@@ -260,10 +259,9 @@ export class Log {
   }
 
   /**
-   * Takes room for an entry and returns the offset in `bytes` where its payload goes. The caller
-   * writes all of it before it calls anything else here. -1 when there is no room now; `refusal`
-   * says why. An urgent entry, which the node needs to serve, may take the room that is kept for
-   * hard states.
+   * Reserves space for an entry, and returns the offset of its payload in `bytes`. The caller must write the whole
+   * payload before any other call. Returns -1 if there is no space (see `refusal`). An *urgent* entry, without which
+   * the node cannot serve, can also use the space reserved for hard states.
    */
   reserveEntry(
     group: number,
@@ -286,17 +284,14 @@ export class Log {
     return at + ITEM_HEADER_BYTES;
   }
 
-  /**
-   * False when there is no room, not even in the part that is kept for hard states. Then no answer
-   * may be sent that depends on this one.
-   */
+  /** False if even the reserved space is full. The caller must then send no message that depends on this state. */
   appendHardState(group: number, replicaId: number, term: number, vote: number, commit: number): boolean {
     const before = this.#hardStates.get(group);
     const state = { group, replicaId, term, vote };
     return this.#writeHardState(state, commit, isSameVote(before, state) ? before.segment : 0);
   }
 
-  /** `votedIn`: the segment that tells its term and vote; 0: this one does from now on. */
+  /** `votedIn` is the segment that recorded this term and vote as a change, or 0 to record them as a change now. */
   #writeHardState(state: Omit<HardState, 'segment'>, commit: number, votedIn: number): boolean {
     const { group, replicaId, term, vote } = state;
     const at = this.#reserve(ITEM_HEADER_BYTES, true);
@@ -312,10 +307,7 @@ export class Log {
     return true;
   }
 
-  /**
-   * All later records carry the bound. It holds when `boundSequence` after the next `seal` is
-   * durable.
-   */
+  /** All later records carry the bound. It is durable once the `boundSequence` after the next `seal` is durable. */
   appendClockBound(revision: number): void {
     if (!(revision >= this.#clockBound))
       throw new AssertionFailure(`clock bound ${revision} below the one given, ${this.#clockBound}`);
@@ -358,8 +350,7 @@ export class Log {
   /** Frees the ring's space of everything up to the sequence, which must be durable. */
   release(sequence: number): void {
     this.#ring.release(sequence);
-    // `boundSequence` promised a record for a bound that found no room, and nobody else may call
-    // `seal`.
+    // `boundSequence` promised a record for a bound that did not fit, and there may be no other call of `seal`.
     if (this.#boundChanged && this.#recordAt < 0) this.seal();
   }
 
@@ -369,9 +360,8 @@ export class Log {
   }
 
   /**
-   * Gives back the oldest segments that hold nothing above what was flushed. The caller made the
-   * flush durable before. Terms and votes that are only there are written again first. Resolves to
-   * the number of segments that were given back.
+   * Releases the oldest segments whose entries are all flushed. The flush must already be durable. Terms and votes that
+   * exist only in these segments are appended again first. Resolves to the number of released segments.
    */
   async releaseBefore(flushedIndexOf: FlushedIndexOf): Promise<number> {
     if (this.#releasing || this.#failure !== null || this.#closing) return 0;
@@ -380,8 +370,8 @@ export class Log {
     const last = released.at(-1)!.number;
     for (const state of this.#hardStates.values()) {
       if (state.segment > last || bugPlanted('log-hard-state-not-copied')) continue;
-      // Without a commit index: a start may have lost the entries that the last one speaks of.
-      // Nobody misses it: it stands further on too, or what it covers is flushed.
+      // Omit the commit index, because it may refer to entries that were lost to damage. It is not needed: a later
+      // segment repeats it, or the entries that it covers are flushed.
       if (!this.#writeHardState(state, 0, 0)) return 0;
     }
     this.#releasing = true;
@@ -400,10 +390,7 @@ export class Log {
     return this.#segments.current.number;
   }
 
-  /**
-   * Call it when the replica's entries in the segments before this one were written again and that
-   * is durable, so that the old ones are not needed any more.
-   */
+  /** Unpins the replica's entries before this segment. Call it once copies of those entries are durable. */
   forgetBefore(segmentNumber: number, replicaId: number): void {
     this.#segments.forgetBefore(segmentNumber, replicaId);
   }
@@ -416,21 +403,20 @@ export class Log {
     return this.#segments.spares.giveBack();
   }
 
-  /** The replicas that keep the oldest segment. Empty when only the newest one is left. */
+  /** The replicas that pin the oldest segment. Empty if only the newest segment is left. */
   pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
     return this.#segments.pinning(flushedIndexOf);
   }
 
-  /** The replicas that keep any segment before the newest one, once for each segment. */
+  /** The replicas that pin any segment except the newest, listed once per segment. */
   pinningAny(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
     return this.#segments.pinningAny(flushedIndexOf);
   }
 
   /**
-   * Makes everything durable and stops. The last record is empty: it states that all before it is
-   * durable, so that recovery takes no later damage for a torn tail. Its clock bound is what
-   * `lastInstant` returns, which may be lower than the bound before. The log calls that when it
-   * takes nothing more. Rejects when the disk is full or has failed.
+   * Makes everything durable and stops. A final empty record confirms all earlier records, so that recovery cannot
+   * mistake later damage for a torn tail. Its clock bound comes from `lastTimestamp`, which is called after the log has
+   * stopped accepting items, and can be lower than earlier bounds. Rejects if the disk is full or has failed.
    */
   close(lastInstant: () => number = () => this.#clockBound): Promise<void> {
     this.#closed ??= this.#close(lastInstant);
@@ -443,8 +429,7 @@ export class Log {
       this.#confirmation?.cancel();
       this.#rejectStalled();
       if (this.#failure !== null) return;
-      // The empty record waits until the others are durable. In one write with them it could not
-      // state that.
+      // The empty record can confirm the other records only if it is written after they are durable.
       await this.#sealedDurable();
       if (this.#recordAt < 0 && this.#open(0, true)) this.#clockBound = lastInstant();
       const last = this.#sealedDurable();
@@ -493,8 +478,7 @@ export class Log {
    * Begins a record with room for `itemBytes` of items. False when there is none, see `#refusal`.
    */
   #open(itemBytes: number, urgent: boolean): boolean {
-    // Urgent items, which the node needs to step down and to recover, come before the essentials of
-    // the last record.
+    // Drop the summary of the previous record if an urgent item needs the space, to step down or to recover.
     if (urgent && !this.#hasRoom(this.#emptyRecordBytes() + itemBytes)) this.#lastContents.leaveOut();
     const bytes = this.#emptyRecordBytes() + itemBytes;
     if (!this.#segments.hasRoom(bytes, urgent)) {
@@ -511,7 +495,7 @@ export class Log {
     return true;
   }
 
-  /** Whether there is room for a record of this size besides the room for urgent ones. */
+  /** Whether a record of this size fits without using the space reserved for urgent items. */
   #hasRoom(recordBytes: number): boolean {
     return this.#segments.takes(recordBytes) && this.#ring.find(FIRST_RECORD_OFFSET + recordBytes, false) >= 0;
   }
@@ -571,8 +555,8 @@ export class Log {
   }
 
   /**
-   * Only a later record states that this one is durable. Until then a start would take damage to it
-   * for a torn tail and lose its contents. So an empty record follows when the log is idle.
+   * Schedules an empty record for when the log is idle. Until a later record confirms the last record, recovery would
+   * mistake damage to it for a torn tail, and silently lose its contents.
    */
   #confirmLater(): void {
     const { confirmAfterMs } = this.#sizes;
@@ -637,8 +621,7 @@ export class Log {
     const count = Atomics.load(this.#control.words, WORD_WRITES);
     const fresh = (count - (this.#writes | 0)) | 0;
     this.#writes += fresh;
-    // When the main thread looks seldom, the figures of older writes are overwritten. Only the
-    // metrics miss them.
+    // If the main thread polls rarely, the statistics of older writes are overwritten. This affects only metrics.
     for (let i = Math.min(fresh, WRITE_FIGURES - 1); i > 0; i--) {
       const write = (count - i) | 0;
       const bytes = this.#control.writtenBytes(write);
@@ -647,7 +630,7 @@ export class Log {
     }
   }
 
-  /** When the log ends on a full disk, rejects those who wait for writes. */
+  /** Rejects the callers that wait for durability when the log is closed on a full disk. */
   #rejectStalled(): void {
     if (!this.#isEnding || !this.#isStalled) return;
     this.#rejectWaiters(new CairnError('disk_full', 'the log could not be written to the end: the disk is full'));

@@ -29,8 +29,8 @@ export interface RecordContent {
 }
 
 /**
- * The essentials of a log record, which the next record repeats. So damage to one record never
- * hides a vote, nor how far a replica's log went. See "Previous records" in FORMAT.md.
+ * A summary of a log record, which is stored in the next record. Damage to one record therefore never hides a vote or
+ * the end of a replica's log. See "Previous records" in FORMAT.md.
  */
 export class RecordContents {
   readonly #rows: Uint8Array;
@@ -43,7 +43,7 @@ export class RecordContents {
     this.#rows = new Uint8Array(maxBytes);
   }
 
-  /** False when there was no room for all rows. There are none then. */
+  /** False if the rows did not all fit. The summary is then empty. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
@@ -52,10 +52,7 @@ export class RecordContents {
     return this.#bytes;
   }
 
-  /**
-   * Entries come in the order in which they are written. Of consecutive ones of a replica and kind
-   * only the last is needed.
-   */
+  /** Call this in write order. Of consecutive entries with the same replica and kind, only the last is kept. */
   addEntry(group: number, replicaId: number, term: number, index: number, kind: number): void {
     if (replicaId === this.#lastReplica && kind === this.#lastKind) this.#bytes -= ROW_BYTES;
     this.#add(ITEM_ENTRY, group, replicaId, term, index, kind);
@@ -82,7 +79,7 @@ export class RecordContents {
     this.#bytes += ROW_BYTES;
   }
 
-  /** Drops all rows for want of room. The next record tells that they are missing. */
+  /** Drops all rows to save space. The next record marks the summary as omitted. */
   leaveOut(): void {
     this.#isComplete = false;
     this.#bytes = 0;
@@ -95,7 +92,7 @@ export class RecordContents {
     this.#lastReplica = -1;
   }
 
-  /** Takes what a record repeats, from its item at `at` that tells what stands before it. */
+  /** Loads the summary from the ITEM_PREVIOUS at `at`. */
   readFrom(bytes: Uint8Array, at: number): void {
     this.clear();
     const length = itemPayloadBytes(bytes, at);
@@ -111,7 +108,7 @@ export class RecordContents {
   writeTo(bytes: Uint8Array, at: number): void {
     const rows = this.#rows;
     const length = this.#bytes;
-    // A lone write has one row, for which a view costs more than the copy.
+    // A single write has one row, which is cheaper to copy in a loop than through a view.
     if (length > 2 * ROW_BYTES) bytes.set(rows.subarray(0, length), at);
     else for (let i = 0; i < length; i++) bytes[at + i] = rows[i]!;
   }

@@ -86,7 +86,7 @@ export interface RecoveredLog {
   readonly segments: Segment[];
   /** The newest hard state of each group. */
   readonly hardStates: Map<number, HardState>;
-  /** No revision above it was given. */
+  /** No revision above this bound was issued. */
   readonly clockBound: number;
   /**
    * The last run ended cleanly and left a lower clock bound than before. The earlier, higher bounds
@@ -95,34 +95,27 @@ export interface RecoveredLog {
   readonly endedCleanly: boolean;
   readonly entryCount: number;
   /**
-   * The last records of the last segment, from `unstatedStart` to its end, which no record states
-   * to be durable. Another sync can't prove that they are: after a failed sync, the next one
-   * succeeds without writing anything, because the kernel takes the pages for clean.
+   * The records from `unconfirmedStart` to the end of the last segment, which no later record confirms as durable.
+   * Another sync would not help: after a failed sync, the kernel treats the pages as clean and does not write them.
    */
   readonly unstated: Uint8Array;
   readonly unstatedStart: number;
-  /** Damaged records stand right before those, and only the first of them tells what was lost. */
+  /** True if the unconfirmed records directly follow damaged records, and are the only evidence of what was lost. */
   readonly unstatedTellsLoss: boolean;
   /** Bytes of records that were being written at the crash and are cut off. */
   readonly tornBytes: number;
-  /**
-   * How many changes of a term or vote the log has had, how many records with entries or hard
-   * states, and the essentials of the last of those records.
-   */
+  /** The total counts of vote changes and of non-empty records, and the summary of the last non-empty record. */
   readonly voteCount: number;
   readonly recordCount: number;
   readonly lastContents: RecordContents;
 }
 
 export interface RecoveryOptions {
-  /** Other nodes have the entries too, so reading continues behind damage. */
+  /** Other nodes have the entries too, so reading continues after damage. */
   readonly isRepairable?: boolean;
   readonly maxContentsBytes?: number;
   readonly keyring?: Keyring;
-  /**
-   * By default any format that this release reads. 1 is for the upgrade: its records are the same,
-   * but they can't be repaired.
-   */
+  /** Default: any format that this release reads. The upgrade passes 1, whose records cannot be repaired. */
   readonly formatVersion?: number;
 }
 
@@ -191,10 +184,7 @@ class Recovery {
   /** How many records with entries or hard states the log has had so far, modulo 2^32. */
   #recordCount = 0;
   readonly #lastContents: RecordContents;
-  /**
-   * Set when damaged records were skipped, with `#lostItems` items at most, and no later record has
-   * told yet what they held.
-   */
+  /** Set after skipping damaged records (with at most `#lostItems` items), until a later record describes them. */
   #damage: CorruptionError | null = null;
   #damagedSegment = 0;
   #lostItems = 0;
@@ -268,7 +258,7 @@ class Recovery {
       this.#takeBound(header.clockBound, true);
       const segment = new Segment(number, header.keyId, size, FIRST_RECORD_OFFSET);
       let statedDurable = FIRST_RECORD_OFFSET;
-      // Where the last record stands that told what damaged ones before it held.
+      // The offset of the last record that described damaged records before it.
       let lossToldAt = 0;
       const end = next === null ? length : next.previousEnd;
       if (next !== null && next.previousSegment !== number) {
@@ -282,7 +272,7 @@ class Recovery {
             next === null
               ? this.#checkTail(path, bytes, segment, length)
               : this.#badRecord(path, bytes, at, length, number, `offset ${end}, which segment ${number + 1} states`);
-          // What can't be read may be acknowledged entries.
+          // An unreadable sector may contain acknowledged entries, so it is never a torn tail.
           if (damage === null && failure !== null && failure.offset + SECTOR_BYTES > at) throw failure.error;
           if (damage === null) break;
           segment.end = this.#skip(bytes, segment, end, damage);
@@ -310,8 +300,8 @@ class Recovery {
   }
 
   /**
-   * Returns how many bytes there are. If other nodes may have them, sectors that can't be read
-   * count as damaged: they become zero. `failure` is the last one.
+   * Reads the file and returns its length. If the log is repairable, unreadable sectors are zeroed and count as damage.
+   * `failure` describes the last such sector.
    */
   #read(file: SyncFile, bytes: Uint8Array): { readonly length: number; readonly failure: ReadFailure | null } {
     try {
@@ -370,7 +360,7 @@ class Recovery {
     return next;
   }
 
-  /** Starts that wrote nothing have left segments without a record. */
+  /** Also marks the empty segments directly before this segment, which are left by runs that wrote nothing. */
   #noteDamagedBeginning(segment: Segment): void {
     segment.beginsDamaged = true;
     for (const before of this.#segments.toReversed()) {
@@ -379,7 +369,7 @@ class Recovery {
     }
   }
 
-  /** A record tells what stands before it. Behind damage that is more than what was read. */
+  /** Reads an ITEM_PREVIOUS. After damage, its counters and summary reveal what the skipped records contained. */
   #takePrevious(path: string, bytes: Uint8Array, at: number, segment: Segment): void {
     const previous = readPrevious(bytes, at);
     if (this.#damage !== null) {
@@ -412,7 +402,7 @@ class Recovery {
       if (type === ITEM_ENTRY) this.#sink.lost?.(replicaId, term, index, kind);
       else {
         const state = { group, replicaId, term, vote: index };
-        // As if it stood in the lost record: it is written again before that one's segment goes.
+        // Attribute the vote to the damaged segment, so that it is appended again before that segment is released.
         this.#takeHardState(state, true, this.#damagedSegment);
         this.#sink.hardState(group, replicaId, term, index, 0);
       }
@@ -429,7 +419,7 @@ class Recovery {
     for (let at = segment.end; at + RECORD_HEADER_BYTES <= length; at += RECORD_ALIGNMENT_BYTES) {
       if (bytes[at + 4] !== (RECORD_MAGIC & 0xff)) continue;
       if (!isValidRecord(bytes, at, length, segment.number, RECORD_MAGIC, this.#seed)) continue;
-      // A wrong tag is corruption also in a record that would be cut.
+      // A wrong tag is corruption, even in a record that would be discarded with the torn tail.
       recordItems(bytes, at, this.#cipher, path);
       const durable = recordDurableOffset(bytes, at);
       if (durable > segment.end) {
@@ -468,7 +458,7 @@ class Recovery {
     // Only an ITEM_PREVIOUS tells what was lost.
     if (this.#damage !== null && (itemCount === 0 || itemType(bytes, at) !== ITEM_PREVIOUS)) throw this.#damage;
     if (!isEmpty) this.#lastContents.clear();
-    // What the last record with items held is known from this one only.
+    // This empty record has the only remaining summary of the last non-empty record.
     else if (this.#damage !== null) this.#lastContents.readFrom(bytes, at);
     for (let i = 0; i < itemCount; i++) {
       const next = this.#takeItem(path, bytes, at, end, segment);
@@ -483,9 +473,8 @@ class Recovery {
   }
 
   /**
-   * Bounds only rise, except in the empty record that ends a run and in the header that the next
-   * start makes of it. After a header there may be copies of records with older bounds, so records
-   * with items never lower the bound.
+   * Only the empty record of a clean shutdown, and the next segment's header, can lower the clock bound. Records with
+   * items never lower it, because they may be copies that carry an older bound.
    */
   #takeBound(bound: number, mayLower: boolean): void {
     this.#endedCleanly = mayLower && bound < this.#clockBound;

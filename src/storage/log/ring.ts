@@ -5,9 +5,9 @@ import { ControlArea, SLOTS, WORD_DURABLE, WORD_PUBLISHED } from './shared-area.
 /** Slots that only urgent items may take. */
 const URGENT_SLOTS = 64;
 /**
- * Shares of the ring. It can start again at its beginning before it has reached its end: when it is
- * empty and past EMPTY_TURNS_AT, or filled up to QUIET and past TURNS_AT. So the rest of the ring
- * is not written, and takes no memory. In the second case it still has three eighths of its room.
+ * Fractions of the ring buffer. It wraps early if it is empty and past EMPTY_TURNS_AT, or at most QUIET full and past
+ * TURNS_AT. Under light load, the remaining pages are never touched and use no memory. In the second case, three
+ * eighths of the capacity are still available after the wrap.
  */
 const EMPTY_TURNS_AT = 1 / 16;
 const TURNS_AT = 1 / 2;
@@ -59,7 +59,7 @@ export class LogRing {
     return at + needed <= this.#limit(at, urgent) ? at : -1;
   }
 
-  /** Free bytes, not all in one piece. */
+  /** The free bytes, which are not necessarily contiguous. */
   get freeBytes(): number {
     return this.#limit(this.#head, false) - this.#head;
   }
@@ -73,7 +73,7 @@ export class LogRing {
     return position % this.#sizeBytes;
   }
 
-  /** Gives the record to the writer and returns its sequence. `spare` as in the control area. */
+  /** Passes the record to the writer and returns its sequence. For `spare`, see SLOT_SPARE in shared-area.ts. */
   publish(at: number, bytes: number, spare: number): number {
     const padded = alignUp(bytes);
     const offset = at % this.#sizeBytes;
@@ -87,7 +87,7 @@ export class LogRing {
     return sequence;
   }
 
-  /** Reads how far the writer has come; true when that is further than before. */
+  /** Reads the writer's progress. Returns true if more records have become durable. */
   refresh(): boolean {
     const advance = (Atomics.load(this.#control.words, WORD_DURABLE) - (this.#durable | 0)) | 0;
     this.#durable += advance;

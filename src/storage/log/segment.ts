@@ -12,15 +12,15 @@ export interface ReplicaRange {
 /** What the log must know about a segment to release it. */
 export class Segment {
   readonly number: number;
-  /** The key of all bytes in its file, also of those behind its end; or PLAIN. */
+  /** The key of all bytes in its file, also of those after its end; or PLAIN. */
   readonly keyId: KeyId;
   /** Size of its file. */
   fileBytes: number;
   /** Where the next record goes; in a finished segment, where the last one ends. */
   end: number;
   /**
-   * The first record here can't be read, or there is none, and the first one behind can't. How many
-   * votes stood before that only the segment before this one tells.
+   * True if the first record of this segment is damaged, or if this segment is empty and the next record is damaged.
+   * Recovery then needs the previous segment to know the count of vote changes before the damage.
    */
   beginsDamaged = false;
   readonly #ranges = new Map<number, ReplicaRange>();
@@ -50,7 +50,7 @@ export class Segment {
     return this.end === FIRST_RECORD_OFFSET;
   }
 
-  /** What it holds of the replica is also in a later segment, or not needed. */
+  /** Unpins the replica's entries, which were copied to a later segment or are no longer needed. */
   forget(replicaId: number): void {
     this.#ranges.delete(replicaId);
     this.#last = null;
@@ -73,7 +73,7 @@ export interface HardState {
   readonly replicaId: number;
   readonly term: number;
   readonly vote: number;
-  /** The segment that tells them, so that their loss shows; later ones may repeat them. */
+  /** The segment that recorded them as a vote change, whose loss recovery detects. Later segments may repeat them. */
   readonly segment: number;
 }
 

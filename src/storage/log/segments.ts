@@ -26,7 +26,7 @@ export class Segments {
   readonly #small: Segment | null;
   /** How many of the oldest segments are being removed or made spares. */
   #givenBack = 0;
-  /** A record found no room in the current segment, which may be nearly empty. */
+  /** Set when a record needs the next segment, even though the current segment may be nearly empty. */
   #lacksSpare = false;
 
   /** `isStalled`: a write to the current segment waits for disk space. */
@@ -70,19 +70,19 @@ export class Segments {
     return bytes;
   }
 
-  /** A segment counts until its removal is durable. Spares have only the current one's key. */
+  /** A segment is included until its removal is durable. Spares use only the current segment's key. */
   get bytesByKey(): Map<KeyId, number> {
     const bytes = new Map<KeyId, number>();
     for (const { keyId, fileBytes } of this.#all) bytes.set(keyId, (bytes.get(keyId) ?? 0) + fileBytes);
     return bytes;
   }
 
-  /** Oldest first, without those that are given back. */
+  /** The segments that are not released, oldest first. */
   get kept(): readonly Segment[] {
     return this.#all.slice(this.#givenBack);
   }
 
-  // --- Room.
+  // --- Space.
 
   /**
    * Whether the current segment has room. While there is no spare, its last bytes are kept for what
@@ -112,7 +112,7 @@ export class Segments {
     return this.spares.isDiskFull ? 'disk_full' : 'overloaded';
   }
 
-  /** True when the next start needs the space that records with only a clock bound would take. */
+  /** True if records with only a clock bound must be skipped, to leave space for the next start. */
   get savesSpace(): boolean {
     const segment = this.current;
     return segment === this.#small && this.spares.readyCount === 0 && segment.end > segment.fileBytes / 2;
@@ -143,8 +143,8 @@ export class Segments {
   }
 
   /**
-   * Whether to make a spare now. With small memtables a segment is released soon after the next one
-   * has begun. Waiting for it saves writing a file of zeros, and the disk space of one segment.
+   * Whether to create a spare now. With small memtables, a segment is released soon after the next segment begins.
+   * Waiting to reuse it avoids writing a file of zeros, and saves one segment of disk space.
    */
   get #isSpareDue(): boolean {
     const isReleasedSoon = this.#all.at(-2)?.fileBytes === this.#sizes.segmentBytes;
@@ -159,7 +159,7 @@ export class Segments {
 
   // --- Release.
 
-  /** The oldest segments that hold nothing above what was flushed. */
+  /** The oldest segments whose entries are all flushed. */
   flushed(flushedIndexOf: FlushedIndexOf): readonly Segment[] {
     const first = this.#givenBack;
     let end = first;
@@ -170,7 +170,7 @@ export class Segments {
     return this.#all.slice(first, end);
   }
 
-  /** Removes what `flushed` has returned, or makes spares of it. */
+  /** Removes the segments that `flushed` returned, or recycles them as spares. */
   giveBack(segments: readonly Segment[]): void {
     this.#givenBack += segments.length;
     for (const segment of segments) {
@@ -179,15 +179,12 @@ export class Segments {
     }
   }
 
-  /**
-   * The replica's entries in earlier segments were written again, and no longer keep those
-   * segments.
-   */
+  /** Unpins the replica's entries in earlier segments, after they have been copied. */
   forgetBefore(segmentNumber: number, replicaId: number): void {
     for (const segment of this.#all) if (segment.number < segmentNumber) segment.forget(replicaId);
   }
 
-  /** Returns the replicas that keep the oldest segment; none when only the newest one is left. */
+  /** The replicas that pin the oldest segment. Empty if only the newest segment is left. */
   pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
     const oldest = this.#all[this.#givenBack]!;
     return oldest === this.current ? [] : pinning(oldest, flushedIndexOf);

@@ -14,14 +14,11 @@ export const WORD_DURABLE = 1;
 export const WORD_STOP = 2;
 /** 1 while a write waits for the disk to have space. Written by the writer. */
 export const WORD_STALLED = 3;
-/**
- * Set by the writer when it tells the main thread of progress, cleared by the main thread before it
- * looks.
- */
+/** Set by the writer when it notifies the main thread. Cleared by the main thread before it polls. */
 export const WORD_TOLD = 4;
 /** How many writes were completed, modulo 2^32. */
 export const WORD_WRITES = 5;
-/** Counts the main thread's calls, modulo 2^32; the writer's thread sleeps on it. */
+/** Counts wake-ups from the main thread, modulo 2^32. The writer's thread sleeps on this word. */
 export const WORD_CALLS = 6;
 const WORDS = 16;
 
@@ -33,10 +30,10 @@ const SLOT_BYTES = 1;
 /** The number of the spare file that becomes the segment, in the slot of a segment header. */
 const SLOT_SPARE = 2;
 
-/** Instead of a spare's number: the record has items. */
+/** The value of SLOT_SPARE for an ordinary record. */
 export const NO_SPARE = -1;
 
-/** The last writes' figures, for the metrics: milliseconds, bytes, records. */
+/** The number of recent writes whose statistics (milliseconds, bytes, records) are kept for the metrics. */
 export const WRITE_FIGURES = 256;
 const FIGURE_NUMBERS = 3;
 

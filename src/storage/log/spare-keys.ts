@@ -1,7 +1,7 @@
 /**
- * A spare still has the records of the segment that it was, and a new segment overwrites them only
- * as it grows. So a file may become a segment only if it has nothing under another key. Then the
- * key id in a header speaks for all bytes of its file (rule one-key-for-each-segment).
+ * A recycled spare still contains its old records, which the new segment overwrites only gradually. A file can
+ * therefore become a segment only if it has no data under another key. The key id in the header then applies to every
+ * byte of the file (rule one-key-for-each-segment).
  */
 import type { KeyId } from '../../base/key-id.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
@@ -32,7 +32,7 @@ function hasOnlyZeros(file: SyncFile): boolean {
   const zeros = new Uint8Array(Math.min(SLICE_BYTES, size));
   const slice = new Uint8Array(zeros.length);
   for (let at = 0; at < size; at += slice.length) {
-    // After a short last read the rest of the slice still has the zeros of the one before.
+    // After a short final read, the rest of the slice still contains the zeros of the previous read.
     readFullySync(file, slice, at);
     if (Buffer.compare(slice, zeros) !== 0) return false;
   }

@@ -22,7 +22,7 @@ export interface SparesOptions {
   readonly directory: string;
   readonly segmentBytes: number;
   readonly reserveBytes: number;
-  /** How many spares are made ahead. */
+  /** The number of spare segment files to preallocate. */
   readonly spareCount: number;
   /** How many released segments are kept as spares; more are removed. */
   readonly maxSpareCount: number;
@@ -35,7 +35,7 @@ export interface SparesOptions {
   readonly nextNumber: number;
   /** False while a released segment may still come in time to become the next spare. */
   readonly isSpareDue: () => boolean;
-  /** Others need disk space: only the reserve is kept. */
+  /** Returns true while the engine is short of disk space. Only the reserve is kept then. */
   readonly isSpaceNeeded: () => boolean;
   /** Called when a spare was removed or made, or the disk became full or has space again. */
   readonly onChange: () => void;
@@ -46,9 +46,8 @@ export interface SparesOptions {
 }
 
 /**
- * Keeps files ready that the log's writer turns into segments, so that a synced write never has to
- * grow a file. It also takes released segments back, oldest first. Its steps run one after the
- * other, and no write waits for them.
+ * Preallocates the files that the log's writer turns into segments, so that a synced write never has to grow a file.
+ * Also recycles released segments, oldest first. The work runs sequentially in the background.
  */
 export class Spares {
   readonly #options: SparesOptions;
@@ -92,7 +91,7 @@ export class Spares {
     return this.#ready.shift() ?? null;
   }
 
-  /** Takes a released segment back. All older ones must be released before. */
+  /** Recycles or removes a released segment. All older segments must already be released. */
   release(segment: Segment): void {
     this.#released.push(segment);
     // It may free the space that a retry waits for.
@@ -140,7 +139,7 @@ export class Spares {
     this.run();
   }
 
-  /** Spares of a segment's size. */
+  /** The number of full-size spares. */
   get #wholeCount(): number {
     return this.#ready.filter(({ sizeBytes }) => sizeBytes === this.#options.segmentBytes).length;
   }
@@ -185,8 +184,8 @@ export class Spares {
   }
 
   /**
-   * When there is too little space for a whole spare, a small one takes half of the space. With
-   * another segment after it the current one can be released, and that gives the log a whole spare.
+   * If there is too little space for a full-size spare, creates a small spare from half of the free space. Once the log
+   * has moved on to it, the current segment can be released and becomes a full-size spare.
    */
   async #makeSpare(): Promise<void> {
     const number = this.#nextNumber++;
@@ -241,8 +240,7 @@ export class Spares {
       }
       await disk.rename(path, to);
     } catch (error) {
-      // Half a spare would take space that others need. When the removal fails too, the next start
-      // does it.
+      // Remove the partial file to free its space. If that fails too, the next start removes it.
       await disk.remove(path).catch(() => undefined);
       throw error;
     }
@@ -280,7 +278,7 @@ export class Spares {
   }
 }
 
-/** Makes a spare or a reserve like `Spares`, but blocks: for a start that finds none. */
+/** Synchronously creates a spare or a reserve, for a start that finds none. */
 export function makeZerosSync(disk: SyncDisk, directory: string, number: number, sizeBytes: number, to: string): void {
   const path = unfinishedPath(directory, number);
   if (disk.freeBytes(directory) < sizeBytes) throw new DiskError('ENOSPC', 'write', path);

@@ -50,9 +50,8 @@ export interface StartOptions {
 }
 
 /**
- * Recovers the log and begins a new segment. Its header states where the last one ends, which cuts
- * that one's torn tail before the first append. A crash at any point leaves a log that recovers to
- * the same entries.
+ * Recovers the log and begins a new segment. The new header records where the previous segment ends, which discards its
+ * torn tail before the first append. A crash at any point leaves a log that recovers to the same entries.
  */
 export function startLog(options: StartOptions, sink: LogRecoverySink): StartedLog {
   const { disk, directory, expectedLogId } = options;
@@ -133,10 +132,9 @@ function fileSize(disk: SyncDisk, path: string): number {
 }
 
 /**
- * Begins the new segment with copies of the records that no record states to be durable. The
- * previous segment then ends before them. They can't be written again in place, because a crash
- * during the write could damage bytes that an earlier process acknowledged. The file gets its name
- * when all of that is durable.
+ * Begins the new segment with copies of the unconfirmed records. The previous segment then ends before them. They can't
+ * be written again in place, because a crash during the write could damage bytes that an earlier process acknowledged.
+ * The file is renamed once the header and the copies are durable.
  */
 function beginSegment(options: StartOptions, path: string, recovered: RecoveredLog, logId: Uint8Array): Segment {
   const { disk, directory } = options;
@@ -191,10 +189,9 @@ function takeFile(
 }
 
 /**
- * Makes a file on a full disk whose reserve an earlier start has taken: it cuts all segments to
- * their ends and takes the free space. A crash after the cuts loses no record (FORMAT.md, "What
- * recovery concludes", 6). The new segment takes only urgent items, to leave room for the next
- * start.
+ * Creates a file on a full disk after an earlier start has used the reserve: truncates all segments to their ends and
+ * takes the free space. A crash after the truncation loses no record (FORMAT.md, "What recovery concludes", 6). The new
+ * segment takes only urgent items, to leave room for the next start.
  */
 function makeSmallFile(
   options: StartOptions,

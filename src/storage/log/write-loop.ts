@@ -28,7 +28,7 @@ import {
   WORD_WRITES,
 } from './shared-area.js';
 
-/** One write takes at most this much, so that the first of many records does not wait for all. */
+/** Limits the size of one write, so that the first record of a large backlog does not wait for all the others. */
 const MAX_WRITE_BYTES = 4 * 1024 * 1024;
 /** The buffer for encrypted records. A larger write gets one of its own, which is not kept. */
 const ENCRYPTED_BYTES = 256 * 1024;
@@ -62,10 +62,7 @@ export class WriteLoop {
   /** The last durable sequence, modulo 2^32. */
   #durable = 0;
 
-  /**
-   * `tell` makes the main thread look at the control area. It is not called again before the main
-   * thread has looked. `random` gives the nonces.
-   */
+  /** `notify` signals progress, and is not called again until the main thread has polled. `random` is for nonces. */
   constructor(job: LogWriterJob, disk: SyncDisk, random: Random, nowMs: () => number, tell: () => void) {
     this.#directory = job.directory;
     this.#ring = new Uint8Array(job.ring);

@@ -33,8 +33,8 @@ export interface Cursor {
    */
   load(): Promise<void>;
   /**
-   * Only of a visible cursor whose move has returned false to rest: a copy of the row key that the
-   * move has reached. All rows on its way there are invisible. Null if the move lacks a block.
+   * Implemented by `VisibleCursor`. After a move has yielded, returns a copy of the row key that the move has reached.
+   * All rows that it skipped are invisible. Null if the move returned false because a block is missing.
    */
   restingKey?(): Uint8Array | null;
   /** Releases pinned files and blocks. */

@@ -24,11 +24,11 @@ export const MAX_ROW_KEY_BYTES = SPACE_BYTES + MAX_USER_KEY_BYTES;
 /** Namespaces, below 256. */
 export const USER_DATA = 0;
 export const CLUSTER_DATA = 1;
-/** Locks and decisions of transactions (transactions/records.ts). */
+/** Intents and commit records of transactions (database/transactions/records.ts). */
 export const TRANSACTIONS = 2;
-/** Answers to writes that may be repeated (writes/idempotency/). */
+/** Idempotency records: the responses to writes that may be retried (database/writes/idempotency/). */
 export const RETRIES = 3;
-/** Which keys expire, in the order in which they do (store/watch/expiry-rows.ts). */
+/** The keys that have an expiry, ordered by expiry time (database/commands/expiry-rows.ts). */
 export const EXPIRIES = 4;
 /** The rows of secondary indexes, and the progress of their builds. */
 export const INDEXES = 5;

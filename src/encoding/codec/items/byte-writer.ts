@@ -28,7 +28,7 @@ export class Literal {
 export class ByteWriter {
   length = 0;
   #buffer: Buffer;
-  /** The same bytes. Writing four at once costs as much as writing one. */
+  /** A view of the same buffer. Writing four bytes at once costs as much as writing one byte. */
   #words: DataView;
   readonly #copier = new WordCopier();
   readonly #keepBytes: number;
@@ -56,7 +56,7 @@ export class ByteWriter {
     this.length = at;
   }
 
-  /** For text that each item of a page has. */
+  /** A faster `ascii`, for constant text that is written for every item of a page. */
   literal({ length, first, second, third }: Literal): void {
     this.#reserve(LITERAL_BYTES);
     const words = this.#words;
@@ -71,7 +71,7 @@ export class ByteWriter {
    * Encodes in pieces, as one string for a large value would stay until a full garbage collection.
    */
   base64(bytes: Uint8Array, start: number, length: number): void {
-    // What follows the value has room too. Otherwise it would double a large buffer.
+    // Also reserve space for the text after the value, which would otherwise double a large buffer.
     this.#reserve(4 * Math.ceil(length / 3) + BASE64_SPARE_BYTES);
     const source = Buffer.from(bytes.buffer, bytes.byteOffset + start, length);
     for (let at = 0; at < length; at += BASE64_PIECE_BYTES) {
@@ -149,7 +149,7 @@ export class ByteWriter {
     return this.#buffer.subarray(0, this.length);
   }
 
-  /** Writes the last `count` of 8 digits, and up to 3 bytes behind them that don't count. */
+  /** Writes the last `count` of 8 digits. May overwrite up to 3 further bytes, which are not part of the output. */
   #digits(value: number, count: number): void {
     const high = ((value | 0) / 10_000) | 0;
     const low = fourDigits((value | 0) - high * 10_000);

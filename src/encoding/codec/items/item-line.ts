@@ -4,8 +4,8 @@ import { writeListItem } from './list-item.js';
 import { makeOneLine } from './one-line.js';
 
 /**
- * Writes an item as a line of an export or of a streamed range. An item with a `count` has so many
- * finished lines as its value. Returns the number of lines.
+ * Writes an item as a line of an export or of a streamed range. If the item has a `count`, its value already consists
+ * of that many lines. Returns the number of lines.
  */
 export function writeItemLines(writer: ByteWriter, item: ItemView, keysOnly: boolean): number {
   if (item.count !== undefined) {

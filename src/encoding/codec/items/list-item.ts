@@ -57,7 +57,7 @@ export function writeListItem(writer: ByteWriter, item: ItemView, keysOnly: bool
   writer.ascii('}');
 }
 
-/** What the keys of a group begin with: `{"prefix"}`, or `{"prefixBase64"}` if it is not UTF-8. */
+/** The common prefix of a group of keys: `{"prefix"}`, or `{"prefixBase64"}` if the prefix is not UTF-8. */
 export function groupObject(group: Uint8Array): string {
   const bytes = Buffer.from(group.buffer, group.byteOffset, group.length);
   return isUtf8(bytes)

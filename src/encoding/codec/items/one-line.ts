@@ -5,8 +5,8 @@ const CARRIAGE_RETURN = 0x0d;
 const SPACE = 0x20;
 
 /**
- * Makes one line of the JSON that was written from `start` on. Values are stored as they came.
- * Their line breaks are only space between tokens, but would end the line or the event.
+ * Puts the JSON written since `start` on one line. Values are stored verbatim, so they can contain line breaks between
+ * tokens, which would end a line of NDJSON or a server-sent event.
  */
 export function makeOneLine(writer: ByteWriter, start: number): void {
   const bytes = writer.view();

@@ -1,16 +1,15 @@
 import { copyShared } from '../../../base/shared-copy.js';
 
-/** Shorter ranges are not worth a look at their source. */
+/** For shorter ranges, finding the source's DataView costs more than it saves. */
 const MIN_WORD_COPY_BYTES = 24;
-/** A native copy of more is faster, although it needs a new view. */
+/** Above this size a native copy is faster, although it needs a new view. */
 const MAX_WORD_COPY_BYTES = 320;
 const MAX_BYTE_COPY_BYTES = 128;
 
 /**
- * Copies the values of a page four bytes at a time, which is three times as fast as a loop over
- * bytes. That needs a DataView of the source, and making one costs more than a copy. So a source
- * gets its view when it comes again. Two are kept, as a page may alternate between a memtable and
- * a span of the tables.
+ * Copies the values of a page four bytes at a time, which is three times as fast as a loop over bytes. That needs a
+ * DataView of the source, and making one costs more than a copy. A source therefore gets a view only when it is used
+ * again. Two views are cached, as a page may alternate between a memtable and a span of the tables.
  */
 export class WordCopier {
   #latest: Uint8Array | null = null;
@@ -30,7 +29,7 @@ export class WordCopier {
     else copyShared(target, at, source.subarray(start, start + length));
   }
 
-  /** Lets go of the sources, which may be whole memtables. */
+  /** Drops the references to the sources, which may be whole memtables. */
   clear(): void {
     this.#latest = this.#latestView = this.#earlier = this.#earlierView = null;
   }

@@ -7,7 +7,7 @@ export type Operand = null | boolean | string | { readonly number: string };
 
 export type Comparison = '$eq' | '$gt' | '$gte' | '$lt' | '$lte';
 
-/** A condition holds if some value at its path fits. */
+/** A condition holds if any value at its path matches. */
 export type Condition = { readonly path: Path } & (
   | { readonly op: Comparison; readonly operand: Operand }
   | { readonly op: '$in'; readonly operands: readonly Operand[] }

@@ -229,7 +229,7 @@ function isAmong(operands: readonly Operand[]): SpanTest {
   };
 }
 
-/** Adds to an error of `matches` which value has caused it. */
+/** Adds the key and revision of the offending value to an error from `matches`. */
 export function withKey(error: unknown, key: Uint8Array, revision: number): Error {
   if (!(error instanceof CairnError)) return error as Error;
   const where = `key ${JSON.stringify(Buffer.from(key).toString())} at revision ${revision}`;

@@ -1,6 +1,6 @@
-// An order key is a value as bytes that compare as `sort` orders values. No key is the beginning of
-// another, so keys can be joined, and inverting a key's bytes reverses its order. Index rows store
-// these keys: README.md has the format, which must never change.
+// An order key encodes a value so that bytewise comparison gives the order of `sort`. No key is a prefix of another
+// key, so keys can be concatenated, and inverting a key's bytes reverses its order. Index rows store these keys, so
+// their format (README.md) must never change.
 
 import { copyBytes } from '../../../base/bytes.js';
 import { operandText, type Operand } from './filter.js';

@@ -193,7 +193,7 @@ class FilterParser {
     throw this.#unexpected(value, where, 'null, a boolean, a number or a string', `. ${remedy}`);
   }
 
-  /** A repeated name is refused: dropping one of two conditions would widen the answer. */
+  /** Rejects duplicate names, because ignoring one of two conditions would return too many results. */
   #members(object: number, where: string): Member[] {
     const members: Member[] = [];
     for (const child of this.#text.children(object)) {

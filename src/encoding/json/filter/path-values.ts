@@ -1,24 +1,23 @@
 const NOWHERE = -1;
-/** A span is its start and end. An array is its start, its first element's number and its size. */
+/** A span is stored as (start, end), and an array as (start, number of its first element, size). */
 const SPAN_FIELDS = 2;
 const ARRAY_FIELDS = 3;
-/** `release` gives back the room beyond this many numbers. */
+/** `release` shrinks buffers that are larger than this many numbers. */
 const MAX_KEPT_NUMBERS = 16;
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * What one path leads to in the value that a `PathReader` has read last. An array at the end of the
- * path counts as its elements, one level deep. Without any array, there is exactly one value or the
- * path is missing.
+ * The values of one path in the value that a `PathReader` has read last. An array at the end of the path counts as its
+ * elements, one level deep. Without any array, there is exactly one value or the path is missing.
  *
- * Each finding is noted with its offset. So when a name is repeated, `forgetFrom` can take back all
- * that its earlier member gave, and nothing has to be saved for that rare case.
+ * Each result is recorded with its offset. If a member name is repeated, `forgetFrom` can therefore discard the results
+ * of the earlier member, without extra bookkeeping for this rare case.
  */
 export class PathValues {
   /** The bytes that the spans point into. */
   bytes: Uint8Array = NO_BYTES;
   count = 0;
-  /** How many arrays the path ends in. More than one needs an array on the way. */
+  /** The number of arrays at the end of the path. Can exceed 1 only if the path passes through another array. */
   arrayCount = 0;
   #spans: Int32Array = new Int32Array(4 * SPAN_FIELDS);
   #arrays: Int32Array = new Int32Array(ARRAY_FIELDS);

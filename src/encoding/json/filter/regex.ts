@@ -42,7 +42,7 @@ export function compileRegex(source: string, where: string): Regex {
 }
 
 function compilePattern(source: string, where: string): Regex {
-  // Compiling `a{1000}` a thousand times over would block the thread before its size is known.
+  // Estimate the size first, because compiling a pattern such as 1,000 times `a{1000}` would block the thread.
   if (expandedLength(source) > MAX_REGEX_INSTRUCTIONS) {
     const expected = `expected a pattern of at most ${MAX_REGEX_INSTRUCTIONS} characters with its repetitions written out`;
     throw queryTooLarge(where, `${expected}, found more. Use + or * in place of a large count`);
@@ -94,7 +94,7 @@ class Literal implements Regex {
 
   #matches(bytes: Uint8Array, start: number, end: number): boolean {
     const length = end - start - 2;
-    // At the start, one byte more than the text tells whether the string ends with it.
+    // With `^`, decoding one byte more than the literal is enough to tell whether the string ends there.
     const needed = this.#isAtStart ? Math.min(length, this.#text.length + 1) : length;
     if (!hasEscapes(bytes, start + 1, start + 1 + needed)) return this.#isIn(bytes, start + 1, end - 1);
     const characters = needed <= MAX_SHORT_STRING_BYTES ? this.#short : new Uint8Array(needed + 3);

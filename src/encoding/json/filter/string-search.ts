@@ -6,10 +6,9 @@ const HIGH_BITS = 0x80808080 | 0;
 const BACKSLASHES = BACKSLASH * ONES;
 
 /**
- * Proves that JSON text lacks a certain string, as a name or a value. Without a backslash the text
- * can have it in only one spelling. Looking for that takes a third of the time of a walk, as it
- * need not know where strings begin: it compares the first and the last character, at eight offsets
- * at once.
+ * Quickly rules out that JSON text contains a given string, as a name or a value. Text without backslashes can spell
+ * the string in only one way. The search ignores the JSON structure, and compares the first and last character at eight
+ * offsets at once. This takes a third of the time of a `PathReader` pass.
  */
 export class StringSearch {
   /** The string with its quotes. */
@@ -63,7 +62,7 @@ function nextCandidate(
   return at;
 }
 
-/** Has one of HIGH_BITS if a byte of the word is 0. */
+/** The result has one of HIGH_BITS set if a byte of the word is 0. */
 function zeros(word: number): number {
   return (word - ONES) & ~word;
 }

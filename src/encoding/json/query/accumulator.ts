@@ -16,7 +16,7 @@ import { Results } from './results.js';
 
 export const MAX_GROUPS = 10_000;
 export const MAX_GROUPS_BYTES = 16 << 20;
-/** The count of a group, and the JSON around its members. */
+/** The size charged for a group's count and its surrounding JSON. */
 const GROUP_BYTES = 48;
 const PARTIAL = 'a partial result of an aggregate';
 
@@ -42,7 +42,7 @@ export class Accumulator {
     return this.#bytes;
   }
 
-  /** Takes the value that the reader has read last. Throws `too_large`. */
+  /** Adds the value that the reader has read last. Throws `too_large`. */
   add(): void {
     const key = this.#key;
     key.length = 0;
@@ -86,8 +86,8 @@ export class Accumulator {
   }
 
   /**
-   * Takes the groups of a partial result from `at` on, and returns where it has stopped: at the
-   * end, or with the first group that ends `maxBytes` behind `at`. Throws `too_large`.
+   * Merges the groups of a partial result from offset `at`, until the end or until `maxBytes` are consumed. Returns the
+   * offset at which to continue. Throws `too_large`.
    */
   merge(partial: Uint8Array, at = 0, maxBytes = Infinity): number {
     const reader = new VarintReader(partial, at, partial.length, PARTIAL);
@@ -131,8 +131,8 @@ export class Accumulator {
   }
 
   /**
-   * The value counts once for each combination of its distinct `by` values. It is measured only
-   * once, or an array of groups and an array of numbers would cost their product.
+   * Adds the value to each combination of its distinct `by` values. Its measures are computed once and then merged.
+   * Otherwise the cost would be the number of groups times the number of measured elements.
    */
   #addToSeveralGroups(): void {
     const choices = this.#parts.map((part) => this.#distinctTexts(part));

@@ -29,7 +29,7 @@ export function fitsFixedPoint({ digits, exponent }: Decimal): boolean {
   return digits === '' || (exponent >= -MAX_PLACES && digits.length + exponent <= MAX_PLACES);
 }
 
-/** The number must fit. */
+/** The number must be within MAX_PLACES. */
 export function fixedPoint({ isNegative, digits, exponent }: Decimal): FixedPoint {
   if (digits === '') return FIXED_ZERO;
   const units = BigInt(digits) * powerOfTen(Math.max(0, exponent));
@@ -66,8 +66,8 @@ export function averageText(sum: FixedPoint, count: number): string {
 }
 
 /**
- * The largest multiple of `step` that is not above `number`. Of the digits behind the places of
- * `step` it only matters whether there are any, so `number` may have any number of places.
+ * The largest multiple of `step` that is not above `number`. `number` can have any number of decimal places, because
+ * for digits beyond the precision of `step` it matters only whether they exist.
  */
 export function roundDown({ isNegative, digits, exponent }: Decimal, step: FixedPoint): FixedPoint {
   if (digits === '') return FIXED_ZERO;

@@ -1,5 +1,5 @@
-// The key of a group is the JSON text of its `by` values, with a line feed after each. Every value
-// has one spelling there, so two keys have the same bytes exactly when their values are equal.
+// The key of a group is the JSON text of its `by` values, with a line feed after each. Every value is in canonical
+// form, so two keys have the same bytes exactly when their values are equal.
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import { decimal } from '../decimal.js';
 import type { PathValues } from '../filter/path-values.js';
@@ -26,7 +26,7 @@ export class KeyPart {
   readonly values: PathValues;
   readonly #chars: number;
   readonly #step: FixedPoint | null;
-  /** The units of a step that doubles can work with, or 0. */
+  /** The `units` of the step, or 0 if the step cannot be handled exactly with doubles. */
   readonly #shortStep: number;
 
   constructor({ chars, step }: GroupBy, values: PathValues) {
@@ -37,7 +37,7 @@ export class KeyPart {
     this.#shortStep = isShort ? Number(this.#step.units) : 0;
   }
 
-  /** How many values the path has. A missing one counts, and so does an empty array. */
+  /** The number of values at the path. A missing member or an empty array counts as one value. */
   get count(): number {
     return Math.max(1, this.values.count + (this.values.isMissing ? 1 : 0));
   }
@@ -91,7 +91,7 @@ export class KeyPart {
     if (short.isNegative && short.whole + short.high > 0) key.ascii('-');
     key.integer(short.whole);
     if (short.high === 0) return true;
-    // With a 1 in front the places keep their leading zeros. The point then replaces it.
+    // A leading 1 preserves the fraction's leading zeros. The decimal point then overwrites that 1.
     const point = key.length;
     key.integer(POWERS_OF_TEN[PART_PLACES]! + short.high);
     const target = key.room(0);
@@ -125,7 +125,7 @@ export class KeyPart {
   }
 }
 
-/** The order of `sort`, value by value, but on all bytes and digits. */
+/** Compares value by value in the order of `sort`, but without truncating long strings and numbers. */
 export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   for (let aStart = 0, bStart = 0; aStart < a.length;) {
     const aEnd = lineEnd(a, aStart);
@@ -142,7 +142,7 @@ export function byJson(key: Uint8Array): string {
   return `[${Buffer.from(key).toString().slice(0, -1).replaceAll('\n', ',')}]`;
 }
 
-/** Whether the bytes are as many lines as a key of `parts` paths has. */
+/** Whether the key has exactly one line for each of `parts` paths. */
 export function isKey(key: Uint8Array, parts: number): boolean {
   let end = 0;
   for (let i = 0; i < parts; i++) end = lineEnd(key, end) + 1;

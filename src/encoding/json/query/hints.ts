@@ -1,4 +1,4 @@
-// What to write instead of the members that people know from MongoDB, SQL and Cairn's other calls.
+// Hints for error messages: what to write instead of fields from MongoDB, SQL and Cairn's other requests.
 import type { Hints } from './request-object.js';
 
 function hints(...rows: (readonly [names: string, remedy: string])[]): Hints {

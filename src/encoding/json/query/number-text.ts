@@ -4,7 +4,7 @@ import { shortened } from '../pointer.js';
 
 /** A number that needs more zeros than this, before or after its digits, gets an exponent. */
 const MAX_PADDING = 20;
-/** Exponents are computed in doubles, which count exactly only so far. */
+/** Exponents are computed as doubles, and this limit keeps that arithmetic exact. */
 export const MAX_EXPONENT = 1e12;
 
 /** The canonical spelling of a number in an aggregate: `1.0` and `10e-1` are both `1`. */

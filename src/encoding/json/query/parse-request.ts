@@ -32,7 +32,7 @@ const OPERATORS = ['$sum', '$avg', '$min', '$max', '$quantile'] as const;
 export function parseQuery(body: Uint8Array): QueryRequest {
   const members = readRequest(body).object(QUERY_MEMBERS, QUERY_HINTS);
   const [sort, cursor] = [members.get('sort'), members.get('cursor')];
-  // The members are named, as a spread among others takes V8's slow path.
+  // List the fields explicitly, because mixing a spread with other fields takes V8's slow path.
   const { prefix, filter, at, index, explain, timeoutMs } = parseSelection(members);
   return {
     kind: 'query',
@@ -45,7 +45,7 @@ export function parseQuery(body: Uint8Array): QueryRequest {
     sort: sort === undefined ? [] : parseSort(sort),
     limit: members.get('limit')?.wholeNumber(1, MAX_LIMIT) ?? DEFAULT_LIMIT,
     keysOnly: members.get('keysOnly')?.flag() ?? false,
-    // A loop over pages starts with null in many languages.
+    // Accept null, because paging loops in many languages start with a null cursor.
     cursor: cursor === undefined || cursor.isNull ? null : cursor.string('the "cursor" of the page before'),
   };
 }

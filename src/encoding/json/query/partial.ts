@@ -2,21 +2,21 @@
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import { MAX_VARINT_BYTES, type VarintReader, writeVarint } from '../../codec/varint.js';
 
-/** What one group keeps for a result of `compute`. Its state depends on no order of the values. */
+/** The running state of one `compute` result in one group. The state is independent of the order of the values. */
 export interface Measure {
   /**
-   * What counts towards the size of the groups. It never falls, and it is the same for every order
-   * of the values. So the limit refuses an aggregate under all plans or under none.
+   * The size charged against the limit of the groups. It never decreases and is independent of the order of the values,
+   * so the limit rejects an aggregate either under all plans or under none.
    */
   readonly bytes: number;
-  /** Takes one JSON value. Values of types that it does not use change nothing. */
+  /** Adds one JSON value. Values of unsupported types are ignored. */
   add(bytes: Uint8Array, start: number, end: number): void;
   write(writer: ByteWriter): void;
-  /** Takes what `write` of another measure has written. */
+  /** Merges the state that another measure has serialized with `write`. */
   merge(reader: VarintReader): void;
 }
 
-/** The size of a measure that has met only ordinary numbers. */
+/** The base size of a measure, which is enough for ordinary numbers. */
 export const MEASURE_BYTES = 80;
 
 export function writeUnsigned(writer: ByteWriter, value: number): void {

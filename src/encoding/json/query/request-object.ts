@@ -12,7 +12,7 @@ import { pointerTo, shortened } from '../pointer.js';
 /** As long as the longest key. */
 export const MAX_PREFIX_BYTES = 4096;
 
-/** Remedies for names that people know from elsewhere. The names are in lower case. */
+/** Maps field names from other systems, in lower case, to hints for the error message. */
 export type Hints = ReadonlyMap<string, string>;
 
 /** Throws `too_large` or `invalid_json`. */

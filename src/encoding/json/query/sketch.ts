@@ -1,9 +1,9 @@
 // Quantiles within 1 %, by logarithmic buckets as in DDSketch (Masson, Rim and Lee, 2019).
 //
-// The bucket of a number follows from its sign, its decimal exponent and its first four digits. No
-// logarithm is computed, so all spellings of a number agree, and 1e-999999 is as good as 1. Each
-// bucket also keeps its least and greatest number. So the quantile of few distinct numbers is one
-// of them, and never a number outside of their range.
+// The bucket of a number follows from its sign, its decimal exponent and its first four digits. No logarithm is
+// computed, so all spellings of a number agree, and 1e-999999 is handled as accurately as 1. Each bucket also keeps its
+// least and greatest number. So the quantile of few distinct numbers is one of them, and never a number outside of
+// their range.
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { VarintReader } from '../../codec/varint.js';
 import { decimal } from '../decimal.js';
@@ -13,7 +13,7 @@ import { exponentTooLarge, MAX_EXPONENT, numberText } from './number-text.js';
 import { type Measure, MEASURE_BYTES, readSigned, writeSigned, writeUnsigned } from './partial.js';
 import { beginsNumber } from './short-number.js';
 
-/** A number is kept as its first 15 digits, which a double holds exactly. */
+/** A number is represented by its *lead*: its first 15 digits, which a double holds exactly. */
 const LEAD_DIGITS = 15;
 /** The fourth of these digits has this weight. */
 const FOURTH_DIGIT = 1e11;

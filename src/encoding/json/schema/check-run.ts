@@ -25,7 +25,7 @@ export class Subschema {
   }
 }
 
-/** A schema with an address of its own (`$id`), and all in it that has no other address. */
+/** A schema resource: a schema with its own URI (`$id`), including the subschemas that have no other URI. */
 export interface Resource {
   readonly uri: string;
   /** Where it begins in its document. */
@@ -36,13 +36,13 @@ export interface Resource {
   readonly dynamicAnchors: Map<string, Subschema>;
 }
 
-/** A client may send any number of wrong values. */
+/** Limits the size of the error, because a value can contain any number of violations. */
 export const MAX_VIOLATIONS = 100;
 const MAX_SHOWN_BYTES = 60;
 /** A value has at most 128 levels, and each may pass several schemas that refer to each other. */
 const MAX_LEVELS = 1000;
 
-/** Thrown when a check needs more steps than it may take. One object, as a stack costs time. */
+/** Thrown when a check exceeds its step limit. The object is reused, because capturing a stack trace is slow. */
 export const TOO_MANY_STEPS = new Error('the check takes too many steps');
 
 /** The kind of keyword that failed: `type`, `const` or any other. */
@@ -101,7 +101,7 @@ export class CheckRun {
     if (this.#stepsLeft < 0) throw TOO_MANY_STEPS;
   }
 
-  /** Whether the value fits. Notes why not, unless this only probes. */
+  /** Whether the value is valid. Records violations, except within `probe`. */
   fits({ checks, lastChecks, resource }: Subschema, value: number): boolean {
     this.spend(1 + checks.length);
     if (++this.#levels > MAX_LEVELS) throw TOO_MANY_STEPS;
@@ -122,7 +122,7 @@ export class CheckRun {
     return fits;
   }
 
-  /** Works like `fits`, but a value that does not fit is no violation. */
+  /** Like `fits`, but records no violations. */
   probe(schema: Subschema, value: number): boolean {
     const before = this.#isProbing;
     this.#isProbing = true;
@@ -172,10 +172,7 @@ export class CheckRun {
     return false;
   }
 
-  /**
-   * Works like `probe`, for an element of the current value. One that does not fit is not
-   * evaluated.
-   */
+  /** Like `probe`, for an element of the current value. An invalid element is not marked as evaluated. */
   childProbe(schema: Subschema, child: number): boolean {
     const { length } = this.evaluated;
     const fits = this.probe(schema, child);
@@ -228,7 +225,7 @@ export class CheckRun {
     return this.#path.map((step) => (step < 0 ? this.text.string(~step) : String(step)));
   }
 
-  /** Enough of a value for an error. */
+  /** The start of a value, shortened for an error message. */
   #beginningOf(value: number): string {
     const [start, end] = [this.text.start(value), this.text.end(value)];
     if (end - start <= MAX_SHOWN_BYTES) return this.text.source(value);

@@ -20,7 +20,7 @@ export function combiningChecks(schema: SchemaObject): Check[] {
     const expected = `a value that fits ${maxFitting === 1 ? 'exactly ' : ''}one of ${alternatives.length} alternatives`;
     checks.push((run, value) => {
       let count = 0;
-      // All of them are tried, as each says what it has evaluated.
+      // Try every alternative, because each match contributes to the evaluated set.
       for (const each of alternatives) if (run.probe(each, value)) count++;
       if (count === 0) return run.failAlternatives(alternatives, expected, value);
       return count <= maxFitting || run.fail(`${expected}, not ${count}`, value);
@@ -47,7 +47,7 @@ export function combiningChecks(schema: SchemaObject): Check[] {
   return checks;
 }
 
-/** The keywords for what no other keyword has looked at. */
+/** Compiles `unevaluatedItems` and `unevaluatedProperties`. */
 export function unevaluatedChecks(schema: SchemaObject): Check[] {
   const checks: Check[] = [];
   const items = schema.schema('unevaluatedItems');

@@ -26,7 +26,7 @@ const MAX_UNCHECKED = 20;
  * level of the value.
  */
 const MAX_IN_PLACE = 200;
-/** The address of a schema without `$id`. */
+/** The base URI of a schema without `$id`. */
 const NO_ADDRESS = 'cairn://schema/';
 
 /** `text` must be valid JSON. Throws `invalid_schema` and `too_large`. */
@@ -56,7 +56,7 @@ interface Document {
   readonly text: JsonText;
   /** The schemas, by their positions in the text. */
   readonly subschemas: Map<number, Subschema>;
-  /** Their positions by the pointers from the root of the document (`nameKey`). */
+  /** Maps JSON pointers from the document's root (`nameKey`) to the positions of the schemas. */
   readonly positions: Map<string, number>;
   readonly isUsers: boolean;
 }
@@ -82,10 +82,7 @@ class Compiler {
     return this.#find({ text, subschemas: new Map(), positions: new Map(), isUsers }, 0, [], null);
   }
 
-  /**
-   * Notes a schema and all schemas within it, with their addresses. References can then name them.
-   * `steps` lead to it from the root of the document.
-   */
+  /** Registers a schema and its subschemas with their URIs, for references. `steps` is its path in the document. */
   #find(document: Document, value: number, steps: readonly string[], outer: Resource | null): Subschema {
     const { text, subschemas, isUsers } = document;
     const keywords = text.isObject(value) ? keywordsOf(text, value) : new Map<string, number>();
@@ -192,7 +189,7 @@ class Compiler {
   }
 }
 
-/** The address that a reference means, and the part behind its `#`. */
+/** Resolves a reference to a URI and a fragment. */
 function resolve(reference: string, base: string, position: readonly string[]): [uri: string, fragment: string] {
   try {
     const url = new URL(reference, base);
@@ -204,10 +201,7 @@ function resolve(reference: string, base: string, position: readonly string[]): 
   }
 }
 
-/**
- * Refuses schemas that lead back to themselves for the same value, as their check would never end,
- * and long chains of them, which no stack can hold.
- */
+/** Rejects reference cycles on the same value, which never terminate, and chains that would overflow the stack. */
 function refuseEndless(schemas: readonly Subschema[]): void {
   /** The length of the longest chain of schemas from each schema. It is 0 while being computed. */
   const lengths = new Map<Subschema, number>();

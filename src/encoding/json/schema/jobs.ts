@@ -33,14 +33,11 @@ export const schemaJobs: {
 /** The limit for one value, which takes up to a second. After this many steps a job starts no further value. */
 const MAX_STEPS = 10_000_000;
 
-/** The last schemas of this thread, by their text. */
+/** This thread's cache of recently compiled schemas, by their text. */
 const compiled = new Map<string, Schema>();
 const MAX_COMPILED = 16;
 
-/**
- * A job of the pool. A check that takes too long is a violation, so that it can't be repeated for
- * ever.
- */
+/** Runs on a worker. Exceeding the step limit is reported as a violation, so that the check is not retried forever. */
 function checkValues({ schemas, values }: CheckValuesInput): CheckValuesOutput {
   const used = schemas.map(compiledOnce);
   const found: (readonly Violation[])[] = [];

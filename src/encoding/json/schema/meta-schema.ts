@@ -93,7 +93,7 @@ const PARTS: Readonly<Record<string, Part>> = {
 
 const COMMON = { $schema: DIALECT, $dynamicAnchor: 'meta', type: ['object', 'boolean'] };
 
-/** The documents by their addresses. */
+/** The documents by URI. */
 export const META_SCHEMAS: ReadonlyMap<string, object> = new Map([
   [
     DIALECT,

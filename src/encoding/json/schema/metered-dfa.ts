@@ -18,7 +18,7 @@ interface DfaState {
   readonly nextAnchored: readonly (DfaState | null)[] | null;
 }
 
-/** A formula over the strings that each match contains. */
+/** A boolean formula over the substrings that every match must contain. */
 interface Prefilter {
   eval(text: { hasString(wanted: { readonly str: string }): boolean; hasAnyString(): boolean }, at: number): boolean;
 }
@@ -71,7 +71,7 @@ export function searchByDfa(expression: RE2JS, text: string, maxSteps: number): 
       const nfaStates = state.nfaStates.length + next.nfaStates.length;
       cachedBytes += bytes;
       steps += STEPS_PER_TRANSITION + STEPS_PER_NFA_STATE * nfaStates + Math.floor(bytes / ALLOCATED_BYTES_PER_STEP);
-      // Behind `\b` or `$`, a transition may visit any number of instructions that neither state lists.
+      // After `\b` or `$`, a transition may visit any number of instructions that neither state lists.
       steps += expression.programSize() >> 1;
       if (steps > maxSteps) return { isMatch: null, steps };
     }

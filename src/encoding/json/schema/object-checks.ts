@@ -33,7 +33,7 @@ export function everyMember(run: CheckRun, object: number, fits: (name: number) 
   return isFitting;
 }
 
-/** A fixed list of names, each once, that finds the names of members. */
+/** A fixed list of distinct names, in which member names can be looked up. */
 class Names {
   readonly list: readonly string[];
   readonly #positions: ReadonlyMap<string, number>;
@@ -111,7 +111,7 @@ class MemberChecks {
   }
 }
 
-/** What must hold when a member is there. */
+/** Compiles the keywords that apply only if a certain member is present. */
 function dependencyChecks(schema: SchemaObject): Check[] {
   const required = schema.members('dependentRequired').map(([name, list]) => [name, schema.stringsAt(list)] as const);
   const schemas = schema.named('dependentSchemas');

@@ -9,9 +9,7 @@ import { translatePattern } from './translate-pattern.js';
 /** The limit for all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
 const MAX_INSTRUCTIONS = 5000;
 
-/**
- * Each thread would compile the library's 260 kB at its start, and most nodes never meet a pattern.
- */
+/** Loads RE2 lazily. Otherwise every thread would compile 260 kB at startup, though most nodes use no patterns. */
 function loadRe2(): typeof RE2JS {
   return (createRequire(import.meta.url)('re2js') as typeof import('re2js')).RE2JS;
 }
@@ -36,10 +34,7 @@ export class Patterns {
   }
 }
 
-/**
- * A regular expression of a schema or filter. RE2 runs it, so the time grows only with the length
- * of the text. JavaScript's own expressions can take years.
- */
+/** A regular expression of a schema or filter. RE2 runs it in linear time, where `RegExp` can take exponential time. */
 export class Pattern {
   readonly instructions: number;
   readonly #expression: RE2JS;
@@ -69,8 +64,8 @@ export class Pattern {
   }
 
   /**
-   * A DFA with many states is slower than RE2's other engines, so these are the fallback. Their steps
-   * are known beforehand, and count `fallbackWeight` times. If the result is null, `steps` is above `maxSteps`.
+   * A DFA with many states is slower than RE2's other engines, so these are the fallback. Their cost is estimated in
+   * advance, and multiplied by `fallbackWeight`. If the result is null, `steps` is above `maxSteps`.
    */
   search(text: string, maxSteps: number, fallbackWeight = 1): Search {
     const estimate = 20 + text.length * (8 + (this.instructions >> 3));

@@ -5,7 +5,7 @@ import type { Patterns } from './pattern.js';
 
 const MAX_DIGITS = 100;
 
-/** What a schema document has at a position: a schema that is an object. */
+/** Gives access to the keywords of a schema that is an object, as opposed to `true` or `false`. */
 export class SchemaObject {
   readonly text: JsonText;
   readonly subschema: Subschema;
@@ -106,7 +106,7 @@ const WITH_SCHEMA = [
 const WITH_LIST = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
 const WITH_NAMED = ['$defs', 'definitions', 'dependentSchemas', 'patternProperties', 'properties'];
 
-/** Keywords that Cairn checks or follows, and those that only describe. */
+/** The keywords that Cairn validates or resolves, and the annotation keywords. */
 const KNOWN: ReadonlySet<string> = new Set([
   ...WITH_SCHEMA,
   ...WITH_LIST,

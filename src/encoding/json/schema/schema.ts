@@ -9,18 +9,16 @@ export interface Checked {
 }
 
 /**
- * A compiled JSON Schema 2020-12 (`compileSchema`). It checks the text of values, so numbers keep
- * all their digits. A check ends after a number of steps, whatever schema and value are.
+ * A compiled JSON Schema 2020-12 (`compileSchema`). It checks the text of values, so numbers keep all their digits.
+ * Every check has a step limit.
  */
 export class Schema {
-  /**
-   * Pointers to members that are no keywords of JSON Schema, and to `format`, which only describes.
-   */
+  /** JSON pointers to what is not validated: unknown keywords, and `format`, which is only an annotation. */
   readonly unchecked: readonly string[];
   readonly #root: Subschema;
   readonly #tracks: boolean;
 
-  /** `tracks`: some keyword needs to know what others have evaluated. */
+  /** `tracks` is true if the schema uses `unevaluatedItems` or `unevaluatedProperties`. */
   constructor(root: Subschema, tracks: boolean, unchecked: readonly string[]) {
     this.#root = root;
     this.#tracks = tracks;

@@ -9,7 +9,7 @@ import type { SchemaObject } from './schema-object.js';
 
 const NINE = 0x39;
 const ZERO = 0x30;
-/** Numbers with so few digits are exact as doubles. */
+/** Numbers with up to this many digits are exact as doubles. */
 const MAX_EXACT_DIGITS = 15;
 
 /**

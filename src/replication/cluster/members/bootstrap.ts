@@ -26,9 +26,9 @@ export function initialReplicas(
 }
 
 /**
- * A revision below all that a new store gives, for an initial member whose data directory was made
- * at `createdAt`. Partitions may serve before there is a cluster map, but not before their nodes
- * have met this one. Undefined for a directory of an earlier version.
+ * A lower bound for all revisions of a new cluster, from the time `createdAt` at which an initial member's data
+ * directory was created. Partitions can serve before the cluster map exists, but not before their nodes have connected
+ * to this node. Undefined if an older release created the directory.
  */
 export function storeBegin(
   { clusterClocks }: Pick<GroupHost, 'clusterClocks'>,

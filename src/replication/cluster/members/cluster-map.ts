@@ -36,12 +36,12 @@ export interface RemovedNode {
   readonly incarnation: string;
 }
 
-/** What a node says of itself. */
+/** The properties that a node announces about itself. */
 export type NodeDescriptor = Omit<MapNode, 'weight' | 'state'>;
 
 /**
- * The nodes of the cluster. Each change is an entry of the meta group, which has a replica on every
- * node. A change keeps the members of the map and of its nodes that it does not know.
+ * The nodes of the cluster. Each change is an entry of the meta group, which has a replica on every node. Changes
+ * preserve unknown JSON fields of the map and of its nodes.
  */
 export interface ClusterMap {
   /** Rises by one with each change. */
@@ -57,14 +57,14 @@ export interface ClusterMap {
   readonly beganAt?: Revision;
   /** The cluster version (base/versions.ts). It only rises. Absent for the lowest one. */
   readonly version?: number;
-  /** The zone whose nodes lead. It is set only while zones count, and a node is in it. */
+  /** The zone whose nodes lead. Set only while zones are in effect and this zone has a node. */
   readonly leaderZone?: string;
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
 export const MAX_NODES = 100;
 export const MAX_WEIGHT = 100;
-/** Older removals are forgotten. Such a node is refused as no member, not as removed. */
+/** Older removals are forgotten. Such a node is then rejected with `not_admitted` instead of `removed`. */
 const REMEMBERED_REMOVALS = 100;
 
 export function firstMap(
@@ -90,7 +90,7 @@ export function nodeOf(map: ClusterMap, nodeId: string): MapNode | undefined {
   return map.nodes.find((node) => node.nodeId === nodeId);
 }
 
-/** A removed data directory never comes back; its node may, with an empty one. */
+/** A removed data directory can never rejoin. Its node can rejoin with an empty directory. */
 export function wasRemoved(map: ClusterMap, { nodeId, incarnation }: RemovedNode): boolean {
   return map.removed.some((removed) => removed.nodeId === nodeId && removed.incarnation === incarnation);
 }
@@ -132,21 +132,21 @@ export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | nu
   if (!isNews(map, node)) return null;
   const { host, port, clientPort } = node;
   const { zone: _, ...kept } = known;
-  // The map may still name another node at this address, as machines can get each other's
-  // addresses. That node tells its new one too.
+  // The map may still list another node at this address, because machines can swap addresses. That node will announce
+  // its new address too.
   const moved = { ...kept, host, port, clientPort, ...inZone };
   return changed(map, [...map.nodes.filter((other) => other !== known), moved]);
 }
 
-/** Whether a member says something of itself that changes the map. */
+/** Whether a member's announcement differs from its entry in the map. */
 export function isNews(map: ClusterMap, node: NodeDescriptor): boolean {
   const { host, port, clientPort, zone } = mustKnow(map, node.nodeId);
   return host !== node.host || port !== node.port || clientPort !== node.clientPort || zone !== zoneAfter(map, node);
 }
 
 /**
- * The zone that the map gives a node that says this of itself. Once zones count, a member keeps its
- * zone if it names none. Otherwise one forgotten flag would end zones, and move most of the data.
+ * The node's zone after this announcement. Once zones are in effect, a member that announces no zone keeps its old
+ * zone. Otherwise one forgotten flag would disable zones and move most of the data.
  */
 function zoneAfter(map: ClusterMap, { nodeId, zone }: NodeDescriptor): string | undefined {
   const known = nodeOf(map, nodeId)?.zone;
@@ -154,7 +154,7 @@ function zoneAfter(map: ClusterMap, { nodeId, zone }: NodeDescriptor): string | 
   return zone ?? (zonesCount(map) ? known : undefined);
 }
 
-/** Names the zone whose nodes lead, or with null none. */
+/** Sets the leader zone, or unsets it with null. */
 export function withLeaderZone(map: ClusterMap, zone: string | null): ClusterMap | null {
   requireFeature(featuresOf(versionOf(map)), 'zones', 'a leader zone');
   const { leaderZone = null, ...rest } = map;
@@ -221,7 +221,7 @@ function refuseWithoutZone(map: ClusterMap, { nodeId }: NodeDescriptor): void {
   throw refusal(`every node of this cluster has a zone (${zones}), but "${nodeId}" has none: start it with --zone`);
 }
 
-/** Whether the host name means another machine on each node. */
+/** Whether the host name refers to the local machine, like `localhost`. */
 export function isOfThisMachine(host: string): boolean {
   return /^(localhost|127\..*|::1|0\.0\.0\.0|::)$/.test(host);
 }
@@ -248,7 +248,7 @@ function changedNode(map: ClusterMap, nodeId: string, fields: Partial<MapNode>):
   );
 }
 
-/** The leader zone ends with its last node. */
+/** Unsets the leader zone if it has no node left. */
 function changed({ leaderZone, ...map }: ClusterMap, nodes: readonly MapNode[]): ClusterMap {
   const stays = leaderZone !== undefined && nodes.some(({ zone }) => zone === leaderZone);
   return { ...map, epoch: map.epoch + 1, nodes: sorted(nodes), ...(stays && { leaderZone }) };
@@ -276,6 +276,6 @@ export const CLUSTER_MAP: SettingDefinition<ClusterMap> = defineSetting({
         [port, clientPort, weight].every((field) => Number.isInteger(field)) &&
         NODE_STATES.includes(state),
     ),
-  // A backup is restored into a cluster with other nodes.
+  // The map is not backed up, because a backup is restored into a cluster with different nodes.
   backup: false,
 });

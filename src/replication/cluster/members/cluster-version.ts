@@ -71,7 +71,7 @@ export class ClusterVersion implements Features {
     logger.info({ format }, `older releases can't open the data directory of node ${identity.nodeId} any more`);
   }
 
-  /** The cluster map has this version. */
+  /** Called when the cluster map contains this version. */
   learn(version: number): void {
     if (version <= this.#current) return;
     this.#current = version;

@@ -7,14 +7,14 @@ import { zonesCount, zonesOf } from './zones.js';
 export interface DesiredPlacement {
   readonly nodes: readonly string[];
   /**
-   * The nodes that may vote, and how many of them do at most. The number of voters is odd: one more
-   * would have to confirm writes too, and the group could not bear the loss of more nodes.
+   * The nodes that may vote, and the maximum number of voters. The number of voters is odd, because one more voter
+   * would enlarge the quorum without tolerating more failures.
    */
   readonly candidates: readonly string[];
   readonly maxVoters: number;
-  /** Zones have chosen the candidates and their order. Otherwise those that vote come first. */
+  /** Set if zones determined the candidates and their order. Otherwise the current voters are preferred. */
   readonly isByZones?: true;
-  /** The preferred leader when all nodes are well and writes come evenly; null if any will do. */
+  /** The preferred leader when all nodes are healthy and writes are spread evenly. Null for no preference. */
   readonly leader: string | null;
 }
 
@@ -22,7 +22,7 @@ export interface DesiredPlacement {
 const META_VOTERS = 5;
 
 export interface DesiredPlacements {
-  /** The meta group has a replica on every node, also one that leaves, until the map drops it. */
+  /** The meta group has a replica on every node in the map, including nodes that are leaving. */
   readonly meta: DesiredPlacement;
   /** The index is the partition. */
   readonly partitions: readonly DesiredPlacement[];

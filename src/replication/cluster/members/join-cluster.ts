@@ -49,7 +49,7 @@ export interface JoinClusterOptions {
 export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   const { nodeId, dataDir, own, known, disk, random, clock, logger } = options;
   const unjoined = { nodeId, partitions: 0, replicationFactor: 0, members: [], clusterId: '' };
-  // Until it has joined, any release may go on with the directory.
+  // Use the lowest version until the node has joined, so that an older release can still open the directory.
   const identity = known ?? atVersion(createIdentity(unjoined, random, clock), LOWEST_VERSION);
   if (known === null) writeIdentity(disk, dataDir, identity);
   const { incarnation } = identity;

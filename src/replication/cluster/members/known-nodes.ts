@@ -11,10 +11,7 @@ import type { ClusterVersion } from './cluster-version.js';
 
 export interface KnownNodesOptions {
   readonly identity: NodeIdentity;
-  /**
-   * Whom this node was told of when it was made. Where it knows no data directory of them, the
-   * cluster began with them.
-   */
+  /** The peers that were known when this data directory was created. Those without an incarnation are founders. */
   readonly contacts: readonly Contact[];
   readonly version: ClusterVersion;
   readonly dataDir: string;
@@ -84,14 +81,14 @@ export class KnownNodes {
     return met.length === identity.members.length && met.length > 0 ? met : null;
   }
 
-  /** The node has taken this one's connection. */
+  /** Called when the peer has accepted this node's connection. */
   welcomedBy(nodeId: string): void {
     const { logger } = this.#options;
     try {
       if (this.#bindings.welcomed(nodeId)) logger.info({}, 'every member has met this data directory: it takes part');
     } catch (error) {
       if (!isOutOfSpace(error)) throw error;
-      // True for this life of the process; the next one meets all of them again.
+      // The result still holds for this process. After a restart, the node must contact all members again.
       logger.warn({}, 'every member has met this data directory, but the disk is too full to write that down');
     }
   }
@@ -124,7 +121,7 @@ export class KnownNodes {
     const { version } = this.#options;
     const isNewInitialMember =
       this.#map === null && this.missingMembers.includes(nodeId) && this.#bindings.incarnationOf(nodeId) === undefined;
-    // A release that can't run its own cluster version is below the lowest one, and founds nothing.
+    // A peer that does not support its own cluster version is older than the lowest version, and is no founder.
     if (isNewInitialMember && highestVersion >= clusterVersion && !version.meetInitialMember(clusterVersion)) {
       return { code: 'not_admitted', text: this.#diskFullReason };
     }
@@ -144,7 +141,7 @@ export class KnownNodes {
     return `node "${peer.nodeId}" had another data directory (expected incarnation ${contact.incarnation}, found ${peer.incarnation})`;
   }
 
-  /** Why the peer is not the one that was met before, or null. */
+  /** Records the peer's data directory. Returns a reason if it differs from the recorded directory, or else null. */
   #bind({ nodeId, incarnation }: PeerIdentity): string | null {
     try {
       return this.#bindings.bind(nodeId, incarnation);

@@ -2,17 +2,11 @@ import { AssertionFailure } from '../../../base/assert.js';
 import type { LedPartition, NodeReport } from '../../../encoding/codec/report-protocol.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 
-/**
- * How often the other nodes are asked while `isNeeded`, and the shortest pause between requests
- * when somebody looks for a leader.
- */
+/** The polling interval while `isNeeded`, and the minimum interval between polls while a request waits for a leader. */
 const ASK_EVERY_MS = 1000;
 const ASK_AGAIN_MS = 20;
 const ANSWER_MS = 1000;
-/**
- * A leader that was not heard of for this long counts as unknown. Until then a leader that has just
- * handed over can name the next one.
- */
+/** A cached leader expires after this long without a report. Until then, a former leader can name its successor. */
 const BELIEVED_MS = 3500;
 
 /** A partition as its leader reported it. */
@@ -40,9 +34,8 @@ interface Known {
 }
 
 /**
- * What this node knows of partitions that others hold: the leader, its term, and the nodes with a
- * replica. It asks the nodes themselves. The answers may be outdated. Then a node that is asked as
- * the leader refuses, and another one is asked.
+ * Caches the leader, term and replica nodes of partitions that other nodes store, by polling those nodes. An outdated
+ * entry is harmless: a node that no longer leads rejects the request, and the caller tries another node.
  */
 export class LeaderCache {
   readonly #options: LeaderCacheOptions;
@@ -75,7 +68,7 @@ export class LeaderCache {
     this.#timer?.cancel();
   }
 
-  // --- What is known.
+  // --- Lookups.
 
   /** Null when nobody is known to lead the partition. */
   leaderOf(partition: number): string | null {
@@ -83,10 +76,7 @@ export class LeaderCache {
     return known !== undefined && this.#clock.monotonicMs() - known.ledMs < BELIEVED_MS ? known.leader : null;
   }
 
-  /**
-   * The leader of the latest term that this node knows of. `leader` is the one that its own replica
-   * heard in `term`.
-   */
+  /** The leader of the latest known term. `leader` is the leader that the local replica knows in `term`. */
   latestLeaderOf(partition: number, term: number, leader: string | null): string | null {
     const known = this.#known.get(partition);
     if (known === undefined || (leader !== null && known.term <= term)) return leader;
@@ -106,11 +96,10 @@ export class LeaderCache {
     return holders;
   }
 
-  // --- How it is learned.
+  // --- Updates.
 
   /**
-   * `nodeId` was asked as the partition's leader. `leader` is the node that it named: '' for none,
-   * null if it did not answer.
+   * Records that `nodeId` did not serve a request as leader. `leader` is its hint: '' for none, null for no response.
    */
   refused(partition: number, nodeId: string, leader: string | null): void {
     const known = this.#known.get(partition);
@@ -121,7 +110,7 @@ export class LeaderCache {
     this.hurry();
   }
 
-  /** Asks again soon, as somebody waits for a leader. */
+  /** Polls again soon, because a request is waiting for a leader. */
   hurry(): void {
     if (this.#clock.monotonicMs() - this.#askedMs >= ASK_AGAIN_MS) void this.refresh();
   }

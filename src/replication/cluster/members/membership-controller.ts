@@ -24,7 +24,7 @@ export interface MembershipControllerOptions {
   readonly logger: Logger;
 }
 
-/** What the log says of a node after a change. */
+/** The message to log about a node after a change of the map. */
 type News = readonly [nodeId: string, what: string];
 
 /**
@@ -64,8 +64,8 @@ export class MembershipController {
   }
 
   /**
-   * The nodes of a zone go and come back together, so with zones one change names them all.
-   * Otherwise the first node that is back would begin to copy all that belongs in its zone.
+   * The nodes of a zone fail and return together, so with zones one map change covers them all. Otherwise the first
+   * node to return would start copying all replicas of its zone.
    */
   #lostAndBack(seen: ClusterMap): { readonly next: ClusterMap; readonly news: readonly News[] } {
     let next = seen;
@@ -76,8 +76,7 @@ export class MembershipController {
         next = withState(next, nodeId, 'active')!;
         news.push([nodeId, 'is back']);
       }
-      // Even if other nodes are leaving or lost: their replicas might wait for this node to take
-      // them.
+      // Mark the node even if others are leaving or lost, because their replicas may be waiting to move to it.
       if (state === 'active' && this.#isSilent(nodeId) && this.#hasRoomWithout(next, nodeId)) {
         next = withState(next, nodeId, 'lost')!;
         news.push([nodeId, 'has been silent for too long: its replicas move to other nodes']);
@@ -86,16 +85,14 @@ export class MembershipController {
     return { next, news };
   }
 
-  /** Silent for `deadAfterMs`, all of it under this leader. */
+  /** Whether the node has not responded for `deadAfterMs` during this leader's term. */
   #isSilent(nodeId: string): boolean {
     const { host, deadAfterMs } = this.#options;
     const member = host.meta.raft.progress.find((each) => each.nodeId === nodeId);
     return member !== undefined && member.silentTicks * host.tickMs >= deadAfterMs;
   }
 
-  /**
-   * This leader has heard from the node. A new leader knows no silence yet, which proves nothing.
-   */
+  /** Whether the node has responded to this leader. A low silence counter is not enough, as it resets on election. */
   #isBack(nodeId: string): boolean {
     const { host } = this.#options;
     const member = host.meta.raft.progress.find((each) => each.nodeId === nodeId);
@@ -115,7 +112,7 @@ export class MembershipController {
   async #holders(): Promise<ReadonlySet<string> | null> {
     const { host, directory, clock } = this.#options;
     const here = host.allGroups.filter(({ isCurrent }) => isCurrent);
-    // Asking a partition without a leader takes until the request timeout, and other work waits.
+    // A request to a leaderless partition would block other work until the request timeout.
     if (here.some((group) => host.leaderOf(group) === null)) return null;
     const elsewhere = host.groups.filter((group) => !here.includes(group));
     const askedMs = clock.monotonicMs();
@@ -138,10 +135,7 @@ export class MembershipController {
     return holders;
   }
 
-  /**
-   * Changes nothing if the map is no longer the one that was seen: an operator may have decided
-   * otherwise.
-   */
+  /** Changes nothing if the map has changed since `seen`, so that an operator's change is never overwritten. */
   async #change(seen: ClusterMap, next: ClusterMap, news: readonly News[]): Promise<void> {
     const { map, logger } = this.#options;
     let isChanged = false;

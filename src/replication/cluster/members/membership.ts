@@ -76,10 +76,7 @@ export interface MembershipOptions extends ClusterContext, Pick<NodeZonesOptions
   readonly onRemoved: () => void;
 }
 
-/**
- * Changes of members and replicas, as far as this node takes part: it answers requests about them,
- * and checks regularly what has to be done.
- */
+/** This node's part in membership changes: it handles membership requests and runs the periodic reconciliation. */
 export class Membership {
   readonly #options: MembershipOptions;
   readonly #endpoint: RpcEndpoint<MembershipRequest, MembershipResponse>;
@@ -89,10 +86,10 @@ export class Membership {
   /** Replicas that have left, and when their data are deleted. */
   readonly #left = new Map<Group, number>();
   #isBusy = false;
-  /** When more than the rebalancer ran. */
+  /** When the full set of checks last ran. The rebalancer alone can run more often. */
   #tickedMs = -Infinity;
   #isClosed = false;
-  /** All other nodes say that this node was removed. It leaves only once. */
+  /** Set once peers have reported that this node was removed, so that it leaves only once. */
   #isLeaving = false;
   #timer: Timer | null = null;
   #controllerTimer: Timer | null = null;
@@ -133,9 +130,7 @@ export class Membership {
     return this.#movesOf((group) => (group.isPresent ? placeOf(group.raft) : directory.report(group.partition)));
   }
 
-  /**
-   * The same for the partitions that this node leads. All nodes together give the cluster's moves.
-   */
+  /** Like `moves`, for the partitions that this node leads. The sum over all nodes is the cluster's total. */
   get ledMoves(): Moves | null {
     return this.#movesOf((group) => (group.isServing ? placeOf(group.raft) : null));
   }
@@ -157,7 +152,7 @@ export class Membership {
    * `deadline_exceeded` the change may have happened. It is safe to ask again.
    */
   async request(request: MapRequest): Promise<ClusterResponse> {
-    // An older leader would take the request for a damaged one.
+    // A leader of an older release would reject the request as malformed.
     if (request.kind === 'leader-zone') requireFeature(this.#options.version, 'zones', 'a leader zone');
     return (await this.#endpoint.callLeader(request)) as ClusterResponse;
   }
@@ -182,7 +177,7 @@ export class Membership {
 
   /** Handles a request of another node, or with `from` null of this one. */
   async handle(request: MembershipRequest, from: string | null): Promise<MembershipResponse> {
-    // Only what a node says of itself is passed on to the leader: `#announce` says why.
+    // Only a node's announcement about itself is forwarded to the leader. See `#announce`.
     if (request.kind === 'join' && request.nodeId === from) return this.request(request);
     if (request.kind === 'gone') return this.#gone(request.members);
     if (request.kind === 'lead') return this.#lead(request.partition, request.nodeId);
@@ -222,10 +217,7 @@ export class Membership {
     throw new CairnError('unavailable', `node "${nodeId}" was removed a moment ago; retry`);
   }
 
-  /**
-   * `withNode` would take the other directory for a node that lost its disk, and advise to remove
-   * it.
-   */
+  /** Without this check, `withNode` would mistake a duplicate node id for a lost disk, and advise removing the node. */
   #refuseTakenName({ nodeId, incarnation }: RemovedNode, map: ClusterMap | null): void {
     const { self, isUp } = this.#options;
     const known = map === null ? undefined : nodeOf(map, nodeId);
@@ -263,7 +255,7 @@ export class Membership {
     return { gone: gone.map(([groupId]) => groupId) };
   }
 
-  // --- What happens by itself.
+  // --- Periodic work.
 
   #next(): Timer {
     return this.#options.clock.setTimer(this.#isBusy ? BUSY_POLL_MS : POLL_INTERVAL_MS, () => {
@@ -285,7 +277,7 @@ export class Membership {
     }
   }
 
-  /** A task that fails is repeated later. The others go on, as it may wait for one of them. */
+  /** A failed task is retried later. The other tasks still run, because the failed task may depend on them. */
   async #attempt(task: () => Promise<void>): Promise<void> {
     try {
       await task();
@@ -296,8 +288,8 @@ export class Membership {
   }
 
   /**
-   * Tells the others the address and the zone of this node. A node hears of no leader while the
-   * leader can't reach it at its new address. Then another node passes the request on.
+   * Announces this node's address and zone. After an address change, the leader cannot reach this node, so this node
+   * does not know the leader. Another node then forwards the request.
    */
   async #announce(): Promise<void> {
     const { host, isUp } = this.#options;
@@ -337,14 +329,12 @@ export class Membership {
     }
   }
 
-  /**
-   * Other nodes refuse this one, as their map says that it was removed. It has no replica any more.
-   */
+  /** Called when peers reject this node as removed. The node no longer has any replica. */
   leaveCluster(): void {
     const { host, onRemoved } = this.#options;
     if (this.#isLeaving || this.#isClosed || !host.changes.leave(host.meta)) return;
     this.#isLeaving = true;
-    // If the next start does not know this, the other nodes refuse the node again.
+    // If the removal is not persisted, the peers reject the node again at its next start.
     void this.#attempt(() => host.changes.forget(host.meta)).then(onRemoved);
   }
 

@@ -17,7 +17,7 @@ export interface Moves {
   readonly nodes: ReadonlyMap<string, NodeMoves>;
 }
 
-/** Counts the partitions whose place is known. Both arrays are by partition. */
+/** Counts the moves of partitions whose current placement is known. Both arrays are indexed by partition. */
 export function movesOf(goals: readonly DesiredPlacement[], places: readonly (Placement | null)[]): Moves {
   let waiting = 0;
   let moving = 0;

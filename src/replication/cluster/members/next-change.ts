@@ -40,14 +40,14 @@ export function nextChange(
   const awaited = [...promote];
   const isCareful = goal.isByZones === true;
   if (isCareful) {
-    // Zones may want fewer voters than there are, and copies without a vote. A member that is well
-    // gives up its vote or its copy only for members that are well (rule moves-never-weaken).
+    // Zones can require fewer voters than the group has, and permanent learners. A healthy member is demoted or removed
+    // only in favour of healthy members (rule moves-never-weaken).
     const areWell = (some: readonly Member[]): number => some.filter(({ id }) => isCaughtUp(id)).length;
     if (areWell([...demote, ...surplus.filter(isVoter)]) > promote.length) awaited.push(...voters);
     if (areWell(surplus) > 0) awaited.push(...goal.nodes.map(memberOn).filter((member) => !isVoter(member)));
   }
   if (!awaited.every(({ id }) => isCaughtUp(id))) {
-    // Learners without a place can leave at once, unless they are copies that others replace.
+    // Unwanted learners can be removed immediately, unless they hold a copy that another member must replace first.
     const isCopy = ({ id }: Member): boolean =>
       isCareful && goal.candidates.length < goal.nodes.length && isCaughtUp(id);
     const learners = surplus.filter((member) => !isVoter(member) && !isCopy(member));

@@ -42,11 +42,11 @@ export interface NodeIdentity {
   /** The directory comes from data format 1, which had no TLS and no authentication, and has never run with TLS. */
   readonly upgradedFrom?: 1;
   /**
-   * The names of all encryption keys that a file may be under, and `plain` if one may be under none
+   * The names of all encryption keys that files may use, plus `plain` if a file may be unencrypted
    * (node/keys-in-use.ts). Absent in a directory that was never encrypted.
    */
   readonly keysInUse?: readonly string[];
-  /** The cluster was founded as a mirror. Once the setting `mirror` exists, only that counts. */
+  /** Set if the cluster was created as a mirror. The setting `mirror` takes precedence once it exists. */
   readonly mirror?: FoundedMirror;
 }
 
@@ -60,7 +60,7 @@ export interface Contact extends Member {
   readonly incarnation: string;
 }
 
-/** The oldest format that opens as it is. */
+/** The oldest format that opens without conversion. */
 export const DATA_FORMAT = 2;
 /** The lowest format of a directory that has ever been encrypted. */
 export const ENCRYPTED_FORMAT = 11;
@@ -124,7 +124,7 @@ function refuseChange(flag: string, stored: number, wished: number, directory: s
   );
 }
 
-/** The directory begins at the highest version. It takes that of its cluster before it stores any data. */
+/** A new directory starts at the highest version, and adopts its cluster's version before it stores any data. */
 export function createIdentity(wishes: IdentityOptions, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
   const identity = {
     format: DATA_FORMAT,
@@ -171,8 +171,8 @@ export function changeIdentity(
 }
 
 /**
- * Ends the right of a directory from format 1 to serve the network without TLS. Otherwise a start that has lost
- * its TLS options would also turn off the authentication that they enforce.
+ * Removes the exemption that lets a directory upgraded from format 1 serve the network without TLS. Otherwise
+ * accidentally omitting the TLS options would also disable the authentication that they enforce.
  */
 export function forgetFormat1(disk: SyncDisk, directory: string): void {
   changeIdentity(disk, directory, ({ upgradedFrom: _, ...identity }) => identity);

@@ -48,7 +48,7 @@ export async function openMembers(
     warnings.mapChanged(changed);
   });
   const self = { nodeId, incarnation: identity.incarnation };
-  // No request names a zone while the leader may be of a release that has none.
+  // Requests omit the zone while the leader may run a release without zones.
   const inZone = (name = ''): Pick<NodeDescriptor, 'zone'> =>
     name !== '' && version.has('zones') ? { zone: name } : {};
   const descriptor = (): NodeDescriptor => ({
@@ -65,7 +65,7 @@ export async function openMembers(
     replicationFactor: identity.replicationFactor,
     map,
     descriptor,
-    // The first map has the zones of the hellos, so that they count from the beginning.
+    // The first map takes its zones from the hellos, so that zones are in effect from the start.
     initialMembers: () =>
       known.initialMembersMet(descriptor())?.map((node) => ({ ...node, ...inZone(peers.zoneOf(node.nodeId) ?? '') })) ??
       null,
@@ -81,7 +81,7 @@ export async function openMembers(
     if (request.kind !== 'join') {
       throw new CairnError('protocol_error', `expected a request to join, found ${request.kind}`);
     }
-    // The leader checks the version too, but a leader of the lowest version would take any release.
+    // The leader checks the version too, unless it runs release 0.1.1, which accepts any release.
     if (highestVersion < LOWEST_VERSION) {
       throw new CairnError('membership_refused', version.tooOldReason(request.nodeId, highestVersion)!);
     }

@@ -13,7 +13,7 @@ import { inOtherZones } from './zones.js';
  */
 const MAX_MOVING = 2;
 
-/** 2 s. A member that is silent for longer takes no snapshot, so another partition may move. */
+/** 2 s. A move to a member that has not responded for longer no longer counts against MAX_MOVING. */
 const GONE_TICKS = 40;
 
 export interface RebalancerOptions {
@@ -26,10 +26,9 @@ export interface RebalancerOptions {
 }
 
 /**
- * Moves the replicas of the groups that this node leads to where the map wants them, step by step.
- * Nobody gives orders that could come late, get lost or contradict each other (rule
- * moves-carry-map-epoch). The next step follows from the group's configuration and the map alone,
- * so it can go on after any crash.
+ * Moves the replicas of the groups that this node leads towards their desired placement. There is no coordinator whose
+ * commands could be delayed, lost or contradictory (rule moves-carry-map-epoch). Each step depends only on the group's
+ * configuration and the map, so a move continues after any crash.
  */
 export class Rebalancer {
   readonly #options: RebalancerOptions;
@@ -88,8 +87,8 @@ export class Rebalancer {
     if (change.remove?.includes(raft.id) === true && host.leadership.giveAway(group)) return 'changed';
     const added = change.addLearners ?? [];
     const areUp = added.every(({ nodeId }) => isUp(nodeId) || nodeId === host.nodeId);
-    // The meta group adds a node even if it is down. Only of members is it known how long they are
-    // silent, and while a node is missing no learner becomes a voter.
+    // The meta group adds a node even if it is down. Only members can be detected as lost, and no learner is promoted
+    // while a node is missing from the group.
     if (added.length > 0 && group !== host.meta && !(mayAdd && areUp)) return 'none';
     const outcome = host.changeMembers(group, change);
     if (typeof outcome === 'string') return 'none';
@@ -98,8 +97,8 @@ export class Rebalancer {
   }
 
   /**
-   * A new member gets its copy. A voter that is behind does not count: the disk of its node may be
-   * full, and then other nodes must be able to take its replicas.
+   * Whether a new member is receiving its copy. A lagging voter does not count as a move: its disk may be full, and its
+   * replicas must then be able to move to other nodes.
    */
   #isMoving(group: Group, goal: DesiredPlacement): boolean {
     const { raft } = group;

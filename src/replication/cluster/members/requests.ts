@@ -17,8 +17,7 @@ export type MembershipRequest =
   | { readonly kind: 'weight'; readonly nodeId: string; readonly weight: number }
   | { readonly kind: 'leader-zone'; readonly zone: string | null }
   /**
-   * Makes the node lead the partition. The node itself gets this, to keep the leadership, and the
-   * leader, to hand it over.
+   * Makes the node lead the partition. Sent to that node, to keep the leadership, and to the leader, to transfer it.
    */
   | { readonly kind: 'lead'; readonly partition: number; readonly nodeId: string }
   /** A node that may have been removed from these groups sends this to their leaders. */

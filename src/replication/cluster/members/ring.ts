@@ -16,13 +16,13 @@ export interface RingMember {
 export interface RingPlacement {
   /** Distinct nodes, clockwise from the partition's token. */
   readonly replicas: readonly string[];
-  /** The replica that leads when all are well. */
+  /** The replica that leads when all replicas are healthy. */
   readonly preferredLeader: string;
   /** The replicas that `chooseVoters` names. Absent if all members are in one zone. */
   readonly voters?: readonly string[];
 }
 
-/** Points of a node of weight 1. */
+/** The number of ring positions of a node with weight 1. */
 const VIRTUAL_NODES = 150;
 /** No node has more than this times its share of the replicas. */
 const LOAD_BOUND = 1.15;
@@ -33,7 +33,7 @@ interface Node extends RingMember {
   readonly quota: ZoneQuota;
   readonly maxReplicas: number;
   readonly maxLeaders: number;
-  /** Its places on the ring, sorted. */
+  /** The node's positions on the ring, sorted. */
   readonly points: Float64Array;
   replicas: number;
   leaders: number;
@@ -141,7 +141,7 @@ function distanceTo(points: Float64Array, token: number): number {
   return low < points.length ? points[low]! - token : points[0]! - token + RING_LENGTH;
 }
 
-/** `spare` of the `count` replicas are left when each zone has the least that it must have. */
+/** `spare` is how many of the `count` replicas remain after each zone has received its minimum. */
 function chooseReplicas(nodes: readonly Node[], token: number, count: number, spare: number): Node[] {
   const clockwise = nodes
     .map((node) => ({ node, distance: distanceTo(node.points, token) }))
@@ -164,15 +164,14 @@ function chooseReplicas(nodes: readonly Node[], token: number, count: number, sp
     }
   };
   take((node) => node.replicas < node.maxReplicas);
-  // A heavy node's share may be more than one replica of each partition; then the bounds leave too
-  // little room.
+  // Ignore the load bounds. They leave too little room if a heavy node's share exceeds one replica per partition.
   take(() => true);
   return [...chosen];
 }
 
 /**
- * The first replica that has room leads. If none has, others make room by leading less, if one of
- * their partitions can be led elsewhere.
+ * Chooses the first replica that is below its limit of leaders. If all replicas are at their limit, tries to make room
+ * by reassigning the leaders of other partitions.
  */
 function chooseLeaders(chosen: readonly (readonly Node[])[]): Node[] {
   const leaders: Node[] = [];
@@ -222,7 +221,7 @@ function leastLed(replicas: readonly Node[]): Node {
   return replicas.reduce((least, node) => (node.leaders / node.weight < least.leaders / least.weight ? node : least));
 }
 
-/** A place on the ring, 0 to 2^53 - 1. */
+/** A position on the ring, from 0 to 2^53 - 1. */
 function tokenOf(name: string): number {
   const bytes = Buffer.from(`${name}#`);
   const high = xxHash32(bytes, 0, bytes.length - 1);

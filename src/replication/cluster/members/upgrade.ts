@@ -29,7 +29,7 @@ export const UPGRADE: Rpc<UpgradeRequest, UpgradeResponse> = jsonRpc(
   hasVersion,
 );
 
-/** A node that has not answered in this time is silent. It may have started a moment ago. */
+/** How long to wait for a node's response. This allows for a node that has only just started. */
 const ANSWER_MS = 3000;
 /** The leader asks all nodes three times, and commits an entry. */
 const UPGRADE_MS = 4 * ANSWER_MS;
@@ -97,8 +97,7 @@ export class Upgrade {
       if (current!.epoch === seen.epoch || bugPlanted('version-epoch-unchecked')) return withVersion(current!, version);
       throw new CairnError('not_ready', 'the members of the cluster have changed during the upgrade; retry');
     });
-    // The map brings it too. This way the operator's next call finds the version on any node that
-    // runs.
+    // Nodes also learn the version from the map. Telling them now ensures that the operator's next call sees it.
     await Promise.all(
       seen.nodes.map(({ nodeId }) => this.#ask(nodeId, { kind: 'learn', version }, ANSWER_MS).catch(expected)),
     );
@@ -137,7 +136,7 @@ export class Upgrade {
       return (await this.#endpoint.call(nodeId, request, timeoutMs)).version;
     } catch (error) {
       if (expected(error).code !== 'not_implemented') throw error;
-      // The release of the lowest version does not know the request.
+      // Release 0.1.1, which has the lowest version, does not know this RPC.
       if (request.kind === 'upgrade' || request.kind === 'highest') return LOWEST_VERSION;
       throw new CairnError('upgrade_refused', `it can run version ${LOWEST_VERSION} at most`);
     }
@@ -153,7 +152,7 @@ function expected(error: unknown): CairnError {
   throw error;
 }
 
-/** The messages of lost requests are written for writes. */
+/** Rewords the errors of lost requests, because their standard messages assume a write. */
 function reasonOf({ code, message }: CairnError): string {
   return code === 'unavailable' || code === 'deadline_exceeded' ? 'it does not answer' : message;
 }

@@ -7,7 +7,7 @@ export interface ZoneSize {
 
 /** What a zone holds. */
 export interface ZoneQuota {
-  /** It has at least so many replicas of each partition, and at most `most`. */
+  /** The minimum and maximum number of replicas of each partition in this zone. */
   readonly least: number;
   readonly most: number;
   /** Its share of the replicas of all partitions. */

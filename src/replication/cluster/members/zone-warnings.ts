@@ -3,8 +3,8 @@ import { nodeOf, type ClusterMap } from './cluster-map.js';
 import { zonesCount, zonesOf } from './zones.js';
 
 /**
- * Logs what a start or a removal has done to zones, as an operator may not have meant it. None of
- * it stops the node: its replicas count for their quorums in any zone.
+ * Logs zone changes caused by a restart or a removal, because they may be unintended. None of them stops the node,
+ * whose replicas count towards their quorums in any zone.
  */
 export class ZoneWarnings {
   readonly #nodeId: string;

@@ -1,6 +1,6 @@
-// A zone is what may fail as a whole: a rack, a data centre or a region. Each node announces its
-// own, and the cluster map keeps it. Zones count only when every node has one. Otherwise each step
-// of a rolling restart would move data (rule zones-count-together).
+// A zone is a set of nodes that can fail together: a rack, a data centre or a region. Each node announces its zone, and
+// the cluster map stores it. Zones take effect only when every node has a zone. Otherwise each step of a rolling
+// restart would move data (rule zones-count-together).
 import { groupBy } from '../../../base/group-by.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 
@@ -15,14 +15,14 @@ interface ZonedMap {
   readonly version?: number;
 }
 
-/** The form of a node id. */
+/** Zone names have the same syntax as node ids. */
 const ZONE = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 
 export function isZone(value: unknown): value is string {
   return typeof value === 'string' && ZONE.test(value);
 }
 
-/** Once this is true, no change of the map makes it false. */
+/** Whether zones are in effect. Once this is true, no change of the map makes it false. */
 export function zonesCount({ nodes, version = LOWEST_VERSION }: ZonedMap): boolean {
   if (!featuresOf(version).has('zones')) return false;
   return nodes.every(hasZone);

@@ -50,7 +50,7 @@ function ownVoters({ isPresent, raft }: Group): VoterSets | null {
   return isPresent ? voterSetsOf(placeOf(raft, true).members) : null;
 }
 
-/** The replica here may be missing or behind. Then the last report of a leader knows better. */
+/** Prefers the leader's last report if the local replica is missing or behind. */
 function newestVoters(group: Group, directory: NodeZonesOptions['directory']): VoterSets | null {
   const own = ownVoters(group);
   const report = directory.report(group.partition);

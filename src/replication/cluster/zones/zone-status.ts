@@ -1,7 +1,6 @@
-// An operator asks one thing of zones: which of them may fail right now? The goals of placement can't
-// answer that, as replicas may still be moving and nodes may be down already. So the answer comes
-// from the voters that the groups have. The node computes it here, with its sentences, and the
-// `cairn` command, the console and the metrics only show it.
+// Computes which zones can fail right now without an outage. The desired placement is not enough for that, because
+// replicas may still be moving and nodes may already be down. The status therefore uses the actual voters. The node
+// also produces the messages, which the `cairn` command, the console and the metrics only display.
 import type { Loss, ZoneEntry, ZoneFacts, ZoneRoundTrip, ZoneStatus } from '../../../base/cluster-json.js';
 import { groupBy } from '../../../base/group-by.js';
 import { isHarmless, lossWithout, type ActualVoters } from './zone-loss.js';
@@ -60,7 +59,7 @@ function withWords(facts: ZoneFacts): ZoneStatus {
 function entryOf(name: string, { nodes, voters, leaders }: ZoneInputs, areVotersKnown: boolean): ZoneEntry {
   const inside = nodes.filter(({ zone }) => zone === name);
   const ids = inside.map(({ id }) => id);
-  // A node without a zone may stand in any of them, so it is no survivor.
+  // A node without a zone could be located in the failed zone, so it is not counted as a survivor.
   const outside = nodes.filter(({ zone }) => zone !== name && zone !== null);
   const stops = lossWithOnly(outside, voters);
   return {
@@ -74,7 +73,7 @@ function entryOf(name: string, { nodes, voters, leaders }: ZoneInputs, areVoters
   };
 }
 
-/** What stops if only those of `nodes` go on that are up. */
+/** What loses its quorum if the only survivors are the running nodes among `nodes`. */
 function lossWithOnly(nodes: readonly ZoneNode[], voters: ActualVoters): Loss {
   const survivors = new Set(nodes.filter(({ isUp }) => isUp).map(({ id }) => id));
   return lossWithout(voters, (nodeId) => !survivors.has(nodeId));

@@ -110,7 +110,7 @@ function isDown({ nodes, down }: ZoneEntry): boolean {
   return down.length === nodes.length;
 }
 
-/** The zones that placement gives replicas. */
+/** The zones that are assigned replicas. */
 function holding(items: readonly ZoneEntry[]): ZoneEntry[] {
   return items.filter(({ weight }) => weight > 0);
 }

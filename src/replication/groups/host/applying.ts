@@ -11,7 +11,7 @@ import type { Group } from '../group.js';
 import { settling, Waiters, type Done } from '../waiters.js';
 import { SLICE_MS } from '../../../ports/slice.js';
 
-/** So many entries share a reading of the clock, and a prefetch of their keys. */
+/** The number of entries that are applied per clock check and per prefetch. */
 const STEP_ENTRIES = 32;
 
 /**
@@ -76,7 +76,7 @@ export class Applying {
     }
   }
 
-  /** Lets the CPU load what the next entries will need of the memtable, for all of them at once. */
+  /** Prefetches the memtable locations of the next entries' keys into the CPU cache. */
   #prefetch(): void {
     const list = this.#prefetchList;
     let left = STEP_ENTRIES;
@@ -129,7 +129,7 @@ export class Applying {
     return new Promise((resolve, reject) => this.afterUnapplied(group, settling(resolve, reject)));
   }
 
-  /** This replica applies nothing any more. All that wait for it get the error `why`. */
+  /** Fails all waiters with `why`, because this replica will apply no more entries. */
   forget(group: Group, why: CairnError): void {
     this.dropCommitted(group);
     this.#waiters[group.groupId]!.settleAll(why, 0);

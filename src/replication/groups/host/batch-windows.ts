@@ -18,9 +18,9 @@ export interface BatchWindowsOptions {
 }
 
 /**
- * Decides when leaders defer the messages that no commit waits for (raft/pacing.ts). A turn that
- * sends entries opens a window. What is deferred leaves when the window ends, and opens the next
- * one. So a write after a pause goes to all followers at once.
+ * Decides when leaders defer the messages that no commit depends on (raft/pacing.ts). A turn that sends entries opens a
+ * window. Deferred messages are sent when the window ends, which opens the next window. The first write after an idle
+ * period is therefore sent to all followers immediately.
  */
 export class BatchWindows {
   readonly #pacing: Pacing;
@@ -39,7 +39,7 @@ export class BatchWindows {
     this.#readersStayMs = readersStayMs;
   }
 
-  /** The messages of a turn have left. */
+  /** Called after the messages of a turn have been sent. */
   turnEnded(): void {
     const pacing = this.#pacing;
     if (!pacing.hasSentEntries) return;
@@ -50,7 +50,7 @@ export class BatchWindows {
     this.#clock.setTimer(BATCH_WINDOW_MS, this.#onTimer);
   }
 
-  /** A read on another node waits for its replicas, so they get everything at once. */
+  /** Suspends deferring, because a read on another node waits for that node's replicas to catch up. */
   readElsewhere(): void {
     if (bugPlanted('cluster-readers-wait-for-batches')) return;
     this.#readElsewhereMs = this.#clock.monotonicMs();

@@ -9,10 +9,7 @@ import type { RevisionClock } from '../revision-clock.js';
 import { settling, Waiters } from '../waiters.js';
 import type { TurnSchedule } from './turn-schedule.js';
 
-/**
- * Writes the bound of the revision clock to the log. Notifies callers when a timestamp is durably
- * bound.
- */
+/** Persists an upper bound for the revision clock in the log, and lets callers wait until it covers a timestamp. */
 export class ClockBounds {
   readonly #revisionClock: RevisionClock;
   readonly #log: Log;
@@ -43,8 +40,8 @@ export class ClockBounds {
   }
 
   /**
-   * The current timestamp, for reads. While the disk is full, the log can't take a higher bound.
-   * Then this stands still at the durable one, and reads go on.
+   * The current timestamp, for reads. On a full disk the log cannot store a higher bound, so the timestamp stops at the
+   * durable bound and reads continue.
    */
   now(): Revision {
     const now = this.#revisionClock.now();
@@ -53,9 +50,8 @@ export class ClockBounds {
   }
 
   /**
-   * The caller is about to rely on `timestamp`: no later revision may be at or below it. This
-   * process heeds that at once. Resolves when later ones will too; null if they do already. Rejects
-   * after the request timeout.
+   * Forces all later revisions above `timestamp`. This takes effect immediately in this process. Resolves when it would
+   * also survive a restart, or returns null if it already would. Rejects after the request timeout.
    */
   rely(timestamp: Revision): Promise<void> | null {
     this.#revisionClock.raise(timestamp);

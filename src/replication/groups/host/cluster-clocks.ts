@@ -8,9 +8,8 @@ import { REVISIONS_PER_MS, revisionToMs, type RevisionClock } from '../revision-
 /** How far the revision clock may be ahead of the median of the voters' wall clocks. */
 export const AHEAD = 500 * REVISIONS_PER_MS;
 /**
- * How much later than that a timestamp may be that another node names. Correct nodes differ by
- * less: by twice that half second, and by 3 s for each crash, as they then start at the durable
- * bound.
+ * How far above that cap a peer's timestamp is still accepted. Healthy nodes differ by much less: twice AHEAD, plus 3 s
+ * per crash, because a crashed node resumes at its durable clock bound.
  */
 const TRUSTED = 60_000 * REVISIONS_PER_MS;
 /**
@@ -49,7 +48,7 @@ export class ClusterClocks {
   readonly #groups: readonly Voting[];
   readonly #clock: Clock;
   readonly #own: Pick<RevisionClock, 'wall'>;
-  /** By node: its wall clock less this node's monotonic one, in revisions. */
+  /** For each peer: its wall clock minus this node's monotonic clock, in revisions. */
   readonly #distances = new Map<string, number>();
   readonly #startedMs: number;
   #median = -Infinity;
@@ -89,9 +88,7 @@ export class ClusterClocks {
     return this.#median !== -Infinity;
   }
 
-  /**
-   * The wall clock of this node in milliseconds, or that of most nodes if this one is ahead of it.
-   */
+  /** The local wall clock in milliseconds, or the majority's clock if the local clock is ahead of it. */
   get wallMs(): number {
     const cap = this.capAt(this.#clock.monotonicMs());
     return revisionToMs(this.isKnown ? Math.min(this.#own.wall, cap) : this.#own.wall);
@@ -107,9 +104,7 @@ export class ClusterClocks {
     return Math.floor(Math.min(past, ownDistance + this.#startedMs * REVISIONS_PER_MS) - lag);
   }
 
-  /**
-   * The latest timestamp that another node may make this one rely on. `now` is that of this node.
-   */
+  /** The highest timestamp that this node accepts from another node. `now` is the local revision clock. */
   latestTrusted(now: Revision): Revision {
     const cap = this.capAt(this.#clock.monotonicMs());
     if (!Number.isFinite(cap)) return now + TRUSTED;
@@ -139,10 +134,9 @@ export class ClusterClocks {
   }
 
   /**
-   * The median of the clocks of all nodes. Two wrong clocks of five may be most voters of a group.
-   * If that followed them, no read over several partitions could have a timestamp that the others
-   * accept. Infinity if most are not known, unless this node has just started: it may have heard
-   * the wrong ones first.
+   * The median clock of all nodes. Two wrong clocks out of five can be a majority of one group's voters. If that group
+   * followed them, no timestamp for a read across partitions would be accepted by all nodes. Infinity if most clocks
+   * are unknown, except just after startup, when the wrong clocks may have reported first.
    */
   #medianOfMost(monotonicMs: number, own: number, distanceOf: (nodeId: string) => number): number {
     const { configuration, id: self } = this.#meta.raft;
@@ -177,7 +171,7 @@ export class ClusterClocks {
   }
 }
 
-/** More than half of them are at least this. */
+/** The highest value that more than half of the values reach. */
 function medianOf(values: readonly number[]): number {
   return [...values].sort((a, b) => b - a)[values.length >> 1]!;
 }

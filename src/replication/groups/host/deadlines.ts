@@ -5,10 +5,7 @@ import type { TurnLoop } from './turn-loop.js';
 
 const CHECK_MS = 500;
 
-/**
- * Answers requests that wait longer than the request timeout. The entry of a late write stays in
- * the log, so its outcome is unknown.
- */
+/** Fails requests that exceed the request timeout. A timed-out write stays in the log, so its outcome is unknown. */
 export class Deadlines {
   readonly #groups: readonly Group[];
   readonly #clock: Clock;

@@ -7,10 +7,9 @@ const SHARED_SLAB_BYTES = 256 * 1024;
 const GROUP_SLAB_BYTES = 8 * 1024;
 
 /**
- * The memory for payloads of entries. Groups with one member share slabs, as they need entries only
- * until these are applied. Other groups keep entries for slow followers, quiet groups for long. So
- * each has its own slabs: it releases entries in order, and keeps at most two slabs longer than
- * needed.
+ * Allocates memory for entry payloads. Single-member groups share slabs, because they free entries on apply. Other
+ * groups keep entries for slow followers, and an idle group would pin a shared slab for a long time. Each such group
+ * therefore has its own slabs. It frees entries in order, so at most two of its slabs are partly unused.
  */
 export class EntryMemory {
   readonly #shared = new PayloadSlabs(SHARED_SLAB_BYTES);
@@ -22,10 +21,7 @@ export class EntryMemory {
     return (this.#byGroup[group.groupId] ??= new PayloadSlabs(GROUP_SLAB_BYTES));
   }
 
-  /**
-   * Copies received entries. They are views of a network chunk that holds much else, and are kept
-   * for long.
-   */
+  /** Copies received entries. They are long-lived, and as views they would keep a whole network buffer in memory. */
   own(group: Group, entries: readonly Entry[]): readonly Entry[] {
     const slabs = this.of(group);
     return entries.map(({ term, index, kind, revision, data }) => {

@@ -11,13 +11,13 @@ interface Fence {
 }
 
 /**
- * Fences commits above a revision in groups that this node leads, so that a scan finds a read
- * timestamp (rule scans-hold-later-commits).
+ * Sets commit fences in the groups that this node leads, while a snapshot read chooses its read timestamp
+ * (rule scans-hold-later-commits).
  */
 export class FencedCommits {
   readonly #clock: Clock;
   readonly #turns: TurnSchedule;
-  /** Only groups with a fence are listed. */
+  /** Contains only the groups with a commit fence. */
   readonly #fences = new Map<Group, Fence>();
 
   constructor(clock: Clock, turns: TurnSchedule) {
@@ -25,10 +25,7 @@ export class FencedCommits {
     this.#turns = turns;
   }
 
-  /**
-   * Nothing above `above` commits; Infinity ends the fence. Has no effect on a replica that does
-   * not lead.
-   */
+  /** Blocks commits above `above`. Infinity removes the commit fence. Has no effect unless this replica leads. */
   fence(group: Group, above: Revision): void {
     const fence = this.#fences.get(group);
     if (fence === undefined) {
@@ -40,10 +37,7 @@ export class FencedCommits {
     fence?.waiters.settleUpTo(above, null);
   }
 
-  /**
-   * Resolves when no commit at or below `timestamp` is fenced; null if none is. That is soon, as
-   * fences end by themselves.
-   */
+  /** Resolves when no commit fence is below `timestamp`; null if none is. Commit fences expire, so this is soon. */
   whenNotFenced(group: Group, timestamp: Revision): Promise<void> | null {
     const fence = this.#fences.get(group);
     if (fence === undefined || fence.above >= timestamp) return null;

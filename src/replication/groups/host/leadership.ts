@@ -8,14 +8,14 @@ import { sleep } from '../../../ports/backoff.js';
 import type { TurnSchedule } from './turn-schedule.js';
 import type { WriteOrigins } from './write-origins.js';
 
-/** Groups that are handed over at a time. Each takes no writes for some milliseconds. */
+/** The maximum number of concurrent leadership transfers. Each transfer blocks writes for a few milliseconds. */
 const MOVES_AT_A_TIME = 8;
-/** A node that did not take a group is offered none for this long: 30 s. */
+/** After a failed transfer, the target node is offered no group for this long: 30 s. */
 const TICKS_PER_REFUSAL = 600;
-/** Each write is slower while a leader is outside the leader zone, so a node of that zone waits only 15 s. */
+/** The same backoff within the leader zone: only 15 s, because a leader outside that zone slows down every write. */
 const TICKS_PER_REFUSAL_IN_LEADER_ZONE = 300;
 const HAND_OVER_CHECK_MS = 20;
-/** A node that was told to lead a group keeps it for this long, wherever writes come in. */
+/** After an operator assigns a leader, automatic balancing leaves the group alone for this long. */
 const KEPT_MS = 10 * 60_000;
 
 /** The nodes that should have a partition's replicas, and the one that leads it by default. */
@@ -35,8 +35,8 @@ export interface LeaderZones {
 const NO_ZONES: LeaderZones = { leaders: [], distant: [] };
 
 /**
- * Hands groups over to other leaders: to the leader zone, to the node where the writes come in, to
- * give each node its share, or because this node shuts down or can't write.
+ * Transfers leadership of groups: into the leader zone, to the node that receives the writes, to spread leaders evenly,
+ * or because this node is shutting down or cannot write.
  */
 export class Leadership {
   readonly #groups: readonly Group[];
@@ -45,7 +45,7 @@ export class Leadership {
   readonly #origins: WriteOrigins;
   /** Hand-overs in progress. */
   #offered: { readonly group: Group; readonly nodeId: string; readonly term: number }[] = [];
-  /** Nodes that did not take a group, and until which tick they are offered none. */
+  /** For each node whose last transfer failed, the tick until which it is offered no group. */
   readonly #unwilling = new Map<string, number>();
   /** The groups that this node was told to lead, and until when it keeps them. */
   readonly #kept = new Map<Group, number>();
@@ -63,7 +63,7 @@ export class Leadership {
     this.#origins = origins;
   }
 
-  /** Sets the goals of the cluster map. */
+  /** Sets the desired leaders that follow from the cluster map. */
   want(goals: readonly LeaderGoal[], zones: LeaderZones = NO_ZONES): void {
     // A node that refused a group while it restarted must not hold up a new leader zone.
     for (const nodeId of zones.leaders) if (!this.#zones.leaders.includes(nodeId)) this.#unwilling.delete(nodeId);
@@ -135,9 +135,8 @@ export class Leadership {
   }
 
   /**
-   * Hands the group to a member that stays, before this node's member is removed. False if there is
-   * no such member or no goal. After the removal nobody would hear this node, so a lost message
-   * could not be repeated.
+   * Transfers leadership to a remaining member before this member is removed. After the removal, the others would
+   * ignore this node, so it could not resend a lost message. False if there is no such member or no goal.
    */
   giveAway(group: Group): boolean {
     const { raft } = group;
@@ -158,8 +157,8 @@ export class Leadership {
   }
 
   /**
-   * The connection to the node is lost. A node of the leader zone is offered its groups while it
-   * shuts down, and takes none. That must not keep them from it when it is back.
+   * Called when the connection to a node is lost. Transfers to a node of the leader zone fail while it shuts down, and
+   * that backoff must not keep it from leading after its restart.
    */
   peerDown(nodeId: string): void {
     if (!this.#zones.leaders.includes(nodeId)) return;
@@ -179,9 +178,8 @@ export class Leadership {
   }
 
   /**
-   * A node nearby must have all committed entries but the deferred ones. A node in another zone
-   * never has them while writes come, as nearer ones commit first. It gets the rest in the round
-   * trip with which the hand-over begins.
+   * A nearby node must have all committed entries, except deferred entries. A node in another zone always lags under
+   * load, because nearer nodes commit first. It catches up during the first round trip of the transfer.
    */
   #canTake({ raft }: Group, heir: MemberProgress): boolean {
     const isDistant = this.#zones.distant.includes(heir.nodeId);
@@ -196,7 +194,7 @@ export class Leadership {
     this.#turns.schedule(group);
   }
 
-  /** This node itself if nobody else should lead, or if that node has no vote yet. */
+  /** The member that should lead. Returns this member if there is no preference, or the preferred node is no voter. */
   #preferredVoter({ raft, partition }: Group, origin: string | null): MemberId {
     const { voters, members } = raft.configuration;
     const goal = this.#goals[partition];
@@ -214,8 +212,8 @@ export class Leadership {
   }
 
   /**
-   * Any voter in the leader zone that can take the group, if this node is outside. The meta group
-   * has no preferred leader, and that of a partition may be down.
+   * If this node is outside the leader zone, returns any voter inside that can lead. This fallback is needed because
+   * the meta group has no preferred leader, and a partition's preferred leader may be down.
    */
   #heirInLeaderZone(group: Group): MemberProgress | undefined {
     const { raft, partition } = group;
@@ -232,8 +230,8 @@ export class Leadership {
   }
 
   /**
-   * A node whose disk hangs calls this. It hands groups only to members whose disks have entries
-   * that this one has not. On a busy machine all disks are slow, and a hand-over would not help.
+   * Called when the local disk hangs. Transfers a group only to a member that has persisted more entries than this
+   * node. On an overloaded machine all disks are slow, and a transfer would not help.
    */
   offerStuck(): void {
     this.offerAll((raft, { match }) => match > raft.durableIndex);
@@ -270,7 +268,7 @@ function refusal(message: string): CairnError {
   return new CairnError('leadership_refused', message);
 }
 
-/** Whether the member can lead soon. One that repairs its log does not stand for election. */
+/** Whether the member could lead soon. A member that is repairing its log cannot campaign. */
 function isHeir({ caughtUp, repairing }: MemberProgress): boolean {
   return caughtUp && !repairing;
 }

@@ -7,10 +7,9 @@ const HANGING_TICKS = 20;
 const LOST_TICKS = 600;
 
 /**
- * Notices a log write that does not return, as a disk can hang without an error. The node still
- * answers heartbeats then, so the others would wait for it for ever. Time is counted in Raft's
- * ticks, so a pause of the process does not count. The watch lasts until the log is closed, as a
- * shutdown can hang too.
+ * Notices a log write that does not return, as a disk can hang without an error. The node still answers heartbeats
+ * then, so the others would wait for it for ever. Time is counted in Raft's ticks, so a pause of the process does not
+ * count. Monitoring continues until the log is closed, as a shutdown can hang too.
  */
 export class LogMonitor {
   readonly #log: Pick<Log, 'isWriting' | 'durableSequence' | 'admission'>;

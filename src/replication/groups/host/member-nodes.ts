@@ -4,10 +4,7 @@ import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../group.js';
 import type { Leaders } from '../leaders.js';
 
-/**
- * Knows the data directory of each member: from the newest or the committed configuration, or else
- * from its last message.
- */
+/** Maps members to data directories, using the newest or committed configuration, or else the member's last message. */
 export class MemberNodes {
   readonly #heard = new Map<Group, Map<MemberId, DataDirectory>>();
   readonly #directory: Leaders;
@@ -17,7 +14,7 @@ export class MemberNodes {
     for (const group of groups) this.#heard.set(group, new Map());
   }
 
-  /** The core has taken a message that the member sent from this directory. */
+  /** Records the sender's directory after the core has accepted a message. */
   heard(group: Group, member: MemberId, directory: DataDirectory): void {
     if (!group.raft.configuration.has(member)) this.#heard.get(group)!.set(member, directory);
   }

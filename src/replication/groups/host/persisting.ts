@@ -14,18 +14,15 @@ import type { TurnSchedule } from './turn-schedule.js';
 /** A persist request of a core, on its way to the disk. */
 export interface Writing {
   readonly group: Group;
-  /** The core that made the request. The group may have another one when it is durable. */
+  /** The core that made the request. The group's core may be replaced before the request is durable. */
   readonly raft: Raft;
   readonly request: PersistRequest;
-  /** Kept here, as the core may cut its log before they are written. */
+  /** Captured here, because the core may truncate its log before the entries are written. */
   readonly entries: readonly Entry[];
   written: number;
-  /**
-   * The group's replica when the request came. A snapshot may bring another one while the request
-   * waits for room in the log.
-   */
+  /** The replica id at the time of the request. A snapshot can change the group's id while the request is queued. */
   replicaId: number;
-  /** When this log record is durable, all of the request is. -1 until it is sealed. */
+  /** The last log record that contains a part of this request. -1 until that record is sealed. */
   logSequence: number;
 }
 
@@ -57,7 +54,7 @@ export class Persisting {
   #backlogBytes = 0;
   /** Requests in log records that are not durable yet. */
   readonly #writing = new Fifo<Writing>();
-  /** How many of them, at the end, are in a record that is not sealed yet. */
+  /** The number of requests at the end of `#writing` whose record is not sealed yet. */
   #unsealed = 0;
   /** The last commit index in the log that `recordCommits` wrote. */
   readonly #recorded = new Map<Group, number>();
@@ -117,16 +114,14 @@ export class Persisting {
   }
 
   /**
-   * Writes to the log how far each group is committed, if that has changed. The next start applies
-   * everything up to there at once, and can answer stale reads with it. It keeps only the rest in
-   * memory until there is a leader. All groups share a record.
+   * Logs the commit index of each group whose index has changed, in one record. After a restart, the node applies
+   * entries up to that index immediately, and can serve stale reads. Only later entries wait for a leader.
    */
   recordCommits(groups: readonly Group[]): void {
     if (this.hasBacklog || this.#log.admission !== 'open') return;
     for (const group of groups) {
       const { raft, groupId, replicaId, appliedIndex, isPresent, isInstalling } = group;
-      // All that an only voter has in its log is committed. A snapshot that is being installed
-      // replaces the log.
+      // A sole voter needs no commit index, as its whole log is committed. A snapshot install replaces the log.
       if (!isPresent || isInstalling || raft.isSoleVoter) continue;
       const commit = bugPlanted('cluster-commit-hint-ahead') ? raft.lastIndex : appliedIndex;
       if (commit <= (this.#recorded.get(group) ?? 0)) continue;
@@ -138,7 +133,7 @@ export class Persisting {
     }
   }
 
-  /** The group gets another core. */
+  /** Called when the group's core is replaced. */
   forget(group: Group): void {
     this.#recorded.delete(group);
   }
@@ -146,8 +141,7 @@ export class Persisting {
   /** Everything up to `sequence` is on this node's disk. */
   durable(sequence: number): void {
     this.#durableSequence = sequence;
-    // Only here: if a turn that finds no room asked for the next one, the loop would spin while the
-    // disk is full.
+    // Retry the backlog only after progress. Retrying after every failed turn would spin while the disk is full.
     if (this.#backlog.length > 0) this.#turns.requestSeal();
     this.#takeDurable();
   }
@@ -162,9 +156,8 @@ export class Persisting {
     const { hardState } = request;
     if (hardState !== null && writing.written === 0 && !bugPlanted('cluster-hard-state-unwritten')) {
       const { term, vote } = hardState;
-      // Recovery applies what a commit index covers as soon as it reads the index. The log before
-      // this point may still have old entries in the place of those below, so the index must not
-      // cover them.
+      // Recovery applies entries as soon as it reads a commit index. The index must therefore not cover the entries
+      // written below, because the log may still contain replaced entries at their indexes.
       const inLog = bugPlanted('cluster-commit-before-entries') ? Infinity : (entries[0]?.index ?? Infinity) - 1;
       const commit = Math.min(hardState.commit, inLog);
       if (!log.appendHardState(groupId, replicaId, term, vote, commit)) return false;

@@ -58,9 +58,9 @@ export class Proposing {
   }
 
   /**
-   * Appends what was written to `rowsOf(group)` as one entry to the log of a group that this node
-   * leads. Returns null, or why the entry was not taken. `done` gets `answer` or an error, never
-   * before this returns. `mayWait`: it may be called later while compactions are behind.
+   * Appends what was written to `rowsOf(group)` as one entry to the log of a group that this node leads. Returns null,
+   * or why the entry was not taken. `done` gets `answer` or an error, never before this returns. With `mayWait`, `done`
+   * may be delayed while compactions are behind.
    */
   append<Answer>(
     group: Group,
@@ -97,9 +97,8 @@ export class Proposing {
   }
 
   /**
-   * While compactions are behind, large writes are answered later, so that those who write much
-   * wait for the compactions. Otherwise the node would soon have to refuse all writes, also small
-   * ones of others.
+   * Applies backpressure: while compactions are behind, responses are delayed in proportion to the size of the write.
+   * Otherwise one heavy writer would soon force the node to reject all writes.
    */
   #slowedDown<Answer>(done: EntryDone<Answer>, bytes: number): EntryDone<Answer> {
     const { engine, clock } = this.#options;
@@ -118,12 +117,12 @@ export class Proposing {
     };
   }
 
-  /** Gives the answers that `append` has delayed. */
+  /** Sends all responses that backpressure has delayed. */
   answerAll(): void {
     for (const answer of this.#delayed) answer();
   }
 
-  /** What was proposed before is with `Persisting` now. */
+  /** Resets the counters of proposed entries, which `Persisting` has collected by now. */
   #forgetCollected(collected: number): void {
     if (collected === this.#collected) return;
     this.#collected = collected;
@@ -131,20 +130,14 @@ export class Proposing {
     this.#proposedBytes = 0;
   }
 
-  /**
-   * Writes are refused until there is space or somebody repairs a table. Meanwhile another node
-   * should lead.
-   */
+  /** Whether a full disk or a damaged table prevents writes, so that another node should lead. */
   get isUnable(): boolean {
     const { log, engine } = this.#options;
     if (log.isDiskFull) return true;
     return engine.pressure === 'stop' && (engine.pressureReason === 'disk_full' || engine.hasStoppedCompacting);
   }
 
-  /**
-   * Why no write can be taken now; null if it can. Checked before every append, so that nothing
-   * accepted can fail for space.
-   */
+  /** Why writes are rejected now, or null. Checked before every append, so that accepted writes always have space. */
   refusal(): CairnError | null {
     const { log, loop, engine } = this.#options;
     if (this.#closed) return new CairnError('shutting_down', 'this node is shutting down');
@@ -159,8 +152,8 @@ export class Proposing {
   }
 
   /**
-   * Why writes are refused, for people who watch the node. A nearly full disk may take small writes
-   * and refuse large ones, so this also tells of a write that found no space a moment ago.
+   * Why writes are rejected, for monitoring. This includes a recent rejection for lack of space, because a nearly full
+   * disk can accept small writes and reject large writes.
    */
   trouble(): CairnError | null {
     const isRecent = this.#options.clock.monotonicMs() - this.#fullMs < RECENT_MS;

@@ -21,8 +21,8 @@ export interface ReadsOptions {
 }
 
 /**
- * Linearizable reads. They pass a ReadIndex round, one for all reads of a group since its last
- * `ready()`, and wait until its index is applied.
+ * Linearizable reads. All reads of a group since its last `ready()` share one ReadIndex round, and then wait until the
+ * read index is applied.
  */
 export class Reads {
   readonly #clock: Clock;
@@ -47,7 +47,7 @@ export class Reads {
     return this.#firstToken + this.#turns.collected;
   }
 
-  /** Passes a ReadIndex round. Resolves to the timestamp at which the read judges expiry. */
+  /** Runs a ReadIndex round. Resolves to the timestamp at which the read evaluates expiry. */
   linearize(group: Group): Promise<Revision> {
     const rounds = this.#waiting.get(group)!;
     const { token } = this;

@@ -13,20 +13,16 @@ import type { TurnLoop } from './turn-loop.js';
 export interface ReplicaChangesOptions {
   readonly engine: Engine;
   readonly loop: TurnLoop;
-  /**
-   * Makes a core with an empty log: a new member that waits for its leader, or with NO_MEMBER one
-   * that does nothing.
-   */
+  /** Creates a core with an empty log: a new member, or an inactive placeholder if `id` is NO_MEMBER. */
   readonly newCore: (group: Group, id: MemberId) => Raft;
   readonly onFailed: (error: Error) => void;
 }
 
 /**
- * Adds and removes this node's replicas (rule new-directory-new-member). A node becomes a member
- * when the group's leader sends messages to a newer member id than the node has had. It writes the
- * id down before it answers. Ids are never used again, and a group has at most one member on a
- * node. So a message to a newer id also proves that the old member was removed. Term and vote
- * outlive the replica.
+ * Adds and removes this node's replicas (rule new-directory-new-member). A node becomes a member when the group's
+ * leader sends messages to a newer member id than the node has had. It persists the id before it responds. Ids are
+ * never used again, and a group has at most one member on a node. So a message to a newer id also proves that the old
+ * member was removed. Term and vote outlive the replica.
  */
 export class ReplicaChanges {
   readonly #options: ReplicaChangesOptions;
@@ -37,16 +33,12 @@ export class ReplicaChanges {
     this.#options = options;
   }
 
-  /**
-   * Handles a message to a member that this node is not, or not yet. The message is lost; leaders
-   * send again.
-   */
+  /** Handles a message for a member id that this node does not have. The message is dropped, and the leader retries. */
   meet(group: Group, message: Message): void {
     const isFromLeader = message.type === 'append' || message.type === 'heartbeat';
     const addedIn = Math.floor(message.to / MEMBERS_PER_TERM);
-    // A leader that has this member is at least of the term that added it. Members of term 0
-    // founded the group. A new directory can't take their place, as the votes of the old one are
-    // lost.
+    // A genuine leader's term is at least the term that added the member. Members of term 0 founded the group, and a
+    // new data directory cannot assume their ids, because it lacks their votes.
     if (!isFromLeader || addedIn > message.term || addedIn === 0) return;
     if (message.to <= group.lastMemberId && !bugPlanted('membership-old-id-taken')) return;
     if (this.#coming.has(group) || group.isInstalling) return;

@@ -45,7 +45,7 @@ export class SnapshotInstalls {
 
   received(group: Group, message: SnapshotMessage, importer: ReplicaImporter): void {
     const install = this.#installs.get(group)!;
-    // The core would ignore the message, and the import would block all later ones.
+    // The core would ignore the message, and the unfinished import would block all later imports.
     if (group.raft.id !== message.to)
       throw new CairnError('unavailable', 'this node left the group while the snapshot came');
     if (group.isInstalling || install.imported !== null) {
@@ -55,9 +55,9 @@ export class SnapshotInstalls {
     failpoint('cluster-snapshot-received');
     group.raft.step(message);
     this.#options.turns.schedule(group);
-    // In this same step, as the snapshot may have replaced entries that wait to be applied.
+    // Collect synchronously, because the snapshot may have replaced entries that are waiting to be applied.
     this.#options.collect();
-    // Until then there are no compactions.
+    // Compactions are paused until the core decides.
     assert(install.imported === null, 'the core decides at once whether it wants a snapshot');
   }
 
@@ -73,13 +73,13 @@ export class SnapshotInstalls {
     this.#installs.get(group)!.held.length = 0;
   }
 
-  /** True if the request is an install or must wait for one. It goes to the log after that. */
+  /** Intercepts a request that installs a snapshot or must wait for an install. The request is logged afterwards. */
   takes(writing: Writing): boolean {
     const { group, request } = writing;
     const isBehind = group.isInstalling && !bugPlanted('cluster-install-overtaken');
     if (request.snapshot === null && !isBehind) return false;
-    // The install goes through the log too, although the manifest edit has its hard state. Earlier
-    // requests may not be durable yet, and the core must hear of all in their order.
+    // The install goes through the log too, although the manifest edit has its hard state. Earlier requests may not be
+    // durable yet, and the core must be notified of all requests in order.
     this.#installs.get(group)!.held.push(writing);
     if (request.snapshot !== null) this.#install(writing, request.snapshot);
     return true;

@@ -9,7 +9,7 @@ import type { TurnSchedule } from './turn-schedule.js';
 
 /** How often leadership is balanced. 64 groups settle within some seconds. */
 const TICKS_PER_BALANCE = 5;
-/** One second after the last write the log knows that it is committed. */
+/** Commit indexes are written to the log once a second. */
 const TICKS_PER_RECORD = 20;
 
 export interface TickingOptions {
@@ -81,8 +81,8 @@ export class Ticking {
 }
 
 /**
- * Whether there are no other members. Then nobody waits for heartbeats. A leader that hands its
- * only place over to another node is no member itself.
+ * Whether the group has no other members, and therefore needs no heartbeats. Counting members is not enough, because a
+ * leader that is being replaced by a single other member is not a member itself.
  */
 function isAlone({ id, configuration: { members } }: Raft): boolean {
   return members.length === 1 && members[0]!.id === id;

@@ -31,8 +31,8 @@ export interface TurnLoopOptions extends BatchWindowsOptions {
 }
 
 /**
- * Calls `ready()` of the cores and does what they say: when messages have come, when something is
- * durable, and at the end of a loop turn.
+ * Calls `ready()` on the cores and carries out the result: after messages arrive, after a write becomes durable, and at
+ * the end of each loop turn.
  */
 export class TurnLoop {
   readonly turns: TurnSchedule;
@@ -89,7 +89,7 @@ export class TurnLoop {
     this.turns.begin();
     this.#collect();
     this.persisting.appendBacklog();
-    // Sent before this node writes, as the way over another node's disk is longer.
+    // Send before the local write, because a round trip plus a follower's write takes longer.
     this.#transport.flush();
     this.windows.turnEnded();
     this.persisting.seal();
@@ -105,16 +105,15 @@ export class TurnLoop {
   }
 
   /**
-   * Called as soon as something is durable or messages have come, as entries may be committed now.
-   * What follows from them, such as answers and further entries, then leaves with the same frames
-   * at the end of the turn.
+   * Called as soon as a write is durable or messages have arrived, because entries may have committed. The resulting
+   * responses and entries can then share the frames at the end of this turn.
    */
   hearCores(): void {
     this.#collect();
     this.applying.run();
   }
 
-  /** Does what one core says, ahead of the others. It stays scheduled. */
+  /** Handles one core's `Ready` ahead of the other cores. The group remains scheduled. */
   collectOne(group: Group): void {
     this.#take(group, group.raft.ready());
   }

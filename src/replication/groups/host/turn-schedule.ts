@@ -16,9 +16,9 @@ export class TurnSchedule {
   /** Groups whose cores may have changed. */
   #groups: Group[] = [];
   #isComing = false;
-  /** The end that is coming is that of this loop turn. */
+  /** True if the pending end is scheduled for the current loop turn, without a delay. */
   #isDeferred = false;
-  /** Deferred calls for turns that `endNow` has ended. */
+  /** The number of deferred callbacks to ignore, because `endNow` has already ended their turns. */
   #obsolete = 0;
   /** The log record must be sealed, even if no core has changed. */
   sealNeeded = false;
@@ -67,7 +67,7 @@ export class TurnSchedule {
     this.#endTurn();
   }
 
-  /** The turn ends now. From here on, requests are for the next end. */
+  /** Starts the work at the end of a turn. Later requests schedule the next turn's end. */
   begin(): void {
     this.#isComing = false;
     this.#isDeferred = false;

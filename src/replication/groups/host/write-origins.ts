@@ -1,32 +1,21 @@
-/**
- * About this many of the latest writes to a group count, however old they are. So quiet groups stay
- * where they are.
- */
+/** The approximate number of recent writes that are tracked per group. They never age, so idle groups do not move. */
 const LATEST = 64;
 /**
- * A node becomes a group's origin when it has this many writes more than four times those of all
- * others: 8 of 8, 24 of 28, in the long run four of five.
+ * A node becomes the origin when its writes reach LEAD + 4 * (all other writes). Examples: 8 of 8, 24 of 28, and four
+ * of five in the long run.
  */
 const LEAD = 8;
-/**
- * A group loses its origin when no node has this share of its writes, and they are at least ENOUGH.
- */
+/** A group loses its origin when at least ENOUGH writes are tracked and no node has this share of them. */
 const EVEN = 0.45;
 const ENOUGH = 16;
-/**
- * An origin ends after this many ticks: one hour. Otherwise clients that look for the leader would
- * keep the group there for ever.
- */
+/** An origin expires after one hour. Otherwise clients that route to the leader would pin the group forever. */
 const TICKS_PER_ORIGIN = 14_400;
 
 /** Where the recent writes to one group came in. */
 interface Recent {
-  /**
-   * By the node where they came in. A follower knows only those of its own clients, a leader also
-   * what others forwarded.
-   */
+  /** Write counts by receiving node. A follower sees only its own clients; a leader also sees forwarded writes. */
   readonly through: Map<string, number>;
-  /** All entries that the group's log took. */
+  /** The count of entries appended to the group's log, from any node. */
   all: number;
   lastIndex: number;
   wasLed: boolean;
@@ -35,10 +24,10 @@ interface Recent {
 }
 
 /**
- * Finds the origin of each group: the node through which nearly all of its writes come in. If the
- * origin leads, they save a hop. Each node counts for itself, so an origin knows that it is one
- * when it gets the group. Writes of a leader's own clients make it no origin, as these clients may
- * look for the leader and follow it.
+ * Finds the *origin* of each group: the node that receives nearly all of its writes from clients. If the origin leads,
+ * these writes save a network hop. Each node counts independently, so an origin already knows its status when it
+ * becomes leader. A leader does not become the origin through its own clients, which may simply be routing to the
+ * leader.
  */
 export class WriteOrigins {
   readonly #nodeId: string;
@@ -81,7 +70,7 @@ export class WriteOrigins {
     if (recent.lastIndex >= 0) recent.all += Math.max(0, lastIndex - recent.lastIndex);
     recent.lastIndex = lastIndex;
     this.#judge(recent, wasLed);
-    // A new leader has not seen them so far.
+    // A new leader has not yet seen the writes that other nodes receive.
     if (isLed && !wasLed && recent.origin === null) forget(recent);
     if (isLed && ++recent.originTicks > TICKS_PER_ORIGIN) recent.origin = null;
     fade(recent);
@@ -102,8 +91,8 @@ export class WriteOrigins {
     const all = Math.max(recent.all, known);
     recent.all = all;
     const others = all - most;
-    // Less is enough for a node that was a follower. It may not have seen all writes that made it
-    // the origin, and each election looks like a write to it.
+    // A node that was a follower uses a lower threshold. It may have missed some of the writes that made it the origin,
+    // and it cannot tell the entry of an election from a write.
     const isOrigin = wasLed ? most >= LEAD + 4 * others : most > 0 && most >= 2 * others;
     if (isOrigin) {
       if (busiest === recent.origin || (wasLed && busiest === this.#nodeId)) return;

@@ -37,16 +37,15 @@ export interface RecoveredGroup {
 }
 
 /**
- * Takes the entries of the log at the start. Applies those that are known to be committed: all of
- * them if this node is the only voter, otherwise up to a commit index in the log. The rest waits in
- * memory for the group's leader.
+ * Replays the log at startup. Applies the entries that are known to be committed: all entries if this node is the sole
+ * voter, otherwise those up to a logged commit index. The rest wait in memory for the group's leader.
  */
 export class GroupRecovery implements LogRecoverySink {
   appliedCount = 0;
   readonly #engine: Engine;
   readonly #byReplica = new Map<number, Recovering>();
 
-  /** `births`: the nodes that each group began on, in the order of `states`. */
+  /** `initialReplicas` lists the founding nodes of each group, in the order of `states`. */
   constructor(engine: Engine, nodeId: string, births: readonly (readonly string[])[], states: readonly GroupState[]) {
     this.#engine = engine;
     for (const [i, state] of states.entries()) {
@@ -153,7 +152,7 @@ class Recovering {
   /** The configurations in force at the applied index and at the end of the log. */
   #applied: ConfigurationAt;
   #newest: Configuration;
-  /** The last entry that is not in the log. */
+  /** The last compacted entry, which precedes the log. */
   #base: { index: number; term: number };
   /**
    * The last entry that is not in memory. `#runs` has the terms of those between `#base` and it.
@@ -164,9 +163,8 @@ class Recovering {
   #keptBytes = 0;
   #newlyApplied = 0;
   /**
-   * Null while the log is whole. After damage the last entry that this replica had, or, if that is
-   * not known, the highest that it can have been. It may be readable, but does not follow the
-   * entries here.
+   * Null while the log is intact. After damage, the last entry that this replica had, or an upper bound for it. That
+   * entry may be readable, but a gap separates it from the recovered entries.
    */
   #lost: { readonly term: number; readonly index: number } | null = null;
   /** Ends with the entry that `#lost` names, or is empty. */
@@ -191,8 +189,7 @@ class Recovering {
       state.configuration.length === 0
         ? bootstrapConfiguration(nodeId, bornOn)
         : decodeConfiguration(state.configuration);
-    // Before the first flush the member is the one that the group began with, even if the log goes
-    // on to its removal.
+    // Before the first flush, use the member id of the initial configuration, even if the log later removes it.
     const born = this.#newest.members.find((member) => member.nodeId === nodeId)?.id ?? NO_MEMBER;
     this.#memberId = state.memberId === NO_MEMBER ? born : state.memberId;
     this.#applied = { index: state.configIndex, configuration: this.#newest };
@@ -204,7 +201,7 @@ class Recovering {
     return this.#released.index + this.#entries.length;
   }
 
-  /** Then all that its log holds is committed. */
+  /** A sole voter's whole log is committed. */
   get isOnlyVoter(): boolean {
     const { soleVoter } = this.#newest;
     return soleVoter !== undefined && this.#newest.member(soleVoter)?.nodeId === this.#nodeId;
@@ -214,7 +211,7 @@ class Recovering {
     return this.isOnlyVoter && this.#newest.members.length === 1;
   }
 
-  /** How many were applied since the last call. */
+  /** Returns the number of entries applied since the last call. */
   takeApplied(): number {
     const count = this.#newlyApplied;
     this.#newlyApplied = 0;
@@ -222,8 +219,8 @@ class Recovering {
   }
 
   /**
-   * At most `items` entries can't be read. They may include the end of a copy, whose original may
-   * be gone. So a copy that has begun counts as lost too.
+   * Up to `items` entries are unreadable. They may include the end of a copy (tail-copy.ts) whose original has been
+   * released, so an unfinished copy is treated as lost too.
    */
   damaged(items: number): void {
     const index = this.#lost?.index ?? this.lastIndex;
@@ -231,12 +228,12 @@ class Recovering {
     this.tailBehindDamage.clear();
   }
 
-  /** Some entries can't be read. This was the last of them. */
+  /** Records the term and index of the last unreadable entry. */
   lostUpTo(term: number, index: number, kind: number): void {
     if ((kind & COPIED) !== 0) {
-      // The rest must not be taken to follow a part of an earlier copy.
+      // The rest of this copy must not be joined to a part of an earlier copy.
       this.#copy = [];
-      // The entries are there once more, or the end of the copy shows that they are not.
+      // A lost part of a copy can be ignored: the originals still exist, or the copy's last entry reveals the loss.
       if ((kind & COPY_ENDS) === 0) return;
     }
     if (index <= this.appliedIndex) this.passed();
@@ -248,9 +245,9 @@ class Recovering {
   }
 
   /**
-   * A copy that was not finished is of no use: what it is a copy of is still there. The next one
-   * begins anew. Nothing in it was committed when it began. An earlier commit index that says
-   * otherwise speaks of other entries, which damage has taken since.
+   * Collects an entry of a copy (tail-copy.ts). An unfinished copy is discarded, because its originals still exist. No
+   * copied entry was committed when the copy began. If an earlier commit index covers these indexes, it refers to
+   * different entries that were later lost to damage.
    */
   copied(entry: LoggedEntry): void {
     if (this.#copy.at(-1)?.index !== entry.index - 1) {
@@ -267,10 +264,9 @@ class Recovering {
   }
 
   /**
-   * Whether an entry certainly follows what was read before it. After damage this is so if the
-   * entry before it is here: it is applied, or of the same term, as one leader wrote both. Then the
-   * lost entries had been replaced, or the node has got them again since (`Repairs` knows whether
-   * all). Otherwise the log counts as ending before the damage.
+   * Whether the entry is known to continue the recovered log. After damage, its predecessor must be present, and be
+   * either applied or of the same term (so one leader wrote both). The lost entries were then replaced or received
+   * again; `Repairs` tracks whether all of them were. Otherwise the log is treated as ending before the damage.
    */
   trusts(term: number, index: number): boolean {
     // A gap without damage: an earlier start found the damage, in a segment that is gone by now.
@@ -284,9 +280,8 @@ class Recovering {
   }
 
   /**
-   * An entry takes the place of all that stood at its index and above, also when it can't be read
-   * or does not follow what is here. A leader that still has what stood there sends it again. Then
-   * it stands in the log once more, before whatever follows it.
+   * An entry replaces all entries at its index and above, even if it is unreadable or follows a gap. If a leader still
+   * has the replaced entries, it resends them, and they reappear later in the log.
    */
   #endsBehindDamage(term: number, index: number): void {
     this.#cutFrom(index);
@@ -297,15 +292,15 @@ class Recovering {
   }
 
   /**
-   * The log has an entry that is applied already. So all below it is applied too, and all that the
-   * log has above it so far was cut off when it was written.
+   * Called for a logged entry that is already applied. All lower entries are applied too, and writing this entry
+   * truncated any higher entries that were read so far.
    */
   passed(): void {
     this.#cutFrom(this.appliedIndex + 1);
     this.#lost = null;
   }
 
-  /** The term of an entry in memory; 0 for another one. */
+  /** The term of an entry in memory, or 0 if the entry is not in memory. */
   #termAt(index: number): number {
     return this.#entries[index - 1 - this.#released.index]?.term ?? 0;
   }
@@ -321,7 +316,7 @@ class Recovering {
   }
 
   append(entry: Entry): void {
-    // A copy of an entry that is here (tail-copy.ts). What follows it stays.
+    // This is a copy (tail-copy.ts) of an entry that was already read, so it does not truncate later entries.
     if (this.lastIndex >= entry.index && this.#termAt(entry.index) === entry.term) return;
     if (this.lastIndex >= entry.index && bugPlanted('cluster-recovery-keeps-replaced')) return;
     this.#cutFrom(entry.index);
@@ -335,7 +330,7 @@ class Recovering {
     if (term < this.#term) return;
     this.#term = term;
     this.#vote = vote;
-    // After damage, this index may count entries that replaced those here.
+    // After damage, the commit index may refer to lost entries that replaced the recovered entries.
     if (commit > this.#commit && this.#lost === null) this.#commit = commit;
     this.#applyCommitted();
   }
@@ -380,14 +375,14 @@ class Recovering {
     };
   }
 
-  /** Nothing is lost if the log is whole. Nobody would repair a replica that has left. */
+  /** There is no bound if the log is intact, or if the replica was removed and no leader would repair it. */
   #repairBound(currentTerm: number): RepairBound {
     if (this.#lost === null || this.#hasLeft || bugPlanted('cluster-damage-forgotten')) return NOTHING_LOST;
-    // No entry has a later term than its replica had, and that term is known.
+    // No entry can have a later term than the replica's current term.
     return { repairIndex: this.#lost.index, repairTerm: Math.min(this.#lost.term, currentTerm) };
   }
 
-  /** A leader replaced what an earlier one had sent. */
+  /** Truncates entries that a later leader has replaced. */
   #cutFrom(index: number): void {
     while (this.lastIndex >= index) this.#cutLast();
   }

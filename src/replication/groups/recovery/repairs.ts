@@ -24,10 +24,7 @@ export class Repairs {
     this.#bounds = bounds;
   }
 
-  /**
-   * Adds what this start has found; durable when this returns. Throws a CorruptionError or an error
-   * of the disk.
-   */
+  /** Durably adds the bounds that this start has found. Throws a CorruptionError or a disk error. */
   static open(disk: Disk, directory: string, found: readonly RaftStart[]): Repairs {
     const path = `${directory}/${FILE}`;
     const before = read(disk.blocking, path);
@@ -49,9 +46,8 @@ export class Repairs {
   }
 
   /**
-   * Forgets groups that are whole again. The log is still damaged, and the next start would find
-   * the same. So `flush` first puts what is applied into tables. After an error the next call tries
-   * again.
+   * Removes the bounds of repaired groups. The log file is still damaged, so `flush` first writes the applied entries
+   * to tables. Otherwise the next start would lose them again. After an error, the next call retries.
    */
   finished(isWhole: (group: number) => boolean, flush: () => Promise<void>): void {
     const left = new Map([...this.#bounds].filter(([group]) => !isWhole(group)));
@@ -80,10 +76,7 @@ export class Repairs {
   }
 }
 
-/**
- * What an earlier start has found still counts: later entries may not have replaced all that was
- * lost.
- */
+/** The bound of an earlier start still applies, because later entries may not have replaced all lost entries. */
 export function highestBound(a: RepairBound, b: RepairBound): RepairBound {
   return {
     repairIndex: Math.max(a.repairIndex, b.repairIndex),

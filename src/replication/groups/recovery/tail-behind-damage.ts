@@ -3,7 +3,7 @@ import { entryBytes, type Entry } from '../../raft/entry.js';
 /** Enough for the entries that other nodes did not have yet when all nodes stopped. */
 const KEPT_BYTES = 1 << 20;
 
-/** The newest readable entries of a group's log behind damage, without a gap. */
+/** The newest readable entries of a group's log after damage, without a gap. */
 export class TailBehindDamage {
   #entries: Entry[] = [];
   #bytes = 0;
@@ -15,7 +15,7 @@ export class TailBehindDamage {
   add(entry: Entry): void {
     const first = this.#entries[0]?.index ?? entry.index;
     if (entry.index < first || entry.index > first + this.#entries.length) this.clear();
-    // A copy of an entry that is here. What follows it stays.
+    // This is a copy of an entry that was already read, so it does not truncate later entries.
     if (this.#entries[entry.index - first]?.term === entry.term) return;
     while ((this.#entries.at(-1)?.index ?? 0) >= entry.index) this.#bytes -= entryBytes(this.#entries.pop()!);
     this.#entries.push(entry);

@@ -35,17 +35,17 @@ export { ANSWER_ABSENT, ANSWER_BEFORE, ANSWER_FAILED } from './shared-slots.js';
 /** Reads leave some slots free for `forget`. */
 const READ_SLOTS = SLOT_COUNT - 32;
 /**
- * The thread reads one block after the other. It gets a read only while the reads before it wait
- * for the disk less than this together. So it takes all reads while the blocks are in the page cache,
- * and few when they come from the disk. The others go through libuv, several at a time.
+ * The maximum expected disk wait of the reads queued for the thread, which reads blocks sequentially. The thread
+ * therefore gets all reads while blocks are in the page cache, and few reads while they come from the disk. The other
+ * reads run concurrently through libuv.
  */
 const QUEUE_MICROS = 2000;
 
 /** Waits for an answer. The method is called once and must not throw. */
 export interface BlockWaiter {
   /**
-   * `answer`: how many bytes at the start of `room` are the block or the record, valid until this
-   * returns. Below 0: why there is none (ANSWER_FAILED, ...).
+   * `answer` is the length of the block or record at the start of `room`, which is valid only during this call. A
+   * negative value is a status such as ANSWER_FAILED.
    */
   blockAnswered(answer: number, room: Uint8Array, revision: Revision): void;
 }
@@ -59,8 +59,8 @@ export interface ReadTable {
 const EMPTY = new Uint8Array(0);
 
 /**
- * A thread of its own reads, checks, decrypts and decompresses blocks, and searches them when
- * asked. The main thread only copies the result. One message tells it of all answers that are ready.
+ * A dedicated thread reads, checks, decrypts and decompresses blocks, and searches them when asked. The main thread
+ * only copies the result. One message notifies the main thread of all results that are ready.
  *
  * Through libuv each read costs the main thread a queue operation, a wake-up and the decompression.
  * bench/micro/engine.ts measures this.
@@ -75,7 +75,7 @@ export class BlockReader {
   #answered = 0;
   #ended = false;
   #turnPending = false;
-  /** True while each loop turn looks for answers. The thread then sends no messages. */
+  /** True while the main thread polls for results in every loop turn. The reader thread then sends no messages. */
   #looking = false;
   readonly #defer: (callback: () => void) => void;
   /**
@@ -133,7 +133,7 @@ export class BlockReader {
     return true;
   }
 
-  /** Has the thread close a file that is about to be removed, so that its space is freed. */
+  /** Tells the thread to close a file that is about to be removed, so that its space is freed. */
   forget(fileNumber: number): void {
     if (this.#ended) return;
     if (this.#free.length === 0) this.#forgotten.push(fileNumber);
@@ -184,7 +184,7 @@ export class BlockReader {
     const { words } = this.#slots;
     this.#looking = true;
     if (!this.#takeSome()) {
-      // Cleared before the last look: the thread sends a message for any later answer.
+      // Clear the flag before the final poll, so that the thread sends a message for any later result.
       Atomics.store(words, WORD_TOLD, 0);
       if (!this.#takeSome()) {
         this.#looking = false;

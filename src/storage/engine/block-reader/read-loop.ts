@@ -35,7 +35,7 @@ import {
 const MAX_OPEN_FILES = 256;
 /** Weight of the newest read in the moving average. */
 const NEWEST_WEIGHT = 1 / 16;
-/** A longer read counts as this: the thread may have lost its core meanwhile. */
+/** Caps the measured time of a read, because the thread may have been descheduled during it. */
 const MAX_MICROS = 200;
 
 export interface ReadLoopJob extends BlockReaderJob {
@@ -63,9 +63,7 @@ export class ReadLoop {
   #next = 0;
   #readMicros = 0;
 
-  /**
-   * `tell` makes the main thread look at the answers. It is not called again until that has looked.
-   */
+  /** `notify` signals results to the main thread. It is not called again until the main thread has polled. */
   constructor(job: ReadLoopJob, disk: SyncDisk, nowMs: () => number, tell: () => void) {
     this.#slots = new SharedSlots(job.slots);
     this.#directory = job.tablesDirectory;
@@ -120,8 +118,8 @@ export class ReadLoop {
   }
 
   /**
-   * Times only the disk, because libuv can take over only that wait. A read that the main thread
-   * keeps is also decrypted and decompressed there, which slows every other request.
+   * Measures only the disk wait, which is all that libuv could take over. A read through libuv is decrypted and
+   * decompressed on the main thread, which slows down every other request.
    */
   #read(file: SyncFile, target: Uint8Array, offset: number): void {
     const started = this.#nowMs();

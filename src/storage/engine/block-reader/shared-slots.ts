@@ -1,11 +1,10 @@
 /**
- * Memory that the main thread and the block reader's thread share: control words, two queues of
- * slot numbers, the words of each slot, and a room for each slot. The room holds a row key in a
- * request, and a decoded block or a record in an answer. The thread owns a slot from the
- * publication of its request to the publication of its answer, the main thread at all other times
- * (rule shared-buffers-have-one-owner).
+ * Memory that the main thread and the block reader's thread share: control words, two queues of slot numbers, the words
+ * of each slot, and a buffer (`rooms`) for each slot. The buffer holds a row key in a request, and a decoded block or a
+ * record in an answer. The thread owns a slot from the publication of its request to the publication of its answer, the
+ * main thread at all other times (rule shared-buffers-have-one-owner).
  *
- * Each queue has one writer, one reader and as many places as slots, so it never overflows.
+ * Each queue has one writer, one reader and capacity for all slots, so it never overflows.
  */
 export const SLOT_COUNT = 128;
 /** Larger decoded blocks are read through `Disk`. */
@@ -17,7 +16,7 @@ export const WORD_REQUESTS = 0;
 export const WORD_ANSWERS = 1;
 /** 1 while the reader sleeps, or is about to. */
 export const WORD_ASLEEP = 2;
-/** 1 from the reader's message until the main thread has looked and found no more answers. */
+/** 1 from the reader's notification until the main thread has polled and found no more results. */
 export const WORD_TOLD = 3;
 export const WORD_STOP = 4;
 /** Microseconds that a read waits for the disk, a moving average; written by the reader. */
@@ -31,14 +30,14 @@ export const AT_FILE_HIGH = 2;
 export const AT_OFFSET_LOW = 3;
 export const AT_OFFSET_HIGH = 4;
 export const AT_SIZE = 5;
-/** The length of the block or record in the room, or one of the answers below. */
+/** The length of the block or record in the slot's buffer, or one of the ANSWER_ codes below. */
 export const AT_ANSWER = 6;
-/** The length of the row key in the room. */
+/** The length of the row key in the slot's buffer. */
 export const AT_ROW_LENGTH = 7;
 /** A request has the revision to search for here, and a response the revision of the record. */
 export const AT_REVISION_LOW = 8;
 export const AT_REVISION_HIGH = 9;
-/** The key that the footer of the table names. */
+/** The id of the encryption key, from the table's footer. */
 export const AT_KEY_ID = 10;
 
 export const OPERATION_READ = 1;
@@ -62,7 +61,7 @@ const ROOM_START = Math.ceil((WORDS * 4) / 4096) * 4096;
 export class SharedSlots {
   readonly buffer: SharedArrayBuffer;
   readonly words: Int32Array;
-  /** Each slot's room. */
+  /** The data buffer of each slot. */
   readonly rooms: readonly Uint8Array[];
 
   constructor(buffer: SharedArrayBuffer = new SharedArrayBuffer(ROOM_START + SLOT_COUNT * SLOT_BYTES)) {

@@ -4,9 +4,9 @@ import type { Block } from '../../lsm/table/block.js';
 const ENTRY_OVERHEAD_BYTES = 256;
 
 /**
- * The cache remembers about a quarter as many recent misses as it has blocks. With as many misses
- * as blocks, 18% of uniformly random misses entered the cache, and the main thread took 10.0 to
- * 11.6 us a read instead of 8.4. Skewed loads hit as often: 0.573 and 0.575 of reads.
+ * The cache remembers about a quarter as many recent misses as it has blocks. Remembering four times as many admits 18%
+ * of uniformly random misses, and raises the main thread's time per read from 8.4 us to between 10.0 and 11.6 us. The
+ * hit rate of skewed loads is the same for both sizes (0.573 and 0.575).
  */
 const WINDOW_BYTES_PER_MISS = 16 * 1024;
 
@@ -31,13 +31,13 @@ interface Entry {
 export class BlockCache {
   readonly capacityBytes: number;
   /**
-   * The blocks of each file. An array takes 8 bytes for each block, cached or not. A scan makes
-   * hundreds of look-ups, and a map would have each of them wait for memory twice more.
+   * The blocks of each file, in an array that uses 8 bytes per block, cached or not. A scan makes hundreds of lookups,
+   * and a Map would add two CPU cache misses to each.
    */
   readonly #files = new Map<number, (Entry | undefined)[]>();
   #hand: Entry | null = null;
   readonly #recentMisses: RecentMisses;
-  /** With `#lentBytes`. */
+  /** Includes `#lentBytes`. */
   #bytes = 0;
   #lentBytes = 0;
   #count = 0;
@@ -75,13 +75,12 @@ export class BlockCache {
   }
 
   /**
-   * Whether a block that was just missed should enter the cache: there is room, or it was missed
-   * before, not long ago. Otherwise copying it into the cache and evicting it costs more than a
-   * search by the block reader's thread.
+   * The admission policy: a missed block is cached if there is room, or if it was also missed recently. Otherwise,
+   * caching and evicting the block would cost more than searching it on the block reader's thread.
    */
   wants(fileNumber: number, index: number, storedBytes: number): boolean {
     const again = this.#recentMisses.add(fileNumber, index);
-    // A compressed block is larger in the cache. The gap of a full cache must not count as room for it.
+    // Blocks are cached uncompressed. Their stored size alone could make a full cache appear to have room.
     const bytes = Math.max(storedBytes + ENTRY_OVERHEAD_BYTES, this.#lastAddedBytes);
     return again || this.#bytes + bytes <= this.capacityBytes;
   }
@@ -102,7 +101,7 @@ export class BlockCache {
     this.#count++;
   }
 
-  /** Makes room for memory that another cache uses. A negative number takes the room back. */
+  /** Reserves part of the capacity for another cache. A negative number returns the capacity. */
   lend(bytes: number): void {
     this.#lentBytes += bytes;
     this.#bytes += bytes;

@@ -28,7 +28,7 @@ export class ReadLimiter {
       this.#running--;
       return;
     }
-    // The next task takes this place directly, so no new task can take it first.
+    // The permit passes directly to the next waiting task, so that a new task cannot take it first.
     const next = this.#waiting[this.#head++]!;
     if (this.#head > 1024 && this.#head * 2 > this.#waiting.length) {
       this.#waiting.splice(0, this.#head);

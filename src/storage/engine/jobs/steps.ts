@@ -1,6 +1,6 @@
 /**
- * A job that writes a table yields each time that it has added this much to it, before compression.
- * LZ4 leaves as much memory behind as its input takes, even when the output is small.
+ * A job yields after adding this many uncompressed bytes to a table. LZ4 allocates as much memory as its input, even
+ * for a small output, and that memory is freed only when the job yields.
  */
 export const STEP_BYTES = 2 * 1024 * 1024;
 

@@ -28,10 +28,7 @@ const SCRATCH_BYTES = 64 * 1024;
 
 const ATTEMPTS = 5;
 
-/**
- * A sector that can't be read is damage like any other: it must not end the process again at each
- * start.
- */
+/** Reports an unreadable sector as corruption. As a fatal disk error, it would crash the process on every start. */
 function read(file: SyncFile, target: Uint8Array, offset: number): void {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -39,7 +36,7 @@ function read(file: SyncFile, target: Uint8Array, offset: number): void {
       return;
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'EIO') throw error;
-      // Damage ends compactions until the next start, and the error may pass.
+      // Retry, because the error may be transient, and corruption stops compactions until the next start.
       if (attempt < ATTEMPTS) continue;
       throw new CorruptionError(`${file.path} at ${offset}`, 'readable sectors', 'an I/O error');
     }
@@ -80,7 +77,7 @@ export class SyncBlockSource implements BlockSource {
     return new TableReader(meta, this);
   }
 
-  /** Takes a table that another thread has open, with its index. */
+  /** Adds a table that another thread has opened, and shares its index. */
   attach({ path, file: { fileNumber, sizeBytes }, keyId, properties, index }: SharedTable): TableReader {
     this.#paths.set(fileNumber, path);
     const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
@@ -89,8 +86,8 @@ export class SyncBlockSource implements BlockSource {
   }
 
   /**
-   * Reads the blocks that may have rows in [lower, upper) at once, if they fit into the room. That
-   * saves a system call and an allocation for each block.
+   * Reads the blocks that may have rows in [lower, upper) at once, if they fit into the read-ahead buffer. That saves a
+   * system call and an allocation for each block.
    */
   readAhead({ fileNumber, meta: { index } }: TableReader, lower: Uint8Array, upper: Uint8Array): void {
     if (this.#room.length === 0) return;
@@ -107,7 +104,7 @@ export class SyncBlockSource implements BlockSource {
     for (let i = first; i <= last; i++) blocks.set(i, stored.subarray(offsets[i]! - start, offsets[i + 1]! - start));
   }
 
-  /** Frees the room. No cursor that is open may be used any more. */
+  /** Frees the read-ahead buffer, which invalidates all open cursors. */
   forgetAhead(): void {
     this.#ahead.clear();
     this.#roomUsed = 0;

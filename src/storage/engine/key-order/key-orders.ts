@@ -24,7 +24,7 @@ import { SpanCursor } from './span-cursor.js';
 const SPAN_SHARE = 1 / 4;
 /** A node scans its own partitions, and those that each other node lacks. */
 const MAX_SPACE_SETS = 16;
-/** Placing so many rows takes about half a millisecond. */
+/** Inserting this many rows into a `KeyOrder` takes about half a millisecond. */
 const MAX_CATCH_UP_ROWS = 512;
 
 /** What scans of the same spaces share. */
@@ -37,7 +37,7 @@ interface SpaceSet {
 
 interface MemtableOrder {
   readonly order: KeyOrder;
-  /** The seeks that the order has saved or would have saved, less the rows that were placed. */
+  /** The seeks that the order has saved or would have saved, minus the rows inserted into it. */
   credit: number;
 }
 
@@ -51,7 +51,7 @@ interface TableSpans {
 /** Opens the sources of a scan of several spaces, each as one cursor in the order of user keys. */
 export class KeyOrders {
   readonly #blockCache: BlockCache;
-  /** The one that was used last comes first. */
+  /** Most recently used first. */
   readonly #sets: SpaceSet[] = [];
   #tables: TableSpans | null = null;
 
@@ -72,7 +72,7 @@ export class KeyOrders {
     const { newest, cache } = this.#spansOf(view);
     if (newest < 0) return;
     const merge = (): Cursor => mergeSpaces(range, (bounds, children) => openTables(view.levels, bounds, children));
-    // Spans lack the older versions that a reader of the past may need.
+    // Spans lack the older versions that a read at an earlier timestamp may need.
     if (range.at < newest && !bugPlanted('engine-spans-used-in-the-past')) cursors.push(merge());
     else {
       const { spaces, startKey, endKey } = range;
@@ -99,9 +99,9 @@ export class KeyOrders {
   }
 
   /**
-   * The memtable's order, or null while it lacks rows. Placing a row costs about as much as a seek.
-   * Scans place rows only when they have already spent as much on seeks as all missing rows cost.
-   * So where writes outrun scans no order is built, and at worst the cost of the seeks doubles.
+   * The memtable's order, or null while it is incomplete. Inserting a row costs about as much as a seek. Scans insert
+   * rows only after their seeks have cost as much as inserting all missing rows. If writes far outnumber scans, no
+   * order is built. In the worst case, the cost of the seeks doubles.
    */
   #completeOrder(memtable: Memtable, spaces: readonly number[]): KeyOrder | null {
     const { memtables } = this.#setOf(spaces);

@@ -2,8 +2,8 @@ import { compareBytes } from '../../../base/bytes.js';
 import type { Span } from './span.js';
 
 /**
- * Adding a span moves the later ones in their array, which takes about 10 us with so many. So many
- * spans of index rows take 200 MiB. With fewer, a large cache would leave most of its share unused.
+ * Adding a span shifts the later spans in their array, which takes about 10 us at this limit. This many spans of index
+ * rows use 200 MiB. A lower limit would leave most of a large cache's share unused.
  */
 const MAX_SPANS = 65_536;
 /** An eviction leaves this share of the bytes. */
@@ -15,7 +15,7 @@ const KEPT_SHARE = 255 / 256;
  */
 export class SpanList {
   readonly #spans: Span[] = [];
-  /** The place behind the span that `from` found last. A scan mostly needs that one next. */
+  /** The position after the span that `from` found last. A scan usually needs that span next. */
   #following = 0;
 
   /** A span that has `key`. */
@@ -71,7 +71,7 @@ export class SpanList {
   }
 }
 
-/** Limits the spans of all lists by their bytes. The oldest goes first, unless it was used. */
+/** Limits the total size of the spans in all lists. Evicts the oldest span, but gives used spans a second chance. */
 export class SpanCache {
   readonly #capacityBytes: number;
   readonly #onResize: (addedBytes: number) => void;
@@ -95,7 +95,7 @@ export class SpanCache {
     this.#resize(bytes);
   }
 
-  /** Gives its memory back and takes no more spans. Open cursors still find those of their list. */
+  /** Returns its memory to the block cache and accepts no more spans. Open cursors can still use their lists. */
   close(): void {
     this.#isClosed = true;
     this.#lists.clear();
@@ -130,7 +130,7 @@ export class SpanCache {
   }
 }
 
-/** Compares keys, of which null is behind all others. */
+/** Compares two keys. Null sorts after every key. */
 export function compareBounds(a: Uint8Array | null, b: Uint8Array | null): number {
   if (a === null) return b === null ? 0 : 1;
   return b === null ? -1 : compareBytes(a, b);

@@ -10,12 +10,12 @@ import { compareBounds, type SpanCache, type SpanList } from './span-cache.js';
 
 const EMPTY = new Uint8Array(0);
 /**
- * A scan may want one key only, so its first span is short. Each time it steps over the end of a
- * span, it reads this many times as far ahead: three spans have the rows of a page of 100.
+ * A scan may need only one key, so its first span is short. Each following span is longer by a constant factor, so that
+ * three spans cover a page of 100 rows.
  */
 const FIRST_SPAN_ROWS = 8;
 const SPAN_GROWTH = 4;
-/** A scan adds only its first spans to the cache, so that a long one does not empty it. */
+/** A scan caches only its first spans, so that a long scan does not evict everything else. */
 const MAX_SPANS_CACHED_BY_A_SCAN = 32;
 /** Seeks are a small part of the cost of large rows, so these are not cached twice. */
 const MAX_CACHED_SPAN_BYTES = 2 * FULL_SPAN_BYTES;
@@ -37,9 +37,9 @@ export interface SpanCursorOptions {
 }
 
 /**
- * Shows the newest version of each key in [startKey, endKey), also a tombstone. It reads cached
- * spans. Where there is none, it reads one from the tables. A copy that is not cached only costs
- * time, so behind such a span it shows the rows of the tables in place.
+ * Returns the newest version of each key in [startKey, endKey), including tombstones. Reads cached spans, and builds
+ * missing spans from the tables. After a span that is not worth caching, the cursor stops copying rows and reads the
+ * tables directly.
  */
 export class SpanCursor implements Cursor {
   valid = false;
@@ -63,7 +63,7 @@ export class SpanCursor implements Cursor {
   /** The direction in which a step of `#tables` gives the row next to `#lastRead`. */
   #tablesGoOn: 'forward' | 'backward' | null = null;
   #spansRead = 0;
-  /** `#tables`, once all calls go straight to it. */
+  /** Set to `#tables` once the cursor has stopped using spans. */
   #direct: Cursor | null = null;
   #spanRows = FIRST_SPAN_ROWS;
 
@@ -132,7 +132,7 @@ export class SpanCursor implements Cursor {
     this.#leave();
   }
 
-  /** At the last row of a span that was just read, the tables stand at that row and can take over. */
+  /** Switches to reading the tables directly. Their cursor is already at the last row of a newly built span. */
   #leaveSpans(span: Span, direction: 'forward' | 'backward'): boolean {
     if (span !== this.#lastRead || this.#tablesGoOn !== direction || this.#isWorthCaching(span)) return false;
     this.#direct = this.#tables;

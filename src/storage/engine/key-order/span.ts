@@ -3,9 +3,9 @@ import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
 
-/** A range reads fewer rows than this that it does not need. */
+/** Limits how many unneeded rows a range copies. */
 export const MAX_SPAN_ROWS = 64;
-/** A span ends with the row that takes it beyond this. */
+/** A span ends with the first row that makes it exceed this size. */
 export const FULL_SPAN_BYTES: number = 32 * 1024;
 /** About the size of the objects of a span. */
 const OVERHEAD_BYTES = 768;

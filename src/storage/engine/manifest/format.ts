@@ -112,7 +112,7 @@ function recordChecksum(manifestNumber: number, offset: number, body: Uint8Array
   return crc32c(body, crc32c(placeOf(manifestNumber, offset, body.length)));
 }
 
-/** Checksum and tag cover these bytes too, so a record is valid only at its own place. */
+/** Checksum and tag also cover these bytes, so a record is valid only at its original location. */
 function placeOf(manifestNumber: number, offset: number, bodyLength: number): Uint8Array {
   const place = new Uint8Array(20);
   writeUint53(place, 0, manifestNumber);

@@ -68,8 +68,8 @@ export class Manifest {
   }
 
   /**
-   * Opens the directory's manifest, or creates one in an empty directory. A manifest that is not
-   * under the first key is rewritten. On a full disk it stays in use, and each `append` tries again.
+   * Opens the directory's manifest, or creates one in an empty directory. A manifest that does not use the current
+   * encryption key is rewritten. On a full disk it stays in use, and each `append` tries again.
    */
   static async open(
     disk: Disk,
@@ -96,9 +96,9 @@ export class Manifest {
     try {
       // After the end there may be a torn edit.
       if ((await file.size()) > end) await file.truncate(end);
-      // Edits after the slot's durable end may be in memory only: their process was killed, or its
-      // sync failed, after which another sync proves nothing. They are written again before
-      // anything relies on them, above all the removal of orphans.
+      // Edits after the slot's durable end may exist only in the page cache, if the process was killed or a sync
+      // failed. Another sync would prove nothing, so they are rewritten before anything relies on them. This matters
+      // most for the removal of orphaned tables.
       await writeFully(file, unstated, found.durableEnd);
       await file.sync();
       await writeFully(file, encodeSlot(number, slot), (slot.sequence % 2) * SLOT_STRIDE_BYTES);
@@ -115,14 +115,14 @@ export class Manifest {
     return this.#open.slot.durableEnd;
   }
 
-  /** The size of a manifest that is not under the first key. 0 once it is removed, which may not be durable. */
+  /** The size of a manifest that uses an old key. 0 once it is removed, even if the removal is not durable yet. */
   get oldKeyBytes(): number {
     return this.#oldKeyBytes;
   }
 
   /**
-   * Makes `edit` durable; `after` is the version that it leads to. When this rejects, a crash may
-   * leave the edit or not, and the next append takes its place.
+   * Makes `edit` durable. `after` is the resulting version. If this rejects, the edit may or may not survive a crash,
+   * and the next append overwrites it.
    */
   async append(edit: VersionEdit, after: Version): Promise<void> {
     const bytes = encodeEdit(edit);
@@ -155,7 +155,7 @@ export class Manifest {
     } catch (error) {
       if (!isOutOfSpace(error) && !isPassing(error)) throw error;
       this.#rewriteAt = Math.max(REWRITE_BYTES, this.sizeBytes * 2);
-      // The log needs the space of half a manifest to start. If this fails too, the next attempt does it.
+      // Remove the partial manifest, whose space the log may need at startup. On failure, the next attempt retries.
       await this.#removeOthers().catch(() => undefined);
     }
   }

@@ -62,7 +62,7 @@ export class FlushPipeline {
   add(held: HeldMemtable | null, captured: CapturedState): Promise<void> {
     if (this.#failure !== null) return rejected(this.#failure);
     const flushed = new Promise<void>((done, failed) => void this.#queue.push({ held, captured, done, failed }));
-    // A caller that does not wait for this promise hears of failures by `onError`.
+    // `onError` reports the failure if the caller does not await this promise.
     flushed.catch(() => {});
     this.#running ??= this.#run();
     return flushed;
@@ -141,7 +141,7 @@ export class FlushPipeline {
   }
 }
 
-/** A caller that does not wait has heard of the failure by `onError`. */
+/** The result need not be awaited, because `onError` has already reported the failure. */
 function rejected(failure: Error): Promise<void> {
   const flushed = Promise.reject(failure);
   flushed.catch(() => {});

@@ -6,7 +6,7 @@ import { SPACE_BYTES } from '../../lsm/row-key.js';
 
 const MAX_SPARE_ARENAS = 2;
 
-/** A memtable and the number of its users. Its arena is used again when there are none. */
+/** A memtable with a reference count. Its arena is reused when the count reaches 0. */
 export interface HeldMemtable {
   readonly memtable: Memtable;
   pins: number;
@@ -17,9 +17,9 @@ export interface HeldMemtable {
  * for the next rotation, so that the main thread has no page faults and no zeroing. There may be a
  * second spare: the one that a flush gives back, for the rotation after that.
  *
- * Writes under an index read the values that they replace. After a flush each of them would load a
- * block that is of no use once its keys are overwritten. So for them the flushed memtable stays
- * readable until the next rotation, in place of the second spare.
+ * Writes to indexed keys read the values that they replace. After a flush each of them would load a block that is of no
+ * use once its keys are overwritten. For these writes, the flushed memtable stays readable until the next rotation,
+ * instead of the second spare.
  */
 export class MemtableSet {
   readonly #sizeBytes: number;
@@ -27,7 +27,7 @@ export class MemtableSet {
   #active: HeldMemtable;
   readonly #frozen: HeldMemtable[] = [];
   #flushed: HeldMemtable | null = null;
-  /** Somebody has asked for `flushed` since the last flush. */
+  /** Whether `wantFlushed` was called since the last flush. */
   #isFlushedWanted = false;
   /** Zeroed arenas that nobody uses. */
   readonly #spares: SharedArrayBuffer[] = [];
@@ -56,10 +56,7 @@ export class MemtableSet {
     return this.#frozen;
   }
 
-  /**
-   * Returns the memtable before the active one, if it is flushed and was kept. A call has the next
-   * one kept.
-   */
+  /** Returns the previous memtable if it was flushed and retained. Also requests that the next one is retained. */
   wantFlushed(): Memtable | null {
     this.#isFlushedWanted = true;
     return this.#flushed === null ? null : this.#flushed.memtable;
@@ -164,13 +161,13 @@ const ENTRY_OVERHEAD_BYTES = 40;
  * (memtable/row-tree.ts).
  */
 const SPLIT_BYTES = (128 + 12 * 192) * WORD_BYTES;
-/** Each leaf has more rows than this, or one of these inserts made it. */
+/** Every leaf has more rows than this, except leaves created by the inserts being estimated. */
 const MIN_ROWS_IN_LEAF = 16;
 
 /**
- * Whether `count` inserts with `bytes` of keys and records are sure to fit. It counts one split for
- * each leaf that exists or is added, so it may say no a little early. It must never say yes
- * wrongly, because a rotation must not cut an entry (rule data-and-index-together).
+ * Whether `count` inserts with `bytes` of keys and records are guaranteed to fit. The estimate is conservative: it
+ * assumes that every existing and new leaf splits. It must never be too optimistic, because an entry cannot span two
+ * memtables (rule data-and-index-together).
  */
 function hasRoom(memtable: Memtable, bytes: number, count: number): boolean {
   const { arena, rowCount } = memtable;
@@ -178,10 +175,7 @@ function hasRoom(memtable: Memtable, bytes: number, count: number): boolean {
   return rowCount + count <= rows && neededBytes(bytes, count, rowCount) <= arena.freeWords * WORD_BYTES;
 }
 
-/**
- * The size of an arena for these inserts. An arena has one index slot for 64 bytes, so there are
- * enough of them too.
- */
+/** The arena size for these inserts. An arena has one index slot per 64 bytes, so the slots suffice too. */
 function sizeFor(bytes: number, count: number): number {
   return Memtable.minSizeBytes(0, neededBytes(bytes, count, 0));
 }

@@ -13,7 +13,7 @@ const MAX_ROWS = 1024;
 const LARGEST_ROW_BYTES = 2048;
 const SLAB_BYTES = 32 << 10;
 
-/** The only version of a row. Its key and its record lie one behind the other. */
+/** The only version of a row. Its key and its record are stored consecutively. */
 interface ShortLivedRow {
   readonly space: number;
   readonly hash: number;
@@ -30,11 +30,9 @@ interface Tree {
 }
 
 /**
- * New rows that will probably be deleted within milliseconds, as the intents of transactions are.
- * They wait here in front of the active memtable. If one is deleted in time, the memtable gets
- * neither the row nor its tombstone, and no flush or compaction has work with them. The engine
- * moves all rows into the memtable before it reads that in order: for a flush, a snapshot or a
- * scan.
+ * Buffers new rows that will probably be deleted within milliseconds, such as transaction intents. If a row is deleted
+ * while it is buffered, neither the row nor its tombstone reaches the memtable, which saves flush and compaction work.
+ * The engine moves all buffered rows to the memtable before a flush, a snapshot or a scan.
  */
 export class ShortLivedRows {
   /** The size of all keys and records. The memtable must keep room for them. */
@@ -78,10 +76,7 @@ export class ShortLivedRows {
     return equalRanges(row.bytes, row.keyStart, key, keyStart, keyLength) ? row : null;
   }
 
-  /**
-   * Copies a new row, or cancels a waiting one with its tombstone. False: the memtable must take
-   * it.
-   */
+  /** Buffers a new row, or cancels a buffered row for a tombstone. False if the memtable must store the version. */
   take(
     space: number,
     key: Uint8Array,
@@ -100,7 +95,7 @@ export class ShortLivedRows {
       else this.moveToMemtable();
       return isDelete;
     }
-    // An older version would come back if this one went without a tombstone.
+    // Buffer only rows without an older version, which would reappear if the row were cancelled without a tombstone.
     if (isDelete || this.#tree.lookup(space, key, keyStart, keyLength, hash, LATEST) !== ABSENT) return false;
     const length = keyLength + recordLength;
     const slot = slotOf(space, hash);

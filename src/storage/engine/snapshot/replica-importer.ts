@@ -35,10 +35,10 @@ export interface InstallOptions {
 const BATCH_FULL = 0.75;
 
 /**
- * Turns the chunks of another node's snapshot into this node's replica of the group. Two batches of
- * chunks are in memory: one that fills, and one that a worker writes as a table. The tables don't
- * count until the manifest edit of `finish`, the only commit point (rule snapshot-before-log).
- * After a crash before that, the next start removes them.
+ * Turns the chunks of another node's snapshot into this node's replica of the group. Two batches of chunks are in
+ * memory: one that fills, and one that a worker writes as a table. The tables are not part of the tree until the
+ * manifest edit of `finish`, the only commit point (rule snapshot-before-log). After a crash before that, the next
+ * start removes them.
  *
  * When `add`, `prepare` or `finish` rejects, only `abort` may follow. When the edit itself fails,
  * the process ends.
@@ -65,7 +65,7 @@ export class ReplicaImporter {
   #sequence = 0;
   #checksum = 0;
   #hasLast = false;
-  /** The end of the last call: calls run one after the other. */
+  /** Resolves when the latest call has finished. Used to serialize calls. */
   #turn: Promise<void> = Promise.resolve();
   #failure: Error | null = null;
   #committing = false;
@@ -100,11 +100,10 @@ export class ReplicaImporter {
   }
 
   /**
-   * Writes the remaining chunks, syncs and opens the tables, and waits for readers of history below
-   * `floor`, which the snapshot does not have. Call it after the last chunk. A full disk or a
-   * missing chunk is found here, while the caller can still give the snapshot up. Votes and
-   * acknowledgements wait for `finish`, so that has only the manifest edit left to do if
-   * `pauseCompactions` was called too.
+   * Writes the remaining chunks, syncs and opens the tables, and waits for readers of history below `floor`, which the
+   * snapshot does not have. Call it after the last chunk. A full disk or a missing chunk is found here, while the
+   * caller can still abort the import. Votes and acknowledgements wait for `finish`, so it should be short. After
+   * `prepare` and `pauseCompactions`, only the manifest edit remains.
    */
   prepare(floor: Revision): Promise<void> {
     return this.#inTurn(async () => {
@@ -179,7 +178,7 @@ export class ReplicaImporter {
     return new SharedArrayBuffer(Math.max(leastBytes, this.#batchBytes));
   }
 
-  /** Gives the gathered chunks to a worker when it has written those before. */
+  /** Waits until the previous batch is written, then passes the collected chunks to a worker. */
   async #buildBatch(): Promise<void> {
     await this.#building;
     const buffer = this.#filling;
@@ -355,7 +354,7 @@ export class ReplicaImporter {
   }
 }
 
-/** One edit for all: the tables, the new replica, its group's state, the end of the old replica. */
+/** One atomic edit adds the tables, the new replica and its group's state, and drops the old replica. */
 function installEdit(
   version: Version,
   state: GroupState,

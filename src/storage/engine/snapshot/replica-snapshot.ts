@@ -14,7 +14,7 @@ import { ChunkWriter } from './chunk-format.js';
 
 export interface ReplicaSnapshotRequest {
   readonly replicaId: number;
-  /** The lowest revision that the snapshot can answer. Not below the engine's history floor. */
+  /** The lowest revision that is readable in the snapshot. Not below the engine's history floor. */
   readonly floor: Revision;
   /** The revision of the last applied entry. Later entries have higher ones and are left out. */
   readonly revision: Revision;
@@ -193,7 +193,7 @@ export class ReplicaSnapshot {
     while (!cursor.seek(lower, isFirst ? Number.MAX_SAFE_INTEGER : this.#rowRevision)) await this.#load(cursor);
     const isSame = !isFirst && cursor.valid && this.#isAtRow(cursor) && cursor.revision === this.#rowRevision;
     assert(isSame || !this.#isWanted || !hasHistory(this.#row, 0), 'a version above the pinned floor was dropped');
-    // What has replaced the version is in an entry after the snapshot, which the receiver gets too.
+    // If the version is gone, an entry after the snapshot has replaced it, and the receiver gets that entry too.
     if (!isSame) this.#isWanted = false;
     if (isSame && !this.#isWanted) while (!cursor.next()) await this.#load(cursor);
     return cursor;

@@ -1,15 +1,14 @@
 /**
- * Deleted and expired keys stay in the tree until the history window has passed, and a scan has to
- * step over each of them. A queue would pay for all keys that it has ever taken with each look at
- * its head. So the engine remembers *empty stretches*: runs of keys of which a reader sees none.
- * A scan that meets one seeks to its other end.
+ * Deleted and expired keys stay in the tree until the history window has passed, and a scan has to step over each of
+ * them. In a queue workload, every read of the head would step over all consumed keys. So the engine remembers *empty
+ * stretches*: key ranges without any visible key. A scan that meets one seeks to its other end.
  *
  * A stretch says: in these spaces, no key between `low` and `high` is visible at `since` or later.
  * That stays true (rule stretches-hide-nothing), because only three things change the tree:
  *
- * - A value is inserted. It cuts each stretch that it falls into, in the same step and whatever its
- *   revision is: a follower that is behind and the end of a lock both insert below timestamps that
- *   were read already. A tombstone makes nothing visible.
+ * - A value is inserted. It splits each stretch that it falls into, in the same step and whatever its revision is: a
+ *   follower that is behind and the resolution of an intent both insert below timestamps that were read already. A
+ *   tombstone makes nothing visible.
  * - A flush or compaction rewrites versions. It uncovers none, and a stretch is not used below the
  *   history floor at which it was found.
  * - A snapshot is installed. It comes as a new replica, whose spaces no stretch names.
@@ -25,18 +24,15 @@ import type { Clock } from '../../../ports/clock.js';
 const MAX_STRETCHES = 64;
 /** Each running survey costs a write one or two comparisons. */
 const MAX_DRAFTS = 8;
-/**
- * Readers at slightly older timestamps can't use a stretch that has just grown, so they get its
- * predecessors.
- */
+/** A stretch that has just grown is invalid at slightly older timestamps, so its predecessors are kept. */
 const KEPT_PREDECESSORS = 3;
-/** A stretch that is cut so often while no scan uses it is being filled again. */
+/** A stretch is dropped after this many splits without a use, because its range is being filled again. */
 const MAX_CUTS = 8;
 const UNUSED_MS = 600_000;
 
 export interface Stretch {
   readonly spaces: ReadonlySet<number>;
-  /** User keys. Both are outside of the stretch. */
+  /** The bounds, as user keys. Both are exclusive. */
   readonly low: Uint8Array;
   readonly high: Uint8Array;
   readonly since: Revision;
@@ -46,7 +42,7 @@ export interface Stretch {
 
 interface KeptStretch extends Stretch {
   usedMs: number;
-  /** Since a scan has used it. */
+  /** The number of splits since a scan last used the stretch. */
   cuts: number;
 }
 
@@ -59,14 +55,14 @@ export interface Draft {
   written: Uint8Array | null;
 }
 
-/** Who may use a stretch. */
+/** The properties of a scan that determine which stretches it can use. */
 export interface StretchReader {
   readonly spaces: readonly number[];
   readonly at: Revision;
 }
 
 export class EmptyStretches {
-  /** False while there is no stretch and no draft. A write looks at nothing else then. */
+  /** False while there are no stretches and no drafts. Writes then check only this flag. */
   isWatching = false;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #stretches: KeptStretch[] = [];
@@ -100,10 +96,7 @@ export class EmptyStretches {
     if (low % 2 === 1 && !bugPlanted('engine-stretch-outlives-write')) this.#cut(space, key, start, length);
   }
 
-  /**
-   * The stretch that takes this reader furthest from an absent key; null if none begins at or
-   * before it.
-   */
+  /** The stretch that lets this reader skip furthest from an absent key. Null if none begins at or before the key. */
   find({ spaces, at }: StretchReader, key: Uint8Array, length: number, isForward: boolean): Stretch | null {
     let best: KeptStretch | null = null;
     for (const stretch of this.#stretches) {
@@ -144,7 +137,7 @@ export class EmptyStretches {
     this.#index();
   }
 
-  /** Call it now and then, so that writes stop paying for stretches that nobody reads. */
+  /** Call this periodically, because unused stretches slow down writes. */
   forgetUnused(): void {
     if (this.#stretches.length === 0) return;
     const oldestMs = this.#clock.monotonicMs() - UNUSED_MS;
@@ -165,7 +158,7 @@ export class EmptyStretches {
   #cut(space: number, bytes: Uint8Array, start: number, length: number): void {
     const stretches = this.#stretches;
     let key: Uint8Array | null = null;
-    // Backward, as the pieces go to the end.
+    // Iterate backwards, because the pieces of a split stretch are appended.
     for (let i = stretches.length - 1; i >= 0; i--) {
       const stretch = stretches[i]!;
       const { spaces, low, high } = stretch;

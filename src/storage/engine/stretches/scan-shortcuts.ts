@@ -6,21 +6,17 @@ import { farEnd, isBeyond } from './empty-stretches.js';
 import { Survey, type SurveyContext } from './survey.js';
 
 /**
- * Takes one scan over runs of absent keys. It seeks over stretches that are known. In a long run
- * that is not known, the scan waits for a survey and seeks to its end, so the run is still read
- * only once.
+ * Lets one scan skip runs of deleted and expired keys. The scan seeks over known stretches. In a long unknown run, it
+ * waits for a `Survey` and then seeks to the survey's end, so the run is read only once.
  */
 export class ScanShortcuts implements AbsentRows {
   readonly #context: SurveyContext;
   readonly #range: ScanRange;
-  /** Where a survey of this run would begin: the key of the first look. */
+  /** The key of the first stretch lookup in this run, where a survey would begin. */
   #origin: Uint8Array | null = null;
   /** The work since then, in absent keys. */
   #work = 0;
-  /**
-   * Doubles with each survey that saves nothing, as for a reader of the past whose keys were put
-   * again.
-   */
+  /** Doubles after each useless survey, for example when a read at an old timestamp meets keys that were rewritten. */
   #surveyRows: number;
   #survey: Survey | null = null;
 

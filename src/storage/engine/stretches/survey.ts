@@ -8,13 +8,13 @@ import type { VersionSet } from '../tree/version-set.js';
 import { farEnd, type Draft, type EmptyStretches } from './empty-stretches.js';
 
 export interface StretchLimits {
-  /** A scan looks for a known stretch each time it has passed so many absent keys in a row. */
+  /** A scan looks up known stretches after every run of this many absent keys. */
   readonly lookRows: number;
-  /** It begins a survey when it has passed so many. */
+  /** A scan starts a survey after this many absent keys. */
   readonly surveyRows: number;
 }
 
-/** A look costs less than passing 8 keys, and beginning a survey about as much as passing 64. */
+/** A lookup costs less than stepping over 8 keys. Starting a survey costs about as much as stepping over 64. */
 export const DEFAULT_STRETCH_LIMITS: StretchLimits = { lookRows: 8, surveyRows: 64 };
 
 export interface SurveyContext {
@@ -26,18 +26,14 @@ export interface SurveyContext {
 }
 
 /**
- * Finds out how far the empty stretch goes into which a scan has run.
+ * Finds the end of the empty stretch that a scan has entered.
  *
- * The scan's own cursor can't tell. It ignores versions above its timestamp, and it may have missed
- * what was inserted since it was opened. So a survey has a cursor of its own, which looks at the
- * newest version of each key. It is opened in the step in which the draft is begun: each value is
- * either there for the cursor to find, or is noted in the draft.
+ * The scan's own cursor cannot do this, because it ignores versions above its timestamp and may miss recent inserts. A
+ * survey therefore opens its own cursor, which reads the newest version of each key. The cursor and the draft are
+ * created in one synchronous step, so every value is either visible to the cursor or recorded in the draft.
  */
 export class Survey implements AbsentRows {
-  /**
-   * Null while it runs. Then no key between the origin and this one is visible at the scan's
-   * timestamp.
-   */
+  /** Null while the survey runs. Afterwards, no key between the origin and `end` is visible at the scan's timestamp. */
   end: Uint8Array | null = null;
   /** The absent keys up to `end`. */
   rows = 0;
@@ -61,10 +57,7 @@ export class Survey implements AbsentRows {
     this.#cursor = context.open({ ...range, at: LATEST, expiryAt: range.at }, this);
   }
 
-  /**
-   * Null if the tree may have lost something that the scan's cursor still has, or too many surveys
-   * run.
-   */
+  /** Null if compaction may have dropped versions that the scan still sees, or if too many surveys are running. */
   static begin(context: SurveyContext, range: ScanRange, origin: Uint8Array, isForward: boolean): Survey | null {
     const { historyFloor, liveReplicas } = context.versions.current.version;
     if (range.at < historyFloor || !range.spaces.every((space) => liveReplicas.has(replicaOf(space)))) return null;
@@ -82,15 +75,15 @@ export class Survey implements AbsentRows {
   }
 
   /**
-   * What `end` would be if the survey ended here. The scan may stop there and go on with another
-   * cursor, so from now on `close` keeps what was found. Otherwise each such scan would read the run again.
+   * Returns the key reached so far, and makes `close` keep the partial result. The scan may stop here and resume with a
+   * new cursor, which would otherwise read the same run again.
    */
   checkpoint(): Uint8Array {
     this.#hasCheckpoint = true;
     return copyBytes(this.#reached, 0, this.#reachedLength);
   }
 
-  /** Gives up, unless it has ended. */
+  /** Cancels the survey if it is still running. */
   close(): void {
     if (this.end === null) this.#finish(this.#hasCheckpoint);
   }

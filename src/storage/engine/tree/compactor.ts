@@ -20,9 +20,8 @@ import type { OpenTable, TableStore } from './table-store.js';
 import type { TreeView, VersionSet } from './version-set.js';
 
 /**
- * A table is written again when a quarter of it is garbage, which is more than levels waste anyway,
- * or when something in it has been garbage for a day. The day also bounds the copying: a table is
- * written again at most once a day for this.
+ * A table is rewritten when a quarter of it is garbage, which exceeds the normal space amplification of the levels. It
+ * is also rewritten when it has contained garbage for a day, which costs at most one rewrite per day.
  */
 const GARBAGE: GarbageLimits = { share: 0.25, age: 86_400_000 * REVISIONS_PER_MS };
 /** How often the compactor looks for space when a compaction found too little. */
@@ -80,12 +79,12 @@ export class Compactor {
   #fullWanted: ((shortage: CairnError | null) => void)[] = [];
   #garbageWanted = false;
   #garbageWork: CompactionWork | null = null;
-  /** Free bytes that were too few for a compaction of garbage; -1 when not known. */
+  /** The free space at which garbage collection last ran out of space, or -1. */
   #tooFewBytesForGarbage = -1;
   /** Work that must not run during a compaction. */
   readonly #others: (() => Promise<void>)[] = [];
   #isShortOfSpace = false;
-  /** Free bytes that were too few for the most urgent compaction; -1 when not known. */
+  /** The free space that was insufficient for the most urgent compaction, or -1. */
   #tooFewBytes = -1;
   #isWaiting = false;
   /** Never cleared: there are no compactions after a failure. */
@@ -98,7 +97,7 @@ export class Compactor {
     this.#context = context;
   }
 
-  /** Why there are no more compactions; null while there are. */
+  /** The error that stopped compaction, or null. */
   get failure(): Error | null {
     return this.#failure;
   }
@@ -188,8 +187,7 @@ export class Compactor {
   }
 
   #start(): void {
-    // Not synchronously: `#run` sets `#running` to null at its end, which must come after this
-    // line.
+    // Start asynchronously: `#run` ends by clearing `#running`, which must happen after this assignment.
     this.#running ??= Promise.resolve().then(() => this.#run());
   }
 
@@ -225,9 +223,8 @@ export class Compactor {
   }
 
   /**
-   * A damaged table ends compaction, not the process: all other keys can still be read and written,
-   * and a process that ended would meet the table again at every start. The levels grow until
-   * writes are refused.
+   * A damaged table stops compaction but not the process. All other keys remain readable and writable, and a restart
+   * would only hit the same table again. The levels grow until writes are rejected.
    */
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(String(error));
@@ -252,8 +249,7 @@ export class Compactor {
         if (!isOutOfSpace(error)) throw error;
         this.#tooFewBytes = await disk.freeBytes(tablesDirectory);
         if (needed === null) this.#tooFewBytesForGarbage = this.#tooFewBytes;
-        // Not at once: this process may not be allowed to use the free bytes, for example because
-        // of a quota.
+        // Retry later, because the reported free space may be unusable, for example because of a quota.
         this.#lookAgain();
         return;
       }
@@ -392,8 +388,7 @@ export class Compactor {
         throw error;
       }
     };
-    // 'fail': the slices before this one hold space that a flush may need, so this one must not
-    // wait for more.
+    // Fail instead of waiting for space, because the earlier slices occupy space that a flush may need.
     return retry.run('compaction slice', slice, 'fail');
   }
 

@@ -16,7 +16,7 @@ const READER_TIMEOUT_MS = 3_000;
  */
 export interface RevisionPin {
   readonly revision: Revision;
-  /** No effect a second time. */
+  /** Idempotent. */
   release(): void;
 }
 
@@ -86,9 +86,8 @@ export class History {
   }
 
   /**
-   * Refuses new readers below `floor`. Resolves when none is left there, or when the others have
-   * had enough time; the caller may then make it the durable floor. Needed for a snapshot of
-   * another node, which comes without its older history.
+   * Rejects new readers below `floor`. Resolves when the existing readers below it have finished or timed out. The
+   * caller can then persist the floor. A received snapshot needs this, because it lacks older history.
    */
   async raise(floor: Revision): Promise<void> {
     this.#announced = Math.max(this.#announced, floor);

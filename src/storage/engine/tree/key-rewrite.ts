@@ -1,10 +1,10 @@
 /**
- * Rewrites the tables that are not under the first key. Ordinary compactions would never finish this:
- * they leave ranges alone that nobody writes to, and move tables down without reading them.
+ * Key rotation: rewrites the tables that do not use the current (first configured) encryption key. Ordinary compactions
+ * would never finish this: they leave ranges alone that nobody writes to, and move tables down without reading them.
  *
- * Each step is a compaction of its own, and takes turns with the ordinary ones. It waits while level 0
- * is so full that writes are slowed down, and never takes the disk space that flushes need. All new
- * tables are under the first key, so the set of old ones only shrinks.
+ * Each step is a compaction of its own, and takes turns with the ordinary ones. It waits while level 0 is so full that
+ * writes are slowed down, and never takes the disk space that flushes need. All new tables use the current key, so the
+ * set of old tables only shrinks.
  */
 import { CairnError } from '../../../base/errors.js';
 import type { KeyId } from '../../../base/key-id.js';
@@ -30,7 +30,7 @@ export class KeyRewrite {
   readonly #context: KeyRewriteContext;
   /** The sizes of the old tables whose files exist, by number. Some are only pinned by readers. */
   readonly #old = new Map<number, number>();
-  /** The inputs of steps that have met damage. */
+  /** The input tables of steps that failed because of corruption. */
   readonly #skipped = new Set<number>();
   #isShortOfSpace = false;
 
@@ -41,7 +41,7 @@ export class KeyRewrite {
     }
   }
 
-  /** The size of the tables and manifests that are not under the first key. Removals may not be durable. */
+  /** The size of the tables and manifests that use an old key. Excludes removed files, even before that is durable. */
   get bytesLeft(): number {
     let bytes = this.#context.manifest.oldKeyBytes;
     for (const sizeBytes of this.#old.values()) bytes += sizeBytes;
@@ -55,7 +55,7 @@ export class KeyRewrite {
   async run(): Promise<void> {
     const { manifest, versions } = this.#context;
     try {
-      // The start has found no space for a new manifest. Each commit tries again.
+      // There was no space for a new manifest at startup. Every commit retries the rewrite.
       if (manifest.oldKeyBytes > 0 && (await this.#spaceBytes()) > 0) await versions.commit(() => ({}));
       do await this.#forgetRemoved();
       while (await this.#step());
@@ -87,7 +87,7 @@ export class KeyRewrite {
       if (hasRun) this.#isShortOfSpace = false;
       return hasRun;
     } catch (error) {
-      // The free bytes may not be for this process, for example because of a quota.
+      // The reported free space may be unusable, for example because of a quota.
       if (isOutOfSpace(error)) {
         this.#waitForSpace();
         return false;
@@ -119,12 +119,12 @@ export class KeyRewrite {
 
   #pick(spaceBytes: number): Compaction | null {
     const { version } = this.#context.versions.current;
-    // Level 0 is ordered by file number, so its tables can't be written again in their place.
+    // Level 0 is ordered by file number, so its tables cannot be rewritten within that level.
     const down = version.levels[0]!.some((table) => this.#isDue(table)) ? pickForLevel0(version, spaceBytes) : null;
     if (down !== null && !down.inputs.some(({ fileNumber }) => this.#skipped.has(fileNumber))) return down;
     for (let level = 1; level < version.levels.length; level++) {
       const table = version.levels[level]!.find((each) => this.#isDue(each) && each.sizeBytes <= spaceBytes);
-      // One table gives one. Envelopes make it larger, so at the usual size each would leave a tiny second one.
+      // Produce exactly one table. Envelopes add bytes, so the usual target size would split off a tiny second table.
       if (table !== undefined) return { ...planRewrite(level, table), targetBytes: Infinity };
     }
     return null;

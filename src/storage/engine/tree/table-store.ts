@@ -25,17 +25,14 @@ export interface OpenTable {
 interface Handle {
   readonly file: DiskFile;
   readonly reader: TableReader;
-  /** Reads under way, by block. All who need the same block share one read. */
+  /** Reads in flight, by block. Concurrent readers of a block share one read. */
   readonly loading: Map<number, Promise<Block>>;
   /** The blocks that a scan in either direction would miss next. */
   expectedAbove: number;
   expectedBelow: number;
 }
 
-/**
- * A miss next to the last one also loads this many further blocks, so that a scan waits once for
- * all of them. Without this a scan waited for the reader's thread every 75 entries.
- */
+/** A sequential miss also loads this many further blocks. Otherwise a scan would wait for I/O every 75 entries. */
 const READAHEAD_BLOCKS = 8;
 /** At most this share of the cache, or the blocks would be evicted before they are used. */
 const READAHEAD_CACHE_SHARE = 1 / 8;
@@ -97,7 +94,7 @@ export class TableStore implements BlockSource {
       const meta = parseMeta(this.#keyring, fileNumber, sizeBytes, footerBytes, indexBytes, filterBytes);
       const reader = new TableReader(meta, this);
       if (meta.filterError !== undefined) {
-        // Nothing is lost, but the disk damages data (rule corruption-is-detected).
+        // No data is lost, but the operator must know that the disk corrupts data (rule corruption-is-detected).
         const what = 'the filter of a table is damaged: reads search the table until a compaction replaces it';
         this.#log.warn({ file: file.path, error: meta.filterError.message }, what);
       }

@@ -11,15 +11,11 @@ type Garbage = Pick<
 
 export interface GarbageLimits {
   /**
-   * A table is written again when this share of its entries is tombstones and superseded versions,
-   * and the floor has passed all of it. It is merged with older tables when it may have replaced
-   * this share of them.
+   * A table is rewritten when this share of its entries is tombstones and superseded versions, and the history floor
+   * has reached all its revisions. It is merged with older tables when it may supersede this share of them.
    */
   readonly share: number;
-  /**
-   * A table also qualifies when something in it has been garbage, or may have hidden some, for this
-   * many revisions.
-   */
+  /** A table also qualifies when it has contained garbage, or may have superseded older rows, for this long. */
   readonly age: Revision;
 }
 
@@ -28,10 +24,9 @@ export interface GarbageLimits {
  * expired and superseded versions would stay on the disk in ranges that are not written any more.
  * Null when no table is worth it at this history floor.
  *
- * Each step makes progress, so repeated steps come to an end. A table with nothing below it is
- * written again in its place, without at least the version of its `earliestGarbageRevision`. Any
- * other table moves a level down. When versions expire one by one, `age` keeps their table from
- * being written for each of them.
+ * Each step makes progress, so repeated steps come to an end. A table with nothing below it is rewritten within its
+ * level, without at least the version of its `earliestGarbageRevision`. Any other table moves a level down. When
+ * versions expire one by one, `age` keeps their table from being written for each of them.
  */
 export function pickGarbage(
   version: Version,
@@ -53,7 +48,7 @@ export function pickGarbage(
   }
   if (best === null) return null;
   const { level, table } = best;
-  // Its tables overlap each other, so only all of them together can move.
+  // The tables of level 0 overlap, so they can only move down together.
   if (level === 0) return pickFromLevel(version, 0);
   return olderTables(version, level, table).length > 0 ? planDown(version, level, table) : planRewrite(level, table);
 }
@@ -65,10 +60,7 @@ function holdsGarbage(table: TableFile, garbage: Garbage, floor: Revision, { sha
   return table.largestRevision <= floor && tombstoneCount + entryCount - rowCount >= share * entryCount;
 }
 
-/**
- * Only a merge can tell whether a table's rows have replaced those of older tables. Each may have
- * replaced one.
- */
+/** Assumes that each row supersedes one row of an older table, because only a merge could find the real number. */
 function mayHideGarbage(
   table: TableFile,
   { rowCount, rawBytes }: Garbage,

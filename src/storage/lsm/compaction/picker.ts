@@ -25,10 +25,10 @@ export interface Compaction {
 }
 
 /**
- * The most urgent compaction that writes at most `spaceBytes`, or null when there is none. Without
- * a limit of space that means that no level needs one. A pure function of the version.
+ * The most urgent compaction that writes at most `spaceBytes`, or null when there is none. Without a space limit, null
+ * means that no level needs compaction. A pure function of the version.
  *
- * When level 0 needs one and none fits, it picks one below level 0 that makes the next of level 0
+ * If level 0 needs a compaction that does not fit, this picks a deeper compaction that makes the level 0 compaction
  * smaller. Otherwise a full level 0 would refuse writes until there is space for all of level 1.
  */
 export function pickCompaction(version: Version, limits: CompactionLimits, spaceBytes = Infinity): Compaction | null {
@@ -42,15 +42,12 @@ export function pickCompaction(version: Version, limits: CompactionLimits, space
     picked = plan;
     best = score;
   }
-  // Without any space not even a table that only changes its level should use some in the manifest.
+  // With no space at all, skip even trivial moves, because their manifest edits need space.
   if (picked === null && spaceBytes > 0 && levelScore(version, 0, limits) >= 1) return makeRoom(version, spaceBytes);
   return picked;
 }
 
-/**
- * Moves a table down that the oldest one of level 0 would be merged with, or one that is in the way
- * of that.
- */
+/** Moves down a table that overlaps the oldest table of level 0, or a deeper table that blocks such a move. */
 function makeRoom(version: Version, spaceBytes: number): Compaction | null {
   let inTheWay = plan(version, 0, 1, version.levels[0]!.slice(-1)).outputInputs;
   for (let level = 1; level < MAX_LEVELS - 1; level++) {
@@ -99,7 +96,7 @@ export function pickForLevel0(version: Version, spaceBytes: number): Compaction 
   return pickCompaction(version, { level0Tables: 1, levelBaseBytes: Infinity, levelFactor: 1 }, spaceBytes);
 }
 
-/** One table of a level below 0 goes a level down. */
+/** Plans moving one table from level 1 or deeper to the next level. */
 export function planDown(version: Version, level: number, table: TableFile): Compaction {
   return planLevel(version, level, [table]);
 }

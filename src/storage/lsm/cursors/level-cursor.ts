@@ -15,10 +15,7 @@ export class LevelCursor implements Cursor {
   readonly #tables: readonly TableReader[];
   #current: TableCursor | undefined;
   #tableIndex = -1;
-  /**
-   * A cursor on another table that a call is moving to. It becomes current when it has its
-   * position.
-   */
+  /** The cursor of the next table while a move is in progress. It becomes current once it is positioned. */
   #arriving: TableCursor | undefined;
   #arrivingIndex = -1;
   #blocked: TableCursor | undefined;

@@ -16,15 +16,13 @@ export type SeekKind = 'seek' | 'seekBefore' | 'seekToFirst' | 'seekToLast';
  * others stand at their first entry at or after P. Going backward, they stand at their last entry
  * at or before P.
  *
- * A call that lacks a block leaves the position as it was, and repeating the call moves no child
- * twice: children with an equal entry move before the first one does, and a turn or a seek
- * remembers which children it has moved. A seek keeps a copy of the position while the children are
- * elsewhere.
+ * A call that lacks a block leaves the position as it was, and repeating the call moves no child twice: children with
+ * an equal entry move before the first one does, and a turn (a change of direction) or a seek remembers which children
+ * it has moved. A seek keeps a copy of the position while the children are elsewhere.
  *
- * A child is named by its rank, which is its place among the children. A lower rank is newer and
- * goes first among equal entries. State of children stands in arrays by rank: a scan merges
- * hundreds of children for a page of a hundred items, and an object for each costs more than the
- * merging.
+ * A child is named by its rank, which is its index among the children. A lower rank is newer and goes first among equal
+ * entries. The children's state is stored in arrays by rank: a scan merges hundreds of children for a page of a hundred
+ * items, and an object for each costs more than the merging.
  */
 export abstract class Merge implements Cursor {
   valid = false;
@@ -48,9 +46,9 @@ export abstract class Merge implements Cursor {
   /** Where those four bytes begin in a child's key. All entries share the bytes before them. */
   readonly #headAt: number;
   #direction: Direction = FORWARD;
-  /** A turn in this direction has begun and lacked a block. */
+  /** Set while a change to this direction is waiting for a block. */
   #turning: Direction | null = null;
-  /** A seek has begun and lacked a block: the children have moved, the fields above have not. */
+  /** Set while a seek is waiting for a block. The children have moved, but the merge's position is unchanged. */
   #scattered = false;
   #seekKind: SeekKind = 'seek';
   #seekKey: Uint8Array = EMPTY;
@@ -65,7 +63,7 @@ export abstract class Merge implements Cursor {
     this.#headAt = skip + common;
   }
 
-  /** Has the child of this rank seek `key`, which lacks the bytes that the merge skips. */
+  /** Seeks the child of this rank to `key`, which excludes the `#skip` leading bytes. */
   protected abstract seekChild(child: Cursor, rank: number, kind: SeekKind, key: Uint8Array, at: Revision): boolean;
 
   /** Whether the child's current entry belongs to the merge. The child goes in `direction`. */
@@ -111,7 +109,7 @@ export abstract class Merge implements Cursor {
   #step(direction: Direction): boolean {
     assert(this.valid, 'moving a merge without a position');
     if (this.#blocked.length > 0) this.#blocked = [];
-    // Back to the position that an unfinished seek left.
+    // Restore the position from before an unfinished seek.
     if (this.#scattered && !this.#seekAll('seek', this.key, this.revision)) return false;
     if ((this.#direction !== direction || this.#turning !== null) && !this.#turn(direction)) return false;
     for (let twin = this.#twin(); twin > 0; twin = this.#twin()) if (!this.#move(twin)) return false;
@@ -138,7 +136,7 @@ export abstract class Merge implements Cursor {
     return true;
   }
 
-  /** Finds the new place of the child at `index` of the heap, which has moved on. */
+  /** Restores the heap order after the child at `index` has advanced. */
   #reorder(index: number): void {
     const heap = this.#heap;
     const rank = heap[index]!;
@@ -174,7 +172,7 @@ export abstract class Merge implements Cursor {
     return true;
   }
 
-  /** Brings every child to the other side of the position. */
+  /** Reverses the direction, by moving every child to the other side of the current position. */
   #turn(direction: Direction): boolean {
     if (this.#turning !== direction) this.#moved.fill(false);
     this.#turning = direction;
@@ -268,7 +266,7 @@ export abstract class Merge implements Cursor {
     return true;
   }
 
-  /** Moves the child at `index` of the heap down to its place. */
+  /** Sifts the child at `index` down the heap. */
   #sink(index: number): void {
     const heap = this.#heap;
     const rank = heap[index]!;

@@ -27,7 +27,7 @@ export class OverlayCursor implements Cursor {
   readonly #base: Cursor;
   readonly #at: Revision;
   #isForward = true;
-  /** Whose entry is shown. `both`: that of the top, and the base has the same or a hidden one. */
+  /** The source of the current entry. `both` means the top, with the base at the same or a superseded version. */
   #shown: 'top' | 'base' | 'both' = 'top';
 
   constructor(top: Cursor, base: Cursor, at: Revision) {
@@ -92,7 +92,7 @@ export class OverlayCursor implements Cursor {
     return !this.#base.valid || compareEntry(this.#base, key, revision) >= 0;
   }
 
-  /** Brings the child that is not shown to the other side of the position. */
+  /** Reverses the direction, by moving the other child to the opposite side of the current position. */
   #turn(): boolean {
     const other = this.#shown === 'base' ? this.#top : this.#base;
     const key = this.key.subarray(this.keyStart, this.keyStart + this.keyLength);
@@ -100,7 +100,7 @@ export class OverlayCursor implements Cursor {
     return this.#settle(!this.#isForward);
   }
 
-  /** The base lacks a block. It has kept its position, but may have its key in other memory. */
+  /** Called when the base needs a block. The base keeps its position, but its key may have moved to another buffer. */
   #stay(): boolean {
     if (this.valid && this.#shown === 'base') this.#show(this.#base);
     return false;

@@ -9,15 +9,12 @@ import type { TableReader } from '../table/table-reader.js';
 export class TableCursor implements Cursor {
   readonly table: TableReader;
   #current = new BlockCursor();
-  /** A seek from a valid position uses it, so that the position stays if a block is missing. */
+  /** A second cursor for seeks, so that the current position is preserved if a block is missing. */
   #spare: BlockCursor | null = null;
   #blockIndex = -1;
   /** The block that the last call lacked. */
   #wanted = -1;
-  /**
-   * Blocks that were loaded for a call that is not complete yet. Without them evictions could make
-   * the call start again forever.
-   */
+  /** Keeps the blocks loaded for an unfinished call. Otherwise evictions could make the call retry forever. */
   #held: Map<number, Block> | null = null;
 
   constructor(table: TableReader) {

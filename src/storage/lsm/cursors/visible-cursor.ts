@@ -10,9 +10,8 @@ export interface VisibleOptions {
   /** Only versions at or below this revision count. */
   readonly atRevision: Revision;
   /**
-   * The revision at which expiry is judged. Default: `atRevision`. A newer version is judged at its
-   * own revision: a read of the latest state passes LATEST as `atRevision` and the time of its
-   * ReadIndex round here.
+   * The revision at which expiry is evaluated. Default: `atRevision`. A newer version is evaluated at its own revision.
+   * A read of the latest state passes LATEST as `atRevision`, and the timestamp of its ReadIndex round here.
    */
   readonly expiryAt?: Revision;
   /**
@@ -26,20 +25,16 @@ export interface VisibleOptions {
 }
 
 /**
- * How a call goes on behind an absent row. `step`: with the next row. `rest`: the same, but it
- * returns false first. `stop`: it ends as if no row were left. A row key: at that row, as all rows
- * in between are absent.
+ * How a move continues after an absent row. `step`: go to the next row. `yield`: return false first, then step. `stop`:
+ * end as if no rows were left. A row key: seek to that row, because all rows in between are absent.
  */
 export type Shortcut = 'step' | 'rest' | 'stop' | Uint8Array;
 
-/** Hears of each row that the cursor passes because it is deleted or expired. */
+/** Is notified of each deleted or expired row that the cursor skips. */
 export interface AbsentRows {
-  /**
-   * The row's key is the first `length` bytes of `key`. It is absent from `since` on, and the
-   * `count`th of this call.
-   */
+  /** The row key is `key[0 .. length)`. The row is absent from revision `since`, and is number `count` in this move. */
   passed(key: Uint8Array, length: number, since: Revision, count: number, isForward: boolean): Shortcut;
-  /** The call rests at `key`. Returns it, or a further key if all rows before that one are known to be absent. */
+  /** Called when a move has yielded at `key`. Returns `key`, or a further key if all rows up to there are absent. */
   furthest?(key: Uint8Array, isForward: boolean): Uint8Array;
 }
 
@@ -115,7 +110,7 @@ export class VisibleCursor implements Cursor {
   /** The absent rows that the running call has passed. */
   #absentCount = 0;
   #stepsLeft: number;
-  /** The last call ended to rest, and lacks no block. */
+  /** True if the last move returned false to yield, and not because a block is missing. */
   #isTired = false;
 
   /**
@@ -136,9 +131,7 @@ export class VisibleCursor implements Cursor {
   /** Forward: the row whose remaining entries are skipped. */
   #passing: RowKeyBuffer | undefined;
   #steps = 0;
-  /**
-   * Backward: whether the row in `#looking` has begun, and its newest version so far that counts.
-   */
+  /** Going backwards: whether the row in `#looking` has begun, and its newest visible version so far. */
   #inRow = false;
   #found = false;
   #foundRevision: Revision = 0;
@@ -167,8 +160,7 @@ export class VisibleCursor implements Cursor {
   seekBefore(rowKey: Uint8Array, revision: Revision): boolean {
     if (!this.#resumes('seekBefore', rowKey, revision)) {
       this.#begin('seekBefore', rowKey, revision);
-      // The row's own visible version may be newer than `revision`: then it is before the target,
-      // so look at all.
+      // The row's visible version sorts before the target if it is newer than `revision`, so examine all versions.
       this.#seekChild('seekBefore', this.#targetKey, revision === LATEST ? LATEST : 0);
     }
     return this.#backward();
@@ -233,7 +225,7 @@ export class VisibleCursor implements Cursor {
     this.#operation = 'none';
   }
 
-  /** A seek that is still to be done counts, so the key never goes back behind the end of a shortcut. */
+  /** Includes a pending seek, so that the key never falls back to before the end of a shortcut. */
   #reachedKey(isForward: boolean): Uint8Array {
     if (this.#move === 'seek' || this.#move === 'seekBefore') return copyBytes(this.#seekKey);
     const { key, keyStart, keyLength } = this.#child;
@@ -385,7 +377,7 @@ export class VisibleCursor implements Cursor {
     }
   }
 
-  /** Backward a row's versions come oldest first: the last one at or below the revision counts. */
+  /** Going backwards, versions arrive oldest first. The last version at or below the revision is visible. */
   #lookAtOlder(): void {
     const child = this.#child;
     this.#move = 'step';
@@ -398,8 +390,8 @@ export class VisibleCursor implements Cursor {
     }
     this.#steps++;
     if (this.#steps < STEPS_BEFORE_SEEK) return;
-    // A long row: seek the version that counts, then leave the row. When this version is too new,
-    // all that follow in the row are newer still.
+    // The row has many versions: seek to the visible version, then leave the row. If the current version is already too
+    // new, so are all that follow.
     if (this.#steps === STEPS_BEFORE_SEEK && child.revision <= this.#at) {
       this.#seekChild('seek', this.#looking.view(), this.#at);
     } else {

@@ -13,7 +13,7 @@ export class Arena {
   entryTail: number;
   /** Lowest word of the nodes. */
   nodeHead: number;
-  /** Counts resets, so that a cursor from before one is noticed. */
+  /** Counts resets, to detect the use of a cursor that predates a reset. */
   generation = 0;
 
   constructor(buffer: SharedArrayBuffer) {

@@ -1,7 +1,7 @@
 import type { Arena } from './arena.js';
 import { HEADER_WORDS, indexSlots, maxRows } from './layout.js';
 
-/** The cache lines of so many keys stay in the CPU's second-level cache. */
+/** The cache lines of this many keys stay in the CPU's second-level cache. */
 const MAX_PREFETCHED = 256;
 
 /**
@@ -58,9 +58,8 @@ export class HashIndex {
   }
 
   /**
-   * Loads the slots, rows and newest versions of the keys into the CPU's cache, and empties the
-   * list. An insert misses the cache at each of the three, one after the other. The loads of one
-   * loop here do not depend on each other, so the CPU waits for many of them at once.
+   * Prefetches the slots, rows and newest versions of the keys, and empties the list. An insert would have three
+   * dependent CPU cache misses. The loads within each loop here are independent, so their misses overlap.
    */
   prefetch(list: PrefetchList): void {
     const words = this.#words;

@@ -7,14 +7,14 @@ import type { KeyOrder } from './key-order.js';
 import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
 import { recordWord, VersionChains } from './version-chains.js';
 
-/** A range fetches fewer rows than this that it does not need. */
+/** Limits how many unneeded rows a range prefetches. */
 const ROWS_AHEAD = 32;
 const CACHE_LINE_WORDS = 16;
 
 /**
- * Walks the rows of a `KeyOrder` in [startKey, endKey). Keys are without their space. It shows one
- * version of each row: the newest at or below `at`, or else the oldest. Readers at `at` ignore that
- * one, but count it as a step, so that no call passes an unbounded number of rows.
+ * Iterates over the rows of a `KeyOrder` in [startKey, endKey). Keys exclude their space. Returns one version per row:
+ * the newest at or below `at`, or else the oldest. A reader ignores a version that is too new, but counts it as a step,
+ * so that no call skips an unbounded number of rows.
  */
 export class KeyOrderCursor implements Cursor {
   valid = false;
@@ -35,7 +35,7 @@ export class KeyOrderCursor implements Cursor {
   readonly #endKey: Uint8Array | null;
   readonly #at: Revision;
   #row = 0;
-  /** The place of `#row` while the order has `#rowCount` rows. */
+  /** The position of `#row`, valid while the order has `#rowCount` rows. */
   #leaf = 0;
   #slot = 0;
   #rowCount = 0;
@@ -136,7 +136,7 @@ export class KeyOrderCursor implements Cursor {
     this.#checkedEnd = this.#isBeforeEnd(rows[end - 1]!) ? end : 0;
   }
 
-  /** Looks the row's place up again when another scan has added rows to the order. */
+  /** Finds the row's position again if another scan has added rows to the order. */
   #refresh(): void {
     assert(this.valid, 'moving a cursor without an entry');
     if (this.#rowCount === this.#order.rowCount) return;

@@ -4,7 +4,7 @@ import { ROW_HEADER_WORDS, WORD_BYTES, wordsFor } from './layout.js';
 import { recordWord } from './version-chains.js';
 
 const LEAF_ROWS = 256;
-/** Passing so many entries that need no place in the order costs about as much as placing one. */
+/** Skipping this many irrelevant entries costs about as much as inserting one row into the order. */
 const ENTRIES_PER_PLACED_ROW = 32;
 
 /**
@@ -18,9 +18,9 @@ export class KeyOrder {
   readonly arena: Arena;
   /** Handles of rows. No leaf is empty. */
   readonly leaves: number[][] = [];
-  /** The number of rows in the order. When it changes, rows may have other places. */
+  /** The number of rows in the order. When it changes, the positions of rows may have changed. */
   rowCount = 0;
-  /** Where the last `find` ended. The slot may be the one behind the leaf's last row. */
+  /** Where the last `find` ended. The slot may be the one after the leaf's last row. */
   leaf = 0;
   slot = 0;
   readonly #spaces: ReadonlySet<number>;
@@ -43,13 +43,13 @@ export class KeyOrder {
     return rowCount - this.#rowsSeen + (versionCount - this.#versionsSeen) / ENTRIES_PER_PLACED_ROW;
   }
 
-  /** Adds new rows for about `maxWork`, and returns the work done. Placing a row counts as 1. */
+  /** Inserts new rows until about `maxWork` is done, and returns the work done. Inserting a row counts as 1. */
   catchUp(maxWork: number): number {
     const { words, bytes, entryTail } = this.arena;
     let work = 0;
     while (this.#nextEntry < entryTail && work < maxWork) {
       let version = this.#nextEntry;
-      // The second word of a row is its key's length. That of a later version has HAS_OLDER.
+      // Tell rows from later versions by their second word: a positive key length, or a value with HAS_OLDER set.
       if (words[version + 1]! > 0) {
         const row = version;
         version += ROW_HEADER_WORDS + wordsFor(words[row + 1]!);
@@ -66,9 +66,9 @@ export class KeyOrder {
     return work;
   }
 
-  /** Sets `leaf` and `slot` to the place behind all rows that are before the user key. */
+  /** Sets `leaf` and `slot` to the position after all rows that sort before the user key. */
   find(key: Uint8Array): void {
-    // No comparison with a row gets further than one byte behind the longest key.
+    // No comparison with a row gets further than one byte after the longest key.
     this.arena.search.load(0, key, 0, Math.min(key.length, MAX_USER_KEY_BYTES + 1));
     this.#search();
   }

@@ -7,9 +7,8 @@ import type { RowTree } from './row-tree.js';
 import { recordWord, type VersionChains } from './version-chains.js';
 
 /**
- * Walks rows in the tree and versions in their chains. Rows and versions never move, but an insert
- * between two calls may change a row's place in the tree (leaf, slot). The cursor notices that and
- * looks the place up again.
+ * Iterates over the rows in the tree and the versions in their chains. Rows and versions never move, but an insert
+ * between two calls can change a row's position (leaf, slot). The cursor detects this and finds the row again.
  */
 export class MemtableCursor implements Cursor {
   valid = false;
@@ -123,7 +122,7 @@ export class MemtableCursor implements Cursor {
     this.#row = this.#tree.rowAt(leaf, slot);
   }
 
-  /** Looks the row's place up again when inserts have moved it. */
+  /** Finds the row's position again if inserts have changed it. */
   #refresh(): void {
     if (this.#slot < this.#tree.count(this.#leaf) && this.#tree.rowAt(this.#leaf, this.#slot) === this.#row) return;
     this.#arena.search.loadRow(this.#words, this.#row);

@@ -39,9 +39,9 @@ const NATIVE_COPY_BYTES = 256;
  * The newest versions of the rows of all replicas on a node, in one SharedArrayBuffer: see
  * layout.ts.
  *
- * Life: `create` -> inserts and reads on the writer's thread -> `freeze` -> `attach` and reads on
- * any thread -> when no thread reads it any more, `zero` in a worker -> `reset` or `createIn`. A
- * handle is the word number of a version (never 0); it is good until the reset.
+ * Lifecycle: `create` -> inserts and reads on the writer's thread -> `freeze` -> `attach` and reads on any thread ->
+ * when no thread reads it any more, `zero` in a worker -> `reset` or `createIn`. A handle is the word number of a
+ * version (never 0); it is valid until the reset.
  */
 export class Memtable {
   readonly buffer: SharedArrayBuffer;

@@ -14,11 +14,11 @@ import { recordWord, VersionChains } from './version-chains.js';
 export interface RowList {
   /** The arena. It must not be reset while the list is read. */
   readonly buffer: SharedArrayBuffer;
-  /** A row and its version in turn, as word numbers. */
+  /** Pairs of a row and its version, as word numbers. */
   readonly handles: Int32Array;
 }
 
-/** A row counts as so many bytes beside its record. */
+/** The size charged for a row, in addition to its record. */
 const ROW_BYTES = 64;
 
 /** Makes a RowList on the writer's thread. */
@@ -34,9 +34,9 @@ export class RowLister {
   }
 
   /**
-   * Adds the rows in [lower, upper), each with its newest version at or below `at`. They must be
-   * behind the rows that were added before. Stops after `maxBytes` or `maxRows`, but not before the
-   * second row, and then returns the key of the first row that is left.
+   * Adds the rows in [lower, upper), each with its newest version at or below `at`. They must be after the rows that
+   * were added before. Stops after `maxBytes` or `maxRows`, but not before the second row, and then returns the key of
+   * the first row that is left.
    */
   add(lower: Uint8Array, upper: Uint8Array, at: Revision, maxBytes: number, maxRows: number): Uint8Array | null {
     const { tree, arena } = this.#memtable;

@@ -11,12 +11,11 @@ import { commonRowPrefix, rowHead, type SearchKey } from './search-key.js';
  *          heads[62], rows[62]
  *   inner node, after these: children[63]; child i holds rows in [rows[i-1], rows[i])
  *
- * To compare keys by following links costs a cache miss per step. So a node knows its prefix: the
- * number of leading bytes that all its possible keys share, which are those that the separators on
- * both sides of it share. `heads` holds the next 4 bytes of each key as an integer. Only when heads
- * are equal is the key itself read. The outermost nodes have no separator on one side. The first or
- * the last row of the tree takes its place, and `#lower` shortens their prefixes when that row
- * changes.
+ * To compare keys by following links costs a cache miss per step. So a node knows its prefix: the number of leading
+ * bytes that all its possible keys share, which are those that the separators on both sides of it share. `heads` holds
+ * the next 4 bytes of each key as an integer. Only when heads are equal is the key itself read. The outermost nodes
+ * have no separator on one side. The first or the last row of the tree serves as that separator, and `#lower` shortens
+ * their prefixes when that row changes.
  */
 export const SLOTS = 62;
 const AT_COUNT = 0;

@@ -20,8 +20,8 @@ export function jumpLink(words: Int32Array, older: number): number {
 }
 
 /**
- * How many versions the jump from `depth` passes: the last term when `depth` is written as a sum of
- * numbers 2^k - 1, the largest first. To read that from older versions would cost two cache misses.
+ * How many versions the jump from `depth` passes: the last term when `depth` is written as a sum of numbers 2^k - 1,
+ * the largest first. Reading it from older versions would cost two cache misses.
  */
 function jumpLength(depth: number): number {
   let rest = depth;

@@ -42,10 +42,7 @@ export function tableIdentity(keyring: Keyring, fileNumber: number, keyId: KeyId
   return { fileNumber, cipher: keyId === PLAIN ? null : keyring.forReading('table', fileNumber, keyId) };
 }
 
-/**
- * A checksum that also covers the block's place, so that it finds a block that was written to, or
- * read from, a wrong file or offset.
- */
+/** The checksum also covers file number and offset, which detects misdirected writes and reads. */
 export function placedChecksum(fileNumber: number, offset: number, bytes: Uint8Array): number {
   writeUint53(place, 0, fileNumber);
   writeUint53(place, 8, offset);
@@ -73,10 +70,9 @@ export class BlockEncoder {
   }
 
   /**
-   * The stored form of a block that will be at `offset` of its file: a view of `target` if that is
-   * large enough. `raw` may be the start of `target`. Blocks above MAX_BLOCK_BYTES are not
-   * compressed, because readers refuse larger declared sizes. The filter or the index of a large
-   * table may be one.
+   * The stored form of a block that will be at `offset` of its file: a view of `target` if that is large enough. `raw`
+   * may be the start of `target`. Blocks above MAX_BLOCK_BYTES are not compressed, because readers refuse larger
+   * declared sizes. The filter or the index of a large table can exceed that size.
    */
   encode(offset: number, raw: Uint8Array, compress: boolean, target?: Uint8Array): Uint8Array {
     assert(raw.length > 0, 'an empty block');

@@ -11,8 +11,8 @@ const EMPTY = new Uint8Array(0);
 const FIRST_KEY_BYTES = 64;
 const SLAB_BYTES = 8192;
 /**
- * New cursors take room for their keys from this array, one after the other. A scan makes hundreds
- * of cursors for a page of a hundred items, so an array for each would be much of its memory.
+ * New cursors allocate their key buffers from this slab. A scan creates hundreds of cursors for a page of a hundred
+ * items, so a separate array for each cursor would dominate its allocations.
  */
 let slab = new Uint8Array(SLAB_BYTES);
 let slabUsed = 0;
@@ -48,7 +48,7 @@ export class BlockCursor {
    * cursors that mostly go forward.
    */
   #run: BlockRun | null = null;
-  /** The place of the position in `#run` while going backward; -1 while going forward. */
+  /** The index of the current entry in `#run` while going backwards; -1 while going forwards. */
   #runPosition = -1;
 
   get block(): Block | undefined {
@@ -94,7 +94,7 @@ export class BlockCursor {
     if (entry.shared > keyLength) throw sharedTooLong(this.#held, entry, keyLength);
     this.#runPosition = -1;
     this.#reserveKey(entry.shared + entry.unshared, 0);
-    // The target lies between the entry before and this one, so it begins with what they share.
+    // The target sorts between the previous entry and this entry, so it starts with their shared prefix.
     for (let i = 0; i < entry.shared; i++) this.#keyBuffer[this.#keyAt + i] = key[keyStart + i]!;
     this.#take(entry);
   }
@@ -169,7 +169,7 @@ export class BlockCursor {
     this.valid = true;
   }
 
-  /** Makes room for a key of so many bytes; the first `kept` ones stay. */
+  /** Makes room for a key of this many bytes; the first `kept` ones stay. */
   #reserveKey(bytes: number, kept: number): void {
     if (bytes <= this.#keyRoom) return;
     const old = this.#keyBuffer;

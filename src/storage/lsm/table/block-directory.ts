@@ -5,7 +5,7 @@ import { EntryHeader } from './entry-header.js';
 /** Scratch, used within one call. */
 const entry = new EntryHeader();
 
-/** The words of a directory before its common bytes. */
+/** Word offsets of a directory's header, which precedes the common prefix. */
 const AT_COUNT = 0;
 const AT_COMMON = 1;
 const HEADER_WORDS = 2;
@@ -46,7 +46,7 @@ export function directoryOf(block: Block): BlockDirectory {
 
 /** All entries are before the key. */
 export const BEHIND_ALL = -1;
-/** More than so many entries may share the key's head, as the versions of a row do. The restarts are faster then. */
+/** Too many entries may share the key's head, as the versions of a row do. Searching the restart points is faster. */
 export const LONG_ROW = -2;
 const LONG_ROW_ENTRIES = 16;
 

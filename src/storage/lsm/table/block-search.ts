@@ -32,8 +32,7 @@ export class BlockSearch {
     while (at < block.entriesEnd) {
       entry.read(block, at);
       const shared = entry.shared;
-      // The target is after the entry before and begins like this one, so it begins with what both
-      // share.
+      // The target sorts after the previous entry and starts like this entry, so it has their shared prefix.
       if (matched < 0) matched = shared;
       if (inRow) {
         if (shared !== keyLength || entry.unshared !== 0) {

@@ -3,12 +3,10 @@ import { CorruptionError } from '../../../base/errors.js';
 import { RESTART_BYTES } from './format.js';
 
 /**
- * The offset and the head of each entry of a block. The head is the four key bytes after those that
- * all keys of the block share. A search reads these instead of the entries: each entry lies in
- * another cache line, and the cached blocks are larger than the processor's caches, so a search
- * among the entries would mostly wait for memory. It is one array, as an object around it would be
- * one more wait: the number of entries, that of the common bytes, these bytes with four in a word,
- * and then a head and an offset for each entry.
+ * The offset and *head* of each entry in a block. The head is the four key bytes after the block's common prefix. A
+ * search compares heads, because reading the entries themselves would cause a CPU cache miss for each entry. The
+ * directory is one flat array, to avoid a further miss. It contains the entry count, the prefix length, the prefix
+ * (four bytes per word), and then a head and an offset for each entry.
  */
 export type BlockDirectory = Int32Array;
 

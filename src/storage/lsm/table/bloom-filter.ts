@@ -45,7 +45,7 @@ export function addToBloomFilter(filter: Uint8Array, hashes: Uint32Array): void 
   }
 }
 
-/** False only when the row was not added. An empty filter knows nothing and says true. */
+/** False only if the row was not added. An empty filter always returns true. */
 export function mayContain(filter: Uint8Array, hash: number): boolean {
   if (filter.length === 0) return true;
   const base = blockOf(hash, filter.length / BLOOM_BLOCK_BYTES);

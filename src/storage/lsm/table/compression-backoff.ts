@@ -1,4 +1,4 @@
-/** So many blocks in a row must fail to shrink for each block that is left untried. */
+/** One more block is skipped for every run of this many consecutive incompressible blocks. */
 const MISSES_PER_SKIP = 4;
 const MAX_SKIPPED_BLOCKS = 15;
 

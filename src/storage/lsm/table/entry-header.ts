@@ -3,10 +3,7 @@ import type { Revision } from '../../../base/times.js';
 import { ENTRY_REVISION_BYTES } from './format.js';
 import type { Block } from './block.js';
 
-/**
- * The parsed header of an entry of a block. Its owner uses it again and again, so that there is no
- * object for each entry.
- */
+/** The parsed header of a block entry. Instances are reused, to avoid an allocation per entry. */
 export class EntryHeader {
   /** Where the entry begins in its block. */
   offset = 0;
@@ -57,7 +54,7 @@ function overrun(block: Block, offset: number): CorruptionError {
   return new CorruptionError(block.where, `an entry at ${offset} that ends by ${block.entriesEnd}`, 'a longer one');
 }
 
-/** The entry claims more bytes of the key before it than that has. */
+/** The error for an entry whose shared prefix is longer than the previous key. */
 export function sharedTooLong(block: Block, entry: EntryHeader, keyLength: number): CorruptionError {
   return new CorruptionError(block.where, `at most ${keyLength} shared key bytes`, `${entry.shared}`);
 }

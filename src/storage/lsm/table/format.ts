@@ -39,7 +39,7 @@ export interface BlockHandle {
   readonly sizeBytes: number;
 }
 
-/** How errors name a place in a table. */
+/** Describes a block's location in error messages. */
 export function blockName(fileNumber: number, offset: number): string {
   return `table ${fileNumber}, block at ${offset}`;
 }

@@ -1,18 +1,15 @@
 import type { Revision } from '../../../base/times.js';
 import { LATEST } from '../row-key.js';
 
-/** With 128 to 256 samples, the share is right to about 4 points. */
+/** With 128 to 256 samples, the estimate is accurate to about 4 percentage points. */
 const MAX_SAMPLES = 256;
-/**
- * Spreads the samples within their strides, so that they don't keep step with entries of equal
- * size.
- */
+/** Jitters the samples within their strides, to avoid aliasing with entries of equal size. */
 const GOLDEN_RATIO = 0.618_033_988_75;
 
 /**
- * Estimates from which history floor on a quarter of a table's bytes is garbage. Counts of entries
- * can't tell, as one deleted value may be larger than all others together. It samples bytes at even
- * distances, so its memory does not grow with the table.
+ * Estimates the history floor at which a quarter of a table's bytes becomes garbage. Entry counts are not enough,
+ * because one deleted value can be larger than all other entries together. Sampling bytes at even intervals keeps the
+ * memory use constant.
  */
 export class GarbageSample {
   #revisions: Revision[] = [];

@@ -4,7 +4,7 @@ import type { Revision } from '../../../base/times.js';
 import { varintBytes, VarintReader, writeVarint } from '../../../encoding/codec/varint.js';
 import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES } from '../row-key.js';
 
-/** What a table says about itself. */
+/** The statistics in a table's properties block. */
 export interface TableProperties {
   /** Versions in the table. */
   readonly entryCount: number;
@@ -36,10 +36,7 @@ export interface TableProperties {
   readonly largest: Uint8Array;
 }
 
-/**
- * Stored as (id, length, bytes). A reader skips ids that it does not know, so later versions can
- * add some. Earlier versions wrote id 11.
- */
+/** Stored as (id, length, bytes). Readers skip unknown ids, so ids can be added. Release 0.1.0 wrote id 11. */
 const NUMBER_FIELDS = [
   ['entryCount', 1],
   ['rowCount', 2],

@@ -1,8 +1,7 @@
-// A binary search among thousands of separators waits for memory in most of its steps, as each lies in
-// another cache line. So the separators form groups. A search finds the group among copies of their first
-// separators, which are few enough to stay in the processor's cache. In the group it reads *heads*: of each
-// separator the four bytes after those that all keys of the group share. Only where heads tie does it read
-// the separators themselves.
+// A binary search among thousands of separators misses the CPU cache in most steps, because each separator lies in
+// another cache line. So the separators form groups. A search finds the group among copies of their first separators,
+// which are few enough to stay in the processor's cache. In the group it reads *heads*: the four bytes of each
+// separator that follow the group's common prefix. Only where heads tie does it read the separators themselves.
 
 import type { Revision } from '../../../base/times.js';
 import { keyHead } from '../key-head.js';

@@ -228,7 +228,7 @@ export class TableBuilder {
     this.#lastKeyLength = keyLength;
   }
 
-  /** Returns from when on the entry is a tombstone or expired; LATEST if never. */
+  /** Returns the revision from which the entry is deleted or expired, or LATEST if never. */
   #count(revision: Revision, record: Uint8Array, recordStart: number): Revision {
     this.#entryCount++;
     if (revision < this.#minRevision) this.#minRevision = revision;

@@ -138,7 +138,7 @@ export class TableIndex {
     return new TableIndex({ separators, groups: groupSeparators(separators), offsets });
   }
 
-  /** Bytes of memory, about. */
+  /** The approximate memory use. */
   get memoryBytes(): number {
     return this.#keys.length + this.count * 20 + groupsBytes(this.arrays.groups);
   }

@@ -78,7 +78,7 @@ export class TableReader {
     return this.meta.index.count;
   }
 
-  /** Memory of index and filter, about. */
+  /** The approximate memory use of index and filter. */
   get memoryBytes(): number {
     return this.meta.index.memoryBytes + this.meta.filter.length;
   }

@@ -25,7 +25,7 @@ import type { AddedTable, GroupState, RemovedTable, VersionEdit } from './versio
  *                         revision u64, term u64, vote u64, member id u64, config index u64,
  *                         configuration (u32 length, bytes)
  *  13 left group          as 12; the member id is the one that the replica had
- *  14 group state         as 12, with locks or decisions of transactions
+ *  14 group state         as 12, with intents or commit records of transactions
  */
 const TAG_NEXT_FILE = 1;
 const TAG_NEXT_REPLICA = 2;

@@ -30,7 +30,7 @@ export interface GroupState {
    * empty: none recorded.
    */
   readonly configuration: Uint8Array;
-  /** The tables may have rows of locks or decisions that count at `appliedIndex`. */
+  /** Whether the tables may contain intents or commit records that are live at `appliedIndex`. */
   readonly hasOpenTransactions: boolean;
 }
 

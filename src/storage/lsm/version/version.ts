@@ -15,7 +15,7 @@ export const MAX_LEVELS = 7;
  */
 export interface Version {
   readonly levels: readonly (readonly TableFile[])[];
-  /** Each level has the last row of the previous compaction from it. */
+  /** For each level, the last row of its previous compaction. The next compaction starts after that row. */
   readonly pointers: readonly (Uint8Array | undefined)[];
   readonly nextFileNumber: number;
   readonly nextReplicaId: number;
