@@ -108,7 +108,7 @@ test('a start names the nodes that lack the key, and writes nothing', async (t) 
   assert.deepEqual([files.size, await run(backupsOf(leader).status())], [0, null]);
 });
 
-test('a node that lacks the key later says so, writes nothing, and hands the backup over', async (t) => {
+test('Rule backups-keep-their-key: a node that lacks the key later says so, writes nothing, and hands the backup over', async (t) => {
   const { files, scheduler, run, leader, others, give, putAndCopy } = await start(t, directoryKeys('plain', KEY));
   const backups = backupsOf(leader);
   await run(backupsOf(others[0]!).set({ ...PLAN, key: ID }));
