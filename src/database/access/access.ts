@@ -45,7 +45,7 @@ export interface AccessOptions extends ClusterContext {
 /** A change that was stored. */
 export interface Stored {
   readonly epoch: number;
-  /** Nodes that have not confirmed it. They follow, or refuse requests after `--auth-max-age`. */
+  /** The nodes that have not confirmed the change. They catch up, or reject requests after `--auth-max-age`. */
   readonly pending: readonly string[];
 }
 
@@ -108,7 +108,7 @@ export class Access {
     this.#keyRotation?.cancel();
   }
 
-  /** The newest set, as linearizable reads are. */
+  /** Returns the current users and roles, as a linearizable read. */
   async latest(): Promise<AuthConfig | null> {
     return this.#setting.read();
   }
@@ -124,7 +124,7 @@ export class Access {
     if (settings.role.isEdge) settings.refuseOnMirror('a login with a password');
   }
 
-  /** Resolves when it is stored, and all nodes know it or `KNOWN_MS` have passed. */
+  /** Resolves when the change is stored, and all nodes have applied it or `KNOWN_MS` have passed. */
   async change(by: Principal, change: AccessChange): Promise<Stored> {
     this.refuseOnMirror();
     if (change.what === 'user' && hasLongSubject(change.name)) {
@@ -144,9 +144,9 @@ export class Access {
   }
 
   /**
-   * A node that knows of no users goes on serving when it hears nothing, so that a cluster without
-   * authentication can be read without a quorum. So it must have heard of them before anonymous
-   * clients are refused.
+   * A node that knows of no users keeps serving while it is cut off, so that a cluster without
+   * authentication can be read without a quorum. So every node must know the users before authentication is
+   * turned on.
    */
   async #mustAllKnowUsers(): Promise<void> {
     const set = await this.latest();
@@ -186,8 +186,9 @@ export class Access {
   }
 
   /**
-   * The lower of two clocks. Revisions stay ahead after a node alone had a wrong clock. The wall
-   * clock may be wrong until this node has heard those of others.
+   * The lower of the revision clock and the wall clock. Revisions stay ahead after a single node had a
+   * wrong clock. The wall clock may be wrong until this node has compared it with the clocks of other
+   * nodes.
    */
   get #nowMs(): number {
     const { host } = this.#options;

@@ -5,23 +5,18 @@ import { ADMIN_ROLE, type Role } from '../../base/roles.js';
 
 export interface User {
   readonly name: string;
-  /**
-   * Its hash; '' for users that can't log in, as they have certificates or tokens of an external
-   * issuer.
-   */
+  /** The password hash. It is '' for users who authenticate by certificate or through an external issuer. */
   readonly password: string;
   readonly roles: readonly string[];
-  /**
-   * The epoch in which the user or its password was set. Logins from before don't count any more.
-   */
+  /** The epoch in which the user or the password was set. Earlier logins are invalid. */
   readonly since: number;
 }
 
-/** A token for a program, which an administrator has made. Those of logins are not listed. */
+/** A token that an administrator has created for a program. Login tokens are not listed. */
 export interface ListedToken {
   readonly id: string;
   readonly user: string;
-  /** What it is for. */
+  /** The purpose of the token. */
   readonly note: string;
   readonly createdAtMs: number;
   readonly expiresAtMs: number;
@@ -30,11 +25,11 @@ export interface ListedToken {
 interface RevokedLogin {
   readonly id: string;
   readonly expiresAtMs: number;
-  /** Who has revoked it as the own one. */
+  /** Set if a user has revoked their own login. */
   readonly user?: string;
 }
 
-/** The cluster signs tokens with the newest key, and accepts those of all. */
+/** The cluster signs tokens with its newest key, and accepts tokens signed with any of its keys. */
 export interface SigningKey {
   readonly id: string;
   /** 32 bytes in base64url, from which the Ed25519 key follows. */
@@ -42,7 +37,7 @@ export interface SigningKey {
   readonly createdAtMs: number;
 }
 
-/** A key of another cluster whose tokens count here: of the source, or of an earlier source. */
+/** A key of the current or a former source cluster. Tokens signed with it are valid here. */
 export interface TrustedKey {
   readonly id: string;
   /** `iss` of its tokens. */
@@ -62,9 +57,9 @@ export interface AuthConfig {
   readonly users: readonly User[];
   readonly roles: readonly Role[];
   readonly tokens: readonly ListedToken[];
-  /** Logins that were revoked before their end. */
+  /** Logins that were revoked before they expired. */
   readonly revoked: readonly RevokedLogin[];
-  /** The newest at the end. An edge has none. */
+  /** Oldest first. An edge has no signing keys. */
   readonly keys: readonly SigningKey[];
   /** The member is absent unless the cluster is a mirror, or was one. */
   readonly trusted?: readonly TrustedKey[];
@@ -72,7 +67,7 @@ export interface AuthConfig {
 
 /** One change. It names the state that is wanted, so that it is safe to repeat. */
 export type AccessChange =
-  /** The first administrator, or with `isReset` a new password for one. */
+  /** Creates the first administrator. With `isReset`, sets a new password for an administrator. */
   | {
       readonly what: 'administrator';
       readonly name: string;
@@ -83,7 +78,7 @@ export type AccessChange =
   | {
       readonly what: 'user';
       readonly name: string;
-      /** Without one the user keeps its own. */
+      /** If absent, the password stays unchanged. */
       readonly password?: string;
       readonly roles?: readonly string[];
       /** `since` of the user whose password was compared. */
@@ -98,7 +93,7 @@ export type AccessChange =
    */
   | ({ readonly what: 'no-token'; readonly nowMs: number } & RevokedLogin)
   | { readonly what: 'enabled'; readonly isEnabled: boolean }
-  /** With `isOnly` all earlier tokens end. */
+  /** With `isOnly`, all earlier tokens become invalid. */
   | { readonly what: 'key'; readonly key: SigningKey; readonly isOnly: boolean };
 
 const DAY_MS = 24 * 3_600_000;
@@ -112,7 +107,7 @@ const MAX_REVOKED = 5000;
 const MAX_REVOKED_OF_USER = 250;
 /** Every node keeps the document in memory, and each change writes all of it. */
 const MAX_BYTES = 1 << 20;
-/** How the ids of listed tokens begin, and those of logins. */
+/** The id prefixes of listed tokens and of login tokens. */
 export const LISTED = 't-';
 export const LOGGED_IN = 'l-';
 
@@ -124,14 +119,22 @@ export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}
 /** The part of these names that cluster version 5 can store. */
 const SHORT_FOREIGN_USER_NAME = /^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
 
-const NOBODY: AuthConfig = { epoch: 0, isEnabled: false, users: [], roles: [], tokens: [], revoked: [], keys: [] };
+const EMPTY_CONFIG: AuthConfig = {
+  epoch: 0,
+  isEnabled: false,
+  users: [],
+  roles: [],
+  tokens: [],
+  revoked: [],
+  keys: [],
+};
 
 /** Whether a user can be stored under this name only with the feature `long-subjects`. */
 export function hasLongSubject(name: string): boolean {
   return FOREIGN_USER_NAME.test(name) && !SHORT_FOREIGN_USER_NAME.test(name);
 }
 
-/** Whether every user may do this: change the own password, and make and revoke the own tokens. */
+/** Whether the change needs no right: users may change their own password, and create and revoke their own tokens. */
 export function isOwn(user: string, change: AccessChange, set: AuthConfig | null): boolean {
   switch (change.what) {
     case 'user':
@@ -139,7 +142,7 @@ export function isOwn(user: string, change: AccessChange, set: AuthConfig | null
     case 'token':
       return change.token.user === user;
     case 'no-token':
-      // The node that got the request has compared the id of a login.
+      // For a login token, the node that received the request has already checked the id.
       return !change.id.startsWith(LISTED) || set?.tokens.find(({ id }) => id === change.id)?.user === user;
     default:
       return false;
@@ -147,11 +150,11 @@ export function isOwn(user: string, change: AccessChange, set: AuthConfig | null
 }
 
 /**
- * Returns null if nothing changes. Throws a CairnError if the change is not possible. `nowMs`: by
- * the clocks of most nodes. What has expired is removed, and that of one node may be wrong.
+ * Returns null if nothing changes. Throws a CairnError if the change is not possible. Expired entries are
+ * removed, so `nowMs` must be the time of the majority of nodes: a single clock may be wrong.
  */
 export function changed(current: AuthConfig | null, change: AccessChange, nowMs: number): AuthConfig | null {
-  const set = current ?? NOBODY;
+  const set = current ?? EMPTY_CONFIG;
   const next = applied(set, change, nowMs);
   if (next === null) return null;
   for (const [name, found, most] of [
@@ -227,7 +230,7 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
   }
 }
 
-/** A key is kept as long as a token may live that it has signed. */
+/** A key is kept for as long as a token signed with it may be valid. */
 function keptKeys(keys: readonly SigningKey[], nowMs: number): readonly SigningKey[] {
   return keys.filter((_, i) => (keys[i + 1]?.createdAtMs ?? nowMs) + MAX_TOKEN_MS > nowMs);
 }
@@ -297,7 +300,7 @@ function withoutToken(
   if (revoked.length - ofOthers.length < MAX_REVOKED_OF_USER) {
     return { ...set, revoked: [...revoked, { id, expiresAtMs, user }] };
   }
-  // One user must not fill the list. To forget a revoked login would make it count again.
+  // One user must not fill the list. But dropping a revoked login would make it valid again.
   const known = set.users.find(({ name }) => name === user);
   if (known === undefined || known.password === '') {
     const text = `expected at most ${MAX_REVOKED_OF_USER} revoked tokens of user "${user}"; ask an administrator`;

@@ -27,21 +27,21 @@ export interface AuthenticatorOptions {
   readonly clusterId: string;
   readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
   /**
-   * This node wants a token although authentication is off in the cluster: anonymous clients can
+   * This node requires a token even if authentication is off in the cluster, because untrusted clients can
    * reach it.
    */
   readonly isForced: boolean;
-  /** The node refuses requests when what it knows is older than this. */
+  /** The node rejects requests when its copy of the setting is older than this. */
   readonly maxAgeMs: number;
   readonly foreign: ExternalIssuer | null;
-  /** The node may have known more before it stopped, or has just joined. */
+  /** The node may have had a newer setting before it stopped, or has just joined. */
   readonly isBehind: boolean;
 }
 
-/** A verified token is found by its text. A signature takes 0.1 ms to verify. */
+/** The size of the cache of verified tokens. A signature takes 0.1 ms to verify. */
 const MAX_TOKENS = 10_000;
 
-/** Who may do what, as far as this node knows. It answers at once: requests can't wait. */
+/** Authenticates and authorizes synchronously, from this node's copy of the users and roles. */
 export class Authenticator implements IdentitySource {
   #version = 0;
   nowMs: number;
@@ -62,7 +62,7 @@ export class Authenticator implements IdentitySource {
   readonly #watches = new Set<FollowedWatch>();
   /** When the newest set was certainly known here, by the monotonic clock. */
   #confirmedMs = -Infinity;
-  /** What this node knows does not count, as it may be too old. */
+  /** True while this node's copy of the setting may be too stale to use. */
   #isOld: boolean;
   #isBehind: boolean;
   #isDamaged = false;
@@ -73,9 +73,7 @@ export class Authenticator implements IdentitySource {
     this.#isOld = this.#isBehind = options.isBehind;
   }
 
-  /**
-   * This node has lost what it knew, or can't read it. Nothing counts until the next `confirmed`.
-   */
+  /** Reports that the setting is lost or unreadable here. The node fails closed until the next `confirmed`. */
   forgot(isDamaged: boolean): void {
     this.#isBehind = true;
     this.#isDamaged = isDamaged;
@@ -99,21 +97,18 @@ export class Authenticator implements IdentitySource {
     return this.#set?.epoch ?? 0;
   }
 
-  /** The cluster wants tokens. */
+  /** Whether authentication is on in the cluster. */
   get isEnabled(): boolean {
     return this.#set?.isEnabled === true;
   }
 
-  /**
-   * This node wants tokens. It also does when the cluster may have turned authentication on
-   * meanwhile.
-   */
+  /** Whether this node requires tokens. Also true if the cluster may have turned authentication on meanwhile. */
   get isRequired(): boolean {
     this.#checkAge();
     return this.#options.isForced || this.isEnabled || this.#isOld;
   }
 
-  /** A call that is about access needs a user as soon as there is one. */
+  /** Calls that manage access require authentication as soon as any user exists. */
   needsUser(isAboutAccess: boolean): boolean {
     return this.isRequired || (isAboutAccess && this.hasUsers);
   }
@@ -152,7 +147,7 @@ export class Authenticator implements IdentitySource {
     return ageMs === Infinity ? null : ageMs;
   }
 
-  /** Call it every second. Tokens end by this. */
+  /** Call this every second. It advances the time by which tokens expire. */
   tick(): void {
     const { clock, foreign } = this.#options;
     this.nowMs = this.sourceNowMs() ?? clock.wallMs();
@@ -187,7 +182,7 @@ export class Authenticator implements IdentitySource {
     this.#check(watch);
   }
 
-  /** Why a client that has not said who it is may do nothing now, or null. */
+  /** Returns the error for an anonymous client, or null if anonymous clients are allowed. */
   strangerRefusal(isAboutAccess = false): CairnError | null {
     if (!this.needsUser(isAboutAccess)) return null;
     if (this.#isOld) return this.#tooOld();
@@ -218,7 +213,7 @@ export class Authenticator implements IdentitySource {
   }
 
   #verify(text: string): Identity {
-    // The key that has signed it may be newer than what this node knows.
+    // The token's signing key may be newer than this node's copy of the setting.
     if (this.#isOld) throw this.#tooOld();
     if (text === '') throw this.#noToken();
     const { clusterId, foreign } = this.#options;
@@ -331,7 +326,7 @@ function noUser(name: string, { roles }: Proof): CairnError {
   return new CairnError('unauthenticated', `there is no user "${name}" in this cluster${claim}`);
 }
 
-/** Why a token that was verified does not count any more, or null. */
+/** Returns why a verified token is no longer valid, or null. */
 function whyEnded(set: AuthConfig, user: User | undefined, { tokenId, since, keyId, isSigned }: Proof): string | null {
   if (isSigned?.() === false) return 'its issuer has withdrawn the key that signed it';
   if (keyId !== undefined && ![...set.keys, ...(set.trusted ?? [])].some(({ id }) => id === keyId))

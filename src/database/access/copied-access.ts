@@ -6,10 +6,10 @@
 import type { AuthConfig, SigningKey, TrustedKey, User } from './auth-config.js';
 import { ed25519Keys, issuerOf, publicKeyText } from './jwt.js';
 
-/** What a source tells its mirrors. `trusted` has its own keys too. */
+/** The users and roles that a source sends to its mirrors. `trusted` includes the source's own public keys. */
 export type CopiedAccess = Required<Omit<AuthConfig, 'keys'>>;
 
-/** Stands for a hash that was not copied. It is no hash of any password. */
+/** The placeholder for a password hash that was not copied. No password matches it. */
 const WITHHELD = '*';
 const PUBLIC_KEY = /^[\w-]{43}$/;
 
@@ -26,10 +26,7 @@ export function exportAccess(config: AuthConfig, clusterId: string, isStandby: b
   };
 }
 
-/**
- * The setting of a mirror that has taken `copied`, or null if it has it already. `newKey` is given
- * for a standby.
- */
+/** Returns a mirror's setting after it adopts `copied`, or null if nothing changes. A standby passes `newKey`. */
 export function adoptAccess(
   current: AuthConfig | null,
   copied: CopiedAccess,
@@ -55,8 +52,8 @@ export function adoptAccess(
 }
 
 /**
- * A source that has none of the keys known here has replaced them all, which ends every token. The
- * stolen key may be one of this cluster, so its seeds go too.
+ * If the source has none of the keys known here, it has replaced them all, which invalidates every token.
+ * The compromised key may belong to this cluster, so this cluster's own keys are dropped too.
  */
 function ownKeys(
   current: AuthConfig | null,

@@ -1,6 +1,6 @@
 import type { AccessChange } from './auth-config.js';
 
-/** What a record of a change says: all but its secrets. */
+/** A change without its secrets, for logging. */
 export type DescribedChange = Readonly<Record<string, unknown>> & { readonly change: string };
 
 export function describedChange(change: AccessChange): DescribedChange {

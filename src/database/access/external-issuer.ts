@@ -9,7 +9,7 @@ export interface ExternalIssuer {
   readonly audience: string;
   /** The claim that names roles of the user. Default: tokens give no roles. */
   readonly rolesClaim?: string;
-  /** They may change while the node runs. The same array while they do not. */
+  /** The keys may change while the node runs. Until they do, each call returns the same array. */
   readonly keys: () => readonly VerifyingKey[];
   /** Reads the keys again, unless that was just done. True while they are being read. */
   readonly refresh?: () => boolean;
@@ -19,9 +19,9 @@ export interface ExternalIssuer {
 const CLOCK_ERROR_MS = 60_000;
 
 /**
- * Whom a token of the issuer stands for. Throws `unauthenticated` with the reason, or `unavailable`
- * while the key of the token may be on its way: a request can't wait for that, and clients take 401
- * for the end of a session.
+ * Returns the user of an external token. Throws `unauthenticated` with the reason, or `unavailable` while
+ * the token's key may still be loading: a request can't wait, and clients treat 401 as the end of a
+ * session.
  */
 export function externalUser(foreign: ExternalIssuer, token: Token, nowMs: number): [user: string, proof: Proof] {
   mustBeSigned(foreign, token);
@@ -85,8 +85,8 @@ function rolesIn(claims: Claims, path: string): readonly string[] {
 }
 
 /**
- * Dots lead into objects, as in Keycloak's `realm_access.roles`. But names may have dots too, as
- * Auth0's `https://app.example/roles` has. The longest name counts.
+ * Dots lead into objects, as in Keycloak's `realm_access.roles`. But names may have dots too, as Auth0's
+ * `https://app.example/roles` has. The longest matching name wins.
  */
 function claimAt(value: unknown, path: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;

@@ -16,7 +16,7 @@ export class Grants {
   /** The ranges are sorted by key, and neither overlap nor touch. */
   readonly #ranges: Readonly<Record<KeyRight, readonly KeyRange[]>>;
   readonly #cluster: ReadonlySet<ClusterRight>;
-  /** The highest that a role has; null: no role has one. */
+  /** The highest limit among the roles, or null if no role has a limit. */
   readonly rateLimit: RateLimit | null;
 
   constructor(roles: readonly Role[]) {

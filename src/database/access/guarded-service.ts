@@ -23,7 +23,7 @@ import type { KeyRange } from './grants.js';
 
 export interface FollowedWatch {
   readonly watch: Pick<Watch, 'isClosed' | 'end'>;
-  /** Why it is not allowed, or null. */
+  /** Returns why the watch is no longer allowed, or null. */
   readonly refusal: () => CairnError | null;
 }
 
@@ -39,7 +39,7 @@ export interface UserRights {
 /** Calls about single keys, which nodes also forward to each other. */
 export type KeyCalls = Pick<Service, 'partitionCount' | 'write' | 'get' | 'versions' | 'multiGet'>;
 
-/** These calls as one user may make them. */
+/** Checks the rights of one user before each call about single keys. */
 export class GuardedCalls<S extends KeyCalls> implements KeyCalls {
   readonly service: S;
   protected readonly identity: UserRights;
@@ -81,7 +81,7 @@ export class GuardedCalls<S extends KeyCalls> implements KeyCalls {
 }
 
 /**
- * The service as one user may use it. A call that touches a key without the right is refused as a
+ * The service as one user may use it. A call that touches a key without the right is rejected as a
  * whole: no key is left out silently. The handlers of requests get no other service, so none can
  * forget a check.
  */
@@ -164,7 +164,7 @@ export class GuardedScan implements Scan {
   readonly #scan: Scan;
   readonly #refusal: () => CairnError | null;
 
-  /** `refusal`: why nobody may read on, or null. */
+  /** `refusal` returns why the scan is no longer allowed, or null. */
   constructor(scan: Scan, refusal: () => CairnError | null) {
     this.revision = scan.revision;
     if (scan.stalenessMs !== undefined) this.stalenessMs = scan.stalenessMs;

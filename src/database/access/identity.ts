@@ -11,7 +11,7 @@ import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
 const EXPIRED = new CairnError('unauthenticated', 'the token or certificate has expired; log in with a new one');
 const NO_ROLE = ': none of its roles allows it';
 
-/** How an identity was proved, and so for how long it counts. */
+/** The credential behind an identity. It determines how long the identity is valid. */
 export interface Proof {
   /** The id of the token; '' for a certificate, and for a request that another node has checked. */
   readonly tokenId: string;
@@ -30,22 +30,19 @@ export interface Proof {
   readonly roles?: readonly string[];
 }
 
-/** What an identity depends on. `Authenticator` has it. */
+/** What an identity depends on. `Authenticator` implements it. */
 export interface IdentitySource {
-  /** Rises when an identity has to be looked at again. */
+  /** Rises when identities must be validated again. */
   readonly version: number;
   /** The wall clock, a second behind at most. */
   readonly nowMs: number;
-  /** What the user may do now. Throws `unauthenticated` if the proof does not count any more. */
+  /** Returns the user's current rights. Throws `unauthenticated` if the proof is no longer valid. */
   grantsOf(user: string, proof: Proof): Grants;
   /** Ends a watch when it is not allowed any more. */
   follow(watch: FollowedWatch): void;
 }
 
-/**
- * A user whose token or certificate was checked. It holds for later requests too, until something
- * changes.
- */
+/** A user whose token or certificate was verified. Later requests reuse the result until the setting changes. */
 export class Identity {
   readonly user: string;
   readonly proof: Proof;
@@ -62,11 +59,11 @@ export class Identity {
     this.proof = proof;
   }
 
-  /** Why it counts for nothing now, or null. */
+  /** Returns why the identity is invalid now, or null. */
   refusal(): CairnError | null {
     const { version, nowMs } = this.#source;
     if (this.#version !== version) this.#look(version);
-    // Not kept: a clock that was wrong for a moment must not end the token.
+    // Expiry is not cached: a clock that was wrong for a moment must not invalidate the token.
     return this.#refusal ?? (nowMs >= this.proof.expiresAtMs ? EXPIRED : null);
   }
 
@@ -83,31 +80,28 @@ export class Identity {
     }
   }
 
-  /** What other nodes need to check its rights again. To be read after `refusal`. */
+  /** What other nodes need to check the user's rights again. Call `refusal` first. */
   get principal(): Principal {
     return this.#principal;
   }
 
-  /** Stored ones and those of its token. To be read after `refusal`. */
+  /** The stored roles and the roles from the token. Call `refusal` first. */
   get roles(): readonly Role[] {
     return this.#grants?.roles ?? [];
   }
 
-  /** That of its roles. To be read after `refusal`. */
+  /** The rate limit of the user's roles. Call `refusal` first. */
   get rateLimit(): RateLimit | null {
     return this.#grants?.rateLimit ?? null;
   }
 
-  /**
-   * The keys that it may write, in order. A call that is made of steps looks at them before the
-   * first.
-   */
+  /** The key ranges that the user may write, in order. A call with several steps checks them before its first step. */
   get writable(): KeyBounds[] {
     if (this.refusal() !== null) return [];
     return this.#grants!.rangesOf('write').map(({ start, end }) => ({ startKey: start, endKey: end }));
   }
 
-  /** Why it may not use the key in this way, or null. */
+  /** Returns an error if the user lacks this right to the key, otherwise null. */
   keyRefusal(right: KeyRight, bytes: Uint8Array, start = 0, length = bytes.length): CairnError | null {
     const refusal = this.refusal();
     if (refusal !== null || this.#grants!.allowsKey(right, bytes, start, length)) return refusal;
@@ -129,7 +123,7 @@ export class Identity {
     return this.#forbidden(`may not do this: none of its roles has the right "${right}"`, right);
   }
 
-  /** Whether it may know of an index: as an admin, or if it may read some key with the prefix. */
+  /** An index is visible to admins, and to users who may read some key with its prefix. */
   maySeeIndex(prefix: Uint8Array): boolean {
     return this.#isAdminOrHasRightBelow('read', prefix);
   }

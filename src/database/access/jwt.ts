@@ -7,7 +7,7 @@ export interface Claims {
   readonly sub: string;
   readonly aud?: string | readonly string[];
   readonly jti?: string;
-  /** Seconds since 1970, as the next two. */
+  /** This time and the next two are in seconds since the Unix epoch. */
   readonly exp: number;
   readonly nbf?: number;
   readonly iat?: number;
@@ -22,7 +22,7 @@ export interface VerifyingKey {
   readonly key: KeyObject;
 }
 
-/** No others, above all not "none", and none with a secret that both sides share. */
+/** The only accepted algorithms. In particular, "none" and algorithms with a shared secret are rejected. */
 const ALGORITHMS = {
   EdDSA: { hash: null, options: {} },
   ES256: { hash: 'sha256', options: { dsaEncoding: 'ieee-p1363' } },
@@ -74,7 +74,7 @@ function encode(value: object): string {
   return Buffer.from(JSON.stringify(value)).toString('base64url');
 }
 
-/** A token that is well formed. Nothing in it counts before `signerOf` has found its key. */
+/** A well-formed token. Its content must not be trusted until `signerOf` has found its key. */
 export interface Token {
   readonly algorithm: keyof typeof ALGORITHMS;
   /** `kid` of its header. */
@@ -97,7 +97,7 @@ export function parseToken(text: string): Token {
   if (typeof alg !== 'string' || !Object.hasOwn(ALGORITHMS, alg)) {
     throw refusedToken(`expected one of ${Object.keys(ALGORITHMS).join(', ')} in "alg", found ${quoted(alg)}`);
   }
-  // `crit` names what a reader must understand, and this one understands nothing more.
+  // `crit` lists extensions that a verifier must understand. Cairn supports none.
   if ('crit' in header) throw refusedToken('expected no "crit" in its header, found one');
   mustBeWhole(claims);
   return { algorithm: alg as Token['algorithm'], keyId, claims: claims as unknown as Claims, text };
@@ -125,9 +125,7 @@ export function refusedToken(reason: string): CairnError {
   return new CairnError('unauthenticated', `the token was refused: ${reason}`);
 }
 
-/**
- * A part of a token for an error. Anybody may have written it, so nested values are not followed.
- */
+/** Formats a part of a token for an error message. The input is untrusted, so nested values are left out. */
 export function quoted(value: unknown): string {
   if (value === undefined) return 'none';
   const isPlain = (each: unknown): boolean => typeof each !== 'object' || each === null;

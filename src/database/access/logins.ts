@@ -15,13 +15,13 @@ interface Failures {
   untilMs: number;
 }
 
-/** Where the wrong password of one login is counted. */
+/** The failure counters that apply to one login attempt. */
 interface Counters {
-  /** Its user at its address. */
-  readonly place: string;
-  /** The login waits for these, and makes them wait. */
+  /** The pair of user and address. */
+  readonly origin: string;
+  /** The counters that can delay this attempt. A wrong password raises their counts and their delays. */
   readonly names: readonly string[];
-  /** It only raises the count of this one. */
+  /** A wrong password raises the count of this counter, but not its delay. */
   readonly alsoCounted: string | null;
 }
 
@@ -36,14 +36,13 @@ const MAX_CHECKS = 32;
 const MAX_QUEUED = 256;
 const MAX_REMEMBERED = 10_000;
 const MAX_PASSWORD_BYTES = 1024;
-/** No user with a password has a longer one. */
+/** No user with a password has a longer name. */
 const MAX_NAME_LENGTH = 301;
 
 /**
- * Checks passwords. After wrong ones, their user and their address have to wait before the next
- * try. A check that is under way may turn out wrong, so only as many run at once as could fail
- * without a wait between them. The others are queued: they go on if the passwords before them were
- * right, and are refused if those were wrong.
+ * Checks passwords, with exponential backoff for the user and the address after wrong passwords. Any
+ * running check may fail, so only as many checks run concurrently as may fail without a delay. Further
+ * logins are queued. They proceed if the earlier passwords were right, and are rejected otherwise.
  */
 export class Logins {
   readonly #access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>;
@@ -51,8 +50,8 @@ export class Logins {
   readonly #clock: Clock;
   readonly #failures = new Map<string, Failures>();
   /** The addresses from which users have logged in. */
-  readonly #places = new Set<string>();
-  /** How many checks are under way, by the same names as `#failures`. */
+  readonly #knownOrigins = new Set<string>();
+  /** How many checks are in progress, by the same names as `#failures`. */
   readonly #checksOf = new Map<string, number>();
   #checks = 0;
   /** Logins that wait for a free slot. Each resumes when a check has ended. */
@@ -79,7 +78,7 @@ export class Logins {
     return this.#userOf(name) !== undefined;
   }
 
-  /** Others have certificates, or tokens of an external issuer. */
+  /** False for users who authenticate by certificate or through an external issuer. */
   hasPassword(name: string): boolean {
     return (this.#userOf(name)?.password ?? '') !== '';
   }
@@ -91,7 +90,7 @@ export class Logins {
   /** Resolves with the user as it was when the password was compared. It may have changed since. */
   async check(name: string, password: string, address: string): Promise<User> {
     this.#access.refuseOnEdge();
-    // Names are remembered, so long ones would fill the memory.
+    // Names are remembered, so long names would fill the memory.
     if (name.length > MAX_NAME_LENGTH) throw wrongPassword();
     for (;;) {
       const counters = this.#countersOf(name, address);
@@ -104,14 +103,14 @@ export class Logins {
 
   #countersOf(name: string, address: string): Counters {
     // Failed guesses from other addresses must not lock out the user's own machines.
-    const place = `${name} from ${address}`;
+    const origin = `${name} from ${address}`;
     const guesser = `address ${address}`;
-    if (this.#places.has(place)) return { place, names: [place, guesser], alsoCounted: null };
-    // Nor does one who guesses all the time keep out everybody else.
+    if (this.#knownOrigins.has(origin)) return { origin, names: [origin, guesser], alsoCounted: null };
+    // An address that keeps guessing must not lock out new addresses either.
     const [ofGuessers, ofOthers] = [`user ${name}`, `user ${name} from new addresses`];
     return this.#failures.has(guesser)
-      ? { place, names: [ofGuessers, guesser], alsoCounted: ofOthers }
-      : { place, names: [ofOthers, guesser], alsoCounted: ofGuessers };
+      ? { origin, names: [ofGuessers, guesser], alsoCounted: ofOthers }
+      : { origin, names: [ofOthers, guesser], alsoCounted: ofGuessers };
   }
 
   #mustNotWait(names: readonly string[]): void {
@@ -128,7 +127,7 @@ export class Logins {
     return checks === 0 || checks + (this.#failures.get(name)?.count ?? 0) <= FREE_FAILURES;
   }
 
-  async #verify(name: string, password: string, { place, names, alsoCounted }: Counters): Promise<User> {
+  async #verify(name: string, password: string, { origin, names, alsoCounted }: Counters): Promise<User> {
     if (this.#checks >= MAX_CHECKS) throw manyLogins();
     const user = this.#userOf(name);
     this.#countChecks(names, 1);
@@ -136,8 +135,8 @@ export class Logins {
       const fits = await this.#passwords.verify(user?.password ?? '', password.slice(0, MAX_PASSWORD_BYTES));
       if (fits && user !== undefined) {
         for (const each of names) this.#failures.delete(each);
-        if (this.#places.size >= MAX_REMEMBERED) this.#places.clear();
-        this.#places.add(place);
+        if (this.#knownOrigins.size >= MAX_REMEMBERED) this.#knownOrigins.clear();
+        this.#knownOrigins.add(origin);
         return user;
       }
       for (const each of names) this.#failed(each);

@@ -5,10 +5,7 @@ import type { Watch } from '../watch/watch.js';
 import { GuardedScan } from './guarded-service.js';
 import type { Authenticator } from './authenticator.js';
 
-/**
- * Ranges, queries and watches of clients that had to prove nothing. They end when authentication is
- * turned on.
- */
+/** Guards the scans, queries and watches of anonymous clients. They end when authentication is turned on. */
 export class OpenStreams implements StreamGuard {
   readonly #known: Pick<Authenticator, 'strangerRefusal' | 'follow'>;
 

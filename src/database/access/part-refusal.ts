@@ -5,9 +5,8 @@ import type { StepRequest } from '../queries/step-rpc.js';
 import type { Authenticator } from './authenticator.js';
 
 /**
- * Why the user for whom another node reads may not see this, or null. The other node has checked it
- * too, but may not have heard of a change. This one can't judge while it does not know the newest
- * rights itself.
+ * Checks the rights of the user for whom another node reads. That node has checked them too, but may have
+ * missed a change. The check is skipped while this node's own copy of the rights may be stale.
  */
 export function partRefusal(known: Authenticator, { read }: PartRequest): CairnError | null {
   const user = 'range' in read ? read.range.user : read.user;

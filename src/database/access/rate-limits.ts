@@ -5,7 +5,7 @@ const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60 };
 const MIN_BURST = 10;
 /** This many keys of a request count as one request. */
 const KEYS_OF_REQUEST = 100;
-/** No request with more keys is executed, so a mistake does not lock its user out for longer. */
+/** Larger requests are never executed. Charging for more keys would only prolong the lockout after a mistake. */
 const MAX_COUNTED_KEYS = 10_000;
 /** The limit on remembered users and addresses. */
 const MAX_REMEMBERED = 10_000;
@@ -15,11 +15,9 @@ export class RateLimit {
   readonly requests: number;
   readonly seconds: number;
   readonly perMs: number;
-  /** What may come at once after a pause: as much as in one second. */
+  /** How many requests may arrive at once after a pause: the allowance of one second. */
   readonly burst: number;
-  /**
-   * The headers of HTTP that name it (draft-ietf-httpapi-ratelimit-headers), up to what is left.
-   */
+  /** The HTTP headers for this limit (draft-ietf-httpapi-ratelimit-headers), up to the remaining count. */
   readonly headerStart: string;
   #refusal: CairnError | null = null;
 
@@ -46,7 +44,7 @@ export class RateLimit {
     return `${this.requests}/${this.seconds === 1 ? 's' : 'm'}`;
   }
 
-  /** One error for many requests: to make one takes longer than to refuse. */
+  /** Reuses the error object, because creating it costs more than rejecting the request. */
   refusal(retryAfter: number): CairnError {
     if (this.#refusal?.extra?.['retryAfter'] !== retryAfter) {
       const text = `expected at most ${this.toString()} requests of one user or address, found more; try again in ${retryAfter} s`;
@@ -56,7 +54,7 @@ export class RateLimit {
   }
 }
 
-/** What one user or one address may still send: a bucket of tokens, into which new ones drip. */
+/** The token bucket of one user or address. */
 export class Allowance {
   limit: RateLimit;
   /** Below 0 after a request with many keys. */
@@ -67,7 +65,7 @@ export class Allowance {
     this.limit = limit;
   }
 
-  /** Takes one request, or returns why there is none left. `nowMs` is monotonic. */
+  /** Takes a token for one request, or returns `rate_limited`. `nowMs` is monotonic. */
   take(nowMs: number): CairnError | null {
     const { perMs, burst } = this.limit;
     this.#left = Math.min(burst, this.#left + Math.max(0, nowMs - this.#atMs) * perMs);
@@ -77,7 +75,7 @@ export class Allowance {
     return null;
   }
 
-  /** Takes more for a request that has many keys. Later requests wait for that. */
+  /** Takes further tokens for a request with many keys. The debt delays later requests. */
   charge(keys: number): void {
     if (keys > KEYS_OF_REQUEST) this.#left -= Math.ceil(Math.min(keys, MAX_COUNTED_KEYS) / KEYS_OF_REQUEST) - 1;
   }
@@ -90,10 +88,7 @@ export class Allowance {
   }
 }
 
-/**
- * Those that were used last. One that is forgotten has filled up since, unless very many others
- * came.
- */
+/** The most recently used buckets. An evicted bucket would be full again anyway, unless very many clients came. */
 class Allowances {
   #recent = new Map<string, Allowance>();
   #earlier: ReadonlyMap<string, Allowance> = new Map();
@@ -113,9 +108,9 @@ class Allowances {
   }
 }
 
-/** How many requests this node takes from each user, and from each address without one. */
+/** The rate limits of this node: for each user, and for each address of anonymous clients. */
 export class RateLimits {
-  /** Null: none, unless a role has one. */
+  /** The limit for clients whose roles have no limit. Null means unlimited. */
   readonly #ofNode: RateLimit | null;
   readonly #users = new Allowances();
   readonly #networks = new Allowances();

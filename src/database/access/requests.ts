@@ -6,19 +6,19 @@ import type { AccessChange } from './auth-config.js';
 /** What nodes ask each other about users and rights. It is JSON, as it is rare. */
 export type AccessRequest =
   /**
-   * For the leader of the meta group. It is refused with `not_ready` if the set has another epoch,
+   * For the leader of the meta group. It is rejected with `not_ready` if the set has another epoch,
    * so that a request that comes late undoes nothing.
    */
   | {
       readonly kind: 'change';
       readonly epoch: number;
-      /** Who wants it; '' for a node itself, which has the token of its data directory. */
+      /** The requesting user, or '' for a node itself, which has the token of its data directory. */
       readonly by: string;
       /** The roles that its token adds, as in `Principal`. Earlier versions ignore them. */
       readonly roles?: string | null;
       readonly change: AccessChange;
     }
-  /** Which epoch does the node know, and how new is that? */
+  /** Asks which epoch the node has, and how recently the node has confirmed it. */
   | { readonly kind: 'known' };
 
 /** The response to `change` has the epoch that includes the change. */

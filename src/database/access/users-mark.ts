@@ -3,8 +3,8 @@ import { readCheckedJson, replaceCheckedJson } from '../../encoding/codec/checke
 import type { SyncDisk } from '../../ports/disk.js';
 
 /**
- * A file in the data directory that says that the cluster has users. If their table is damaged, a
- * node must not take authentication for off; without users it should go on.
+ * A marker file in the data directory, which records that the cluster has users. If the table with the
+ * users is damaged, a node with this file fails closed. A node without the file keeps serving.
  */
 export class UsersMark {
   readonly #disk: SyncDisk;
@@ -34,7 +34,7 @@ export class UsersMark {
     try {
       return readCheckedJson(this.#disk, this.#path) !== null;
     } catch {
-      // It is damaged, so it is there.
+      // A damaged file exists too.
       return true;
     }
   }

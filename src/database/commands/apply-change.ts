@@ -75,7 +75,7 @@ export function staleRowsOf(key: Key, version: Version | null): StaleRows {
 }
 
 /**
- * The most bytes that `applyChange` writes beside index rows. A value that never expires must have no
+ * An upper bound of what `applyChange` writes, without index rows. A value that never expires must have no
  * stale rows.
  */
 export function maxChangeBytes({ bytes: { length } }: Key, value: ValueToStore | null, expires: boolean): number {

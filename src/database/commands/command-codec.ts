@@ -1,5 +1,5 @@
 // Commands and their outcomes as messages of proto/client.proto, for forwarding. On the other node
-// api/binary/requests.ts checks and decodes the command, as it does for clients.
+// server/api/binary/requests.ts checks and decodes the command, as it does for clients.
 
 import { rolesField, userField } from '../../base/principal.js';
 import { requestFrameBytes, writePutFrame, type WriteName } from '../../encoding/codec/client-hot-codec.js';

@@ -66,7 +66,7 @@ export type BatchOperation = (Put | Delete) & { readonly condition: null };
  */
 export interface DeleteUnchanged extends Idempotent {
   readonly kind: 'deleteUnchanged';
-  /** In ascending order, as a scan finds them. So none is there twice. */
+  /** In strictly ascending order, as a scan finds them. */
   readonly keys: readonly Key[];
   readonly upTo: Revision;
 }
@@ -80,9 +80,9 @@ export interface Txn extends Idempotent {
   readonly compares: readonly Compare[];
   /** These run if all comparisons hold. */
   readonly success: readonly TxnOperation[];
-  /** These run if one does not. */
+  /** These run if any comparison fails. */
   readonly failure: readonly TxnOperation[];
-  /** Its bytes are copies already. */
+  /** The transaction already owns its bytes, so they need no copy. */
   readonly isOwn?: true;
 }
 
@@ -94,7 +94,7 @@ export interface Get {
   readonly key: Key;
 }
 
-/** Adds to a whole number. An absent one counts as 0. */
+/** Adds to an integer. An absent number is treated as 0. */
 export interface Increment {
   readonly kind: 'increment';
   readonly key: Key;
@@ -183,7 +183,7 @@ export const MAX_TTL_SECONDS = 1_000_000_000;
 
 /** The result of a command that was executed. */
 export interface Answer {
-  /** The revision of what was written. If nothing was written, that of the state that says so. */
+  /** The revision of the write. If nothing was written, the revision of the state that was read. */
   readonly revision: Revision;
   /** Whether a delete found a value. */
   readonly deleted?: boolean;

@@ -51,7 +51,7 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
   isPlainAnswer: () => false,
 };
 
-/** Check a command with this before it is split, so that a wrong one deletes nothing. */
+/** Validates a command before it is split, so that an invalid command deletes nothing. */
 export function pageProblem({ keys, upTo }: DeleteUnchanged, maxKeys: number): CairnError | null {
   if (upTo < 1) return new CairnError('invalid_request', 'up_to: expected a revision, found 0 or none');
   if (keys.length === 0) return new CairnError('invalid_request', 'keys: expected at least one, found none');
@@ -63,7 +63,7 @@ export function pageProblem({ keys, upTo }: DeleteUnchanged, maxKeys: number): C
   return firstProblem(keys, keyProblem);
 }
 
-/** How many keys the command has deleted, also if it has failed in some partitions. */
+/** How many keys the command has deleted, even if it has failed in some partitions. */
 export function deletedBy(outcome: Outcome): number {
   return outcome instanceof CairnError ? Number(outcome.extra?.['deleted'] ?? 0) : (outcome.deletedCount ?? 0);
 }
@@ -81,9 +81,9 @@ function writeParts({ kind, keys, upTo, retry, user }: DeleteUnchanged, route: C
 }
 
 /**
- * Nobody knows beforehand how many index rows the keys have. If they are too many for one entry, the
- * halves are deleted in turn. Those have no record for a retry, and need none: a second attempt
- * finds nothing to delete.
+ * The number of index rows is not known in advance. If they do not fit one entry, the two halves of the
+ * keys are deleted in turn. The halves need no idempotency record: a second attempt finds nothing to
+ * delete.
  */
 function writePart(partition: number, part: DeleteUnchanged, route: CommandRoute, done: Done): void {
   const { kind, keys, upTo, user } = part;

@@ -57,7 +57,7 @@ function withNumber(
     return new JsonPatch(Buffer.from(JSON.stringify([operation]))).apply(before, maxBytes);
   } catch (error) {
     if (!(error instanceof CairnError) || error.code !== 'patch_failed') throw error;
-    // The client has sent no patch, so the error must not name one's operation.
+    // The client has sent no patch, so the error must not mention a patch operation.
     throw failed(operation.path, error.message.replace(/^operation 0, "(?:[^"\\]|\\.)*": expected /, ''));
   }
 }

@@ -20,7 +20,7 @@ import { writeSpace } from '../../storage/lsm/row-key.js';
 
 export interface IndexDefinition extends IndexDefinitionJson {
   readonly name: string;
-  /** The epoch of the set in which it was created. No two indexes ever have the same. */
+  /** The epoch of the schema set in which the index was created. Ids are never reused. */
   readonly id: number;
 }
 

@@ -13,8 +13,8 @@ export interface Key {
 }
 
 /**
- * This is a class because V8 went on making object literals in a shape that it had given up at the
- * first hash above 2^31. It then converted each of them at its first use.
+ * This is a class because V8 kept creating object literals with a hidden class that it had deprecated at
+ * the first hash above 2^31. It then migrated each object at its first use.
  */
 class HashedKey implements Key {
   declare readonly bytes: Uint8Array;

@@ -26,7 +26,7 @@ export function partsOf<T>(items: readonly T[], partitionOf: (item: T) => number
   return parts;
 }
 
-/** Gives a part the name and the user of its command. */
+/** Gives a part the retry identity and the user of its command. */
 export function withSender<C extends Command>(part: C, retry: Retry | undefined, user: string | undefined): C {
   const named = retry === undefined ? part : { retry, ...part };
   return user === undefined ? named : { user, ...named };

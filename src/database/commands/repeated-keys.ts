@@ -1,10 +1,10 @@
-// Finds keys that a list has twice. A string for each key would cost more than writing the key. So
-// each hash sets a bit, and only keys that share a bit are compared, by name. A client that chooses
-// equal hashes gains nothing but that all its keys get names.
+// Finds duplicate keys in a list. A string for each key would cost more than writing the key. So each hash
+// sets a bit, and only keys that share a bit are compared as strings. At worst, a client that chooses
+// colliding hashes causes one string for each key.
 
 import { keyName, type Key } from './key.js';
 
-/** With so many bits for each key, at most one key in 64 shares its bit with another. */
+/** With this many bits for each key, at most one key in 64 shares its bit with another. */
 const BITS_PER_KEY = 64;
 /** Enough for the largest batch. */
 const MAX_BITS = 1 << 20;

@@ -30,7 +30,7 @@ export interface State {
 
 export interface IndexRowsSize {
   readonly rowCount: number;
-  /** What the rows take in an entry. */
+  /** The size of the rows in a log entry. */
   readonly bytes: number;
 }
 
@@ -50,7 +50,7 @@ export interface IndexUpkeep {
     revision: Revision,
     own: Revision,
   ): void;
-  /** The rows that were written so far are dropped. */
+  /** Reports that the rows written so far were discarded. */
   dropped(): void;
   /** Makes further changes of this evaluation ignore the indexes that were created after `epoch`. */
   leaveOutAfter(epoch: number): void;
@@ -77,7 +77,7 @@ export interface ValueToStore {
 
 export interface Version {
   readonly revision: Revision;
-  /** The record (lsm/record.ts) is `bytes[recordStart .. recordStart + recordLength)`. */
+  /** The record (storage/lsm/record.ts) is `bytes[recordStart .. recordStart + recordLength)`. */
   readonly bytes: Uint8Array;
   readonly recordStart: number;
   readonly recordLength: number;

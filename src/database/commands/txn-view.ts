@@ -29,7 +29,7 @@ export interface Change {
   readonly content: Content | null;
 }
 
-/** A change, and whether it brings a new value, which has to fit its schema. */
+/** A change, and whether it has a new value that must be checked against its schema. */
 interface ViewChange extends Change {
   readonly isNew: boolean;
 }
@@ -148,7 +148,7 @@ export class TxnView {
     this.#changes.set(key.bytes, { key, content, isNew: true });
   }
 
-  /** The first value that the transaction leaves, and that does not fit its schema. */
+  /** Returns the first resulting value that violates its schema. */
   violation(): { readonly key: Key; readonly error: CairnError } | null {
     for (const { key, content, isNew } of this.#changes.values) {
       const error = content === null || !isNew ? null : this.#stored.violation(key, content);
@@ -164,8 +164,8 @@ export class TxnView {
 }
 
 /**
- * What has no expiry of its own keeps that of the content before it. If a put of this transaction
- * has written that, it is a ttl that has not begun yet.
+ * Content without an expiry inherits the expiry of the previous content. If a put of this transaction wrote
+ * the previous content, that expiry is a ttl which has not started yet.
  */
 function withExpiryOf(before: Content | null, content: Content): Content {
   return content.expiry === null && before !== null ? { ...content, expiry: before.expiry } : content;

@@ -18,9 +18,9 @@ export const TXN: CommandSpec<Txn> = {
   keys: keysOf,
   evaluate: evaluateTxn,
 
-  /** Its leader coordinates the transaction, or hands it over to the leader of a busy key. */
+  /** The leader of this partition coordinates the transaction, or hands it over to the leader of a busy key. */
   partition(txn) {
-    // A repeated request must meet its idempotency record, also if it names its keys in another
+    // A repeated request must meet its idempotency record, even if it names its keys in another
     // order.
     if (txn.retry?.by === 'key') return Math.min(...keysOf(txn).map(({ partition }) => partition));
     return (txn.compares[0] ?? txn.success[0] ?? txn.failure[0])!.key.partition;

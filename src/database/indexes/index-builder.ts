@@ -19,7 +19,7 @@ export interface BuilderStats extends WorkCounts {
 
 const FIRST_PAUSE_MS = 20;
 const LAST_PAUSE_MS = 2000;
-/** So many failures in a row take some seconds, which a change of leaders does not explain. */
+/** This many failures in a row take some seconds, which a change of leaders does not explain. */
 const LOGGED_FAILURE = 8;
 
 /**
@@ -31,7 +31,7 @@ export class IndexBuilder {
   readonly #options: IndexBuilderOptions;
   readonly #pacer: Pacer;
   readonly #counts: WorkCounts = { stepsAppended: 0, waitsForOlderLocks: 0, buildsResumed: 0 };
-  /** The work that is under way, by partition. */
+  /** The work that is in progress, by partition. */
   readonly #running = new Map<number, PartitionWork>();
   #isWatching = false;
   #isClosed = false;
@@ -86,7 +86,7 @@ export class IndexBuilder {
     if (!this.#running.has(group.partition)) void this.#run(group);
   }
 
-  /** Work that is no longer current ends by itself. Then this begins that of the new term or set. */
+  /** Outdated work ends by itself. This method then starts the work of the new term or set of indexes. */
   async #run(group: Group): Promise<void> {
     while (group.isServing && !this.#isClosed) {
       const work = new PartitionWork({ ...this.#options, pacer: this.#pacer, counts: this.#counts }, group);
@@ -97,7 +97,7 @@ export class IndexBuilder {
     this.#running.delete(group.partition);
   }
 
-  /** A full disk or a damaged table may last long, so there is no last attempt. */
+  /** Retries without limit, because a full disk or a damaged table may last long. */
   async #finish({ partition }: Group, work: PartitionWork): Promise<void> {
     for (let failures = 1; work.isCurrent; failures++) {
       try {

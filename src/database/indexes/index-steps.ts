@@ -87,7 +87,7 @@ export class RemovalStep extends IndexStep {
   readonly #rows: readonly Uint8Array[];
   readonly #isLast: boolean;
 
-  /** `isLast`: no row follows these, so the progress row goes with them. */
+  /** `isLast`: these are the last rows, so the progress row is deleted with them. */
   constructor(owner: StepOwner, id: number, rows: readonly Uint8Array[], isLast: boolean) {
     super(owner, id);
     this.#rows = rows;

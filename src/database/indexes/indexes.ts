@@ -37,7 +37,7 @@ export interface IndexStats extends BuilderStats {
 }
 
 const STEP_KEYS = 256;
-/** A node that takes longer to tell its progress is left out. */
+/** The timeout for a node to report its progress. Slower nodes are left out. */
 const ASK_MS = 1_000;
 
 /** The secondary indexes of the cluster ([how they work](README.md)). It checks no rights. */
@@ -54,7 +54,7 @@ export class Indexes {
     this.#endpoint = new RpcEndpoint(options, INDEX_PROGRESS, ASK_MS, ({ ids }) => this.#progressHere(ids));
   }
 
-  /** Goes on with the builds and removals of the partitions that this node leads. */
+  /** Resumes the builds and removals of the partitions that this node leads. */
   start(): void {
     this.#builder.start();
   }
@@ -127,7 +127,7 @@ export class Indexes {
     const { setting } = this.#options;
     setting.refuseOnMirror();
     const id = indexNamed(await setting.read(), name)?.id;
-    // A repeated attempt goes by the id, so it spares a later index of this name.
+    // A retry matches by id, so it does not delete a newer index with the same name.
     if (id !== undefined) await setting.update((current) => withoutIndex(current, id));
     return { name, deleted: id !== undefined };
   }

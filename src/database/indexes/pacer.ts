@@ -1,7 +1,7 @@
 import { Semaphore } from '../../base/semaphore.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
-/** So many steps share a commit. More would only make the loop turn longer. */
+/** This many steps share a commit. More steps would only make the loop turn longer. */
 const MAX_RUNNING = 4;
 /**
  * The scan before a step and the applying after it take longer than its evaluation. With this factor,
@@ -11,7 +11,7 @@ const TIME_PER_EVALUATION = 4;
 /** A longer time means that the process was paused, which is no reason to pause further. */
 const MAX_EVALUATION_MS = 10;
 
-/** Lets the builds and removals of all partitions take turns, and leaves time for clients. */
+/** Throttles the index builds and removals of all partitions, to leave time for clients. */
 export class Pacer {
   readonly #clock: Clock;
   readonly #permits = new Semaphore(MAX_RUNNING);

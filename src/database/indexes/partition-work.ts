@@ -46,7 +46,7 @@ export interface WorkCounts {
   stepsAppended: number;
   /** Builds that found an intent from before their index. */
   waitsForOlderLocks: number;
-  /** Builds that went on from a progress row. */
+  /** Builds that resumed from a progress row. */
   buildsResumed: number;
 }
 
@@ -137,7 +137,7 @@ export class PartitionWork implements StepOwner {
     // A step whose outcome is unknown may still be in the log.
     await host.whenApplied(this.#group);
     const adopted = await replicas.adoptedEpoch(this.#group);
-    // This node will hear of the newer set. Until then it would take a new index for a removed one.
+    // Wait for the newer set. Without it, this node would mistake a new index for a removed index.
     if (adopted > this.#epoch) return;
     if (adopted < this.#epoch) await this.#execute(new AdoptStep());
     this.#tasks = await this.#readTasks();
@@ -146,7 +146,7 @@ export class PartitionWork implements StepOwner {
     if (confirming !== null) await confirming;
     while (this.#tasks.length > 0) {
       this.#checkCurrent();
-      const task = engine.pressure === 'none' ? this.#tasks.find((each) => this.#mayGoOn(each)) : undefined;
+      const task = engine.pressure === 'none' ? this.#tasks.find((each) => this.#mayContinue(each)) : undefined;
       if (task === undefined) await pacer.sleep(POLL_MS);
       else if (this.#isMirror && task.index !== null) await this.#advanceOnMirror(task, task.index);
       else await this.#advance(task);
@@ -170,7 +170,7 @@ export class PartitionWork implements StepOwner {
     return tasks.sort((a, b) => Number(a.index === null) - Number(b.index === null));
   }
 
-  #mayGoOn(task: Task): boolean {
+  #mayContinue(task: Task): boolean {
     const { records, counts } = this.#options;
     const { partition } = this.#group;
     if (task.index === null || task.progress!.last.length > 0) return true;
@@ -191,7 +191,7 @@ export class PartitionWork implements StepOwner {
       return step !== null;
     });
     if (isDone) return;
-    // One key gets its turn among the transactions. Many might never be free at the same time.
+    // Queue for the lock of a single key. Many keys might never be unlocked at the same time.
     const isLast = task.isListedAll && task.listed.length === 1;
     await this.#take(task, new BuildStep(this, task.index!, [this.#keyOf(task.listed[0]!)], isLast, MAX_LOCK_WAIT_MS));
   }
@@ -208,10 +208,11 @@ export class PartitionWork implements StepOwner {
         bytes += row.keyLength + row.valueLength;
         return true;
       };
-      // A value that has expired by this cluster's clock may be alive at the mark.
+      // A value that has expired by this cluster's clock may be alive at the watermark.
       const isLast = await this.#scan(USER_DATA, startOf(task), endOfText(index.prefix), visit, 0);
       await page.leaveOutStored(this.#group);
-      // Versions that were replaced before the scan came to them have no rows, and none is visible from here on.
+      // Versions that were replaced before the scan reached them have no index rows. From this revision on,
+      // no such version is visible.
       const wholeFrom = isLast ? await settings.role.highestRevision(this.#group) : null;
       if (wholeFrom === null && page.values.length === 0) return false;
       await this.#take(task, new MirrorBuildStep(this, page, wholeFrom));
@@ -270,9 +271,9 @@ export class PartitionWork implements StepOwner {
   }
 
   /**
-   * Shows the newest rows of a range until `visit` returns false. Resolves with whether it has shown
-   * all. What has expired by the applied revision is absent for every later entry, too, so that is
-   * the default of `expiryAt`.
+   * Visits the newest rows of a range until `visit` returns false. Resolves with whether all rows were
+   * visited. `expiryAt` defaults to the applied revision: a row that has expired by then is absent for all
+   * later entries.
    */
   async #scan(
     namespace: number,

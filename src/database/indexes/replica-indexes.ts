@@ -8,7 +8,7 @@ import { CLUSTER_DATA, INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-ke
 import { progressKey, readProgress, wholeFrom } from '../schemas/index-progress.js';
 import { ADOPTED, epochOf, type SchemaCache } from '../schemas/schema-cache.js';
 
-/** What was read of one replica. It holds until the replica applies another adoption. */
+/** The cached state of one replica. It is valid until the replica adopts another set of indexes. */
 interface Replica {
   readonly replicaId: number;
   readonly clusterDataChanges: number;
@@ -26,7 +26,7 @@ type Eventually<T> = T | Promise<T>;
 export class ReplicaIndexes {
   readonly #engine: Engine;
   readonly #known: Pick<SchemaCache, 'epoch' | 'indexes'>;
-  /** The index is the partition. */
+  /** Indexed by partition. */
   readonly #replicas: (Replica | undefined)[] = [];
 
   constructor(engine: Engine, known: Pick<SchemaCache, 'epoch' | 'indexes'>) {
@@ -35,10 +35,10 @@ export class ReplicaIndexes {
   }
 
   /**
-   * Whether the replica has a row for each value at `at` (rule only-whole-indexes). A newer set than
-   * this node's may lack the index, and then writes no longer keep it. Ask when the replica has
-   * reached `at` and no intent can change that instant any more: a resolve after such an adoption
-   * stores values below it, without rows.
+   * Whether the replica has an index row for each value at `at` (rule only-whole-indexes). A newer set than
+   * this node's may lack the index, and then writes no longer maintain it. Call this only when the replica
+   * has reached `at` and no intent can still commit at or below `at`: after such an adoption, a resolve
+   * stores values in the past without index rows.
    */
   isWhole(group: Group, id: number, at: Revision): Eventually<boolean> {
     const readyAt = this.readyAt(group, id);

@@ -15,7 +15,7 @@ import { writeListItem } from '../../encoding/codec/items/list-item.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
 import { RankView, type Rank } from './rank.js';
 
-/** A page has more only if its first item has. */
+/** A page is larger only if its first item alone is larger. */
 export const MAX_PAGE_BYTES = 4 << 20;
 
 const SLOT_BYTES = 4;
@@ -35,11 +35,11 @@ export class BestItems {
   readonly #keyDirection: 1 | -1;
   readonly #entries = new ByteWriter(FIRST_BYTES);
   /** Where the lengths of each entry begin, best first. */
-  #places = new Int32Array(16);
+  #offsets = new Int32Array(16);
   /** The items as JSON, each with a comma. */
   #pageBytes = 0;
   #garbageBytes = 0;
-  /** Nothing from this rank on gets in, although the page may have room. */
+  /** Items from this rank on are rejected, even if the page has room. */
   #ceiling: RankView | null = null;
   /** A copy of the bound, kept until that changes. */
   #bound: Rank | null = null;
@@ -58,7 +58,7 @@ export class BestItems {
     return this.#entries.length - this.#garbageBytes;
   }
 
-  /** Null until the page is full. Then only ranks before this one get in. */
+  /** Null until the page is full. From then on, only items that rank before the bound are admitted. */
   get bound(): Rank | null {
     return (this.#bound ??= this.#boundView()?.copy() ?? null);
   }
@@ -75,15 +75,15 @@ export class BestItems {
 
   /** Ask `admits` first. */
   add(rank: RankView, item: ItemView, keysOnly: boolean): void {
-    const place = this.#begin(rank);
+    const offset = this.#begin(rank);
     writeListItem(this.#entries, item, keysOnly);
-    this.#insert(rank, place);
+    this.#insert(rank, offset);
   }
 
   partial(): Uint8Array {
     const partial = new ByteWriter(this.bytes + FIRST_BYTES);
     const entries = this.#entries.room(0);
-    for (const place of this.#places.subarray(0, this.count)) partial.bytes(entries, place, sizeAt(entries, place));
+    for (const offset of this.#offsets.subarray(0, this.count)) partial.bytes(entries, offset, sizeAt(entries, offset));
     const bound = this.#boundView();
     if (bound !== null) writeRank(partial, bound);
     // A pooled buffer would take the whole pool to another thread.
@@ -95,19 +95,19 @@ export class BestItems {
     const end = at + LENGTHS_BYTES > partial.length ? Infinity : at + sizeAt(partial, at);
     if (end > partial.length) throw new CairnError('protocol_error', 'expected whole items of a query, found a part');
     const rank = showRank(this.#merged, partial, at);
-    // The rest ranks behind it.
+    // All remaining entries rank after this entry.
     if (!this.admits(rank)) return partial.length;
     const itemBytes = itemBytesAt(partial, at);
     if (itemBytes === 0) this.#cutBehind(rank);
     else {
-      const place = this.#begin(rank);
+      const offset = this.#begin(rank);
       this.#entries.bytes(partial, end - itemBytes, itemBytes);
-      this.#insert(rank, place);
+      this.#insert(rank, offset);
     }
     return end;
   }
 
-  /** The items with commas between them, and ASCII before and UTF-8 behind them. It can't be used after that. */
+  /** Joins the items with commas, between `before` (ASCII) and `behind` (UTF-8). This consumes the page. */
   json(before: string, behind: string): Uint8Array {
     const entries = this.#entries.room(0);
     // An entry has more bytes before its item than the answer, so items that lie in order only move down.
@@ -116,9 +116,9 @@ export class BestItems {
     const answer = writer.room(0);
     let length = before.length;
     for (let i = 0; i < this.count; i++) {
-      const place = this.#places[i]!;
-      const end = place + sizeAt(entries, place);
-      const itemBytes = itemBytesAt(entries, place);
+      const offset = this.#offsets[i]!;
+      const end = offset + sizeAt(entries, offset);
+      const itemBytes = itemBytesAt(entries, offset);
       if (i > 0) answer[length++] = COMMA;
       if (isInPlace) answer.copyWithin(length, end - itemBytes, end);
       else {
@@ -135,7 +135,7 @@ export class BestItems {
   }
 
   #liesInOrder(): boolean {
-    for (let i = 1; i < this.count; i++) if (this.#places[i]! < this.#places[i - 1]!) return false;
+    for (let i = 1; i < this.count; i++) if (this.#offsets[i]! < this.#offsets[i - 1]!) return false;
     return true;
   }
 
@@ -145,21 +145,24 @@ export class BestItems {
 
   /** Valid until the next call. */
   #rankAt(index: number): RankView {
-    return showRank(this.#entry, this.#entries.room(0), this.#places[index]!);
+    return showRank(this.#entry, this.#entries.room(0), this.#offsets[index]!);
   }
 
-  /** Writes an entry up to its item, and returns its place. */
+  /** Writes an entry up to its item, and returns its offset. */
   #begin(rank: RankView): number {
     const entries = this.#entries;
     if (this.#garbageBytes > MIN_GARBAGE_BYTES && 3 * this.#garbageBytes > entries.length) this.#compact();
     if (this.count > 0 && entries.room(0).length === FIRST_BYTES) this.#expectFullPage();
     entries.room(SLOT_BYTES);
-    const place = (entries.length += SLOT_BYTES);
+    const offset = (entries.length += SLOT_BYTES);
     writeRank(entries, rank);
-    return place;
+    return offset;
   }
 
-  /** Each larger buffer is memory outside of the heap, which costs a copy and brings the next full collection nearer. */
+  /**
+   * Each larger buffer is memory outside of the heap, which costs a copy and brings the next full
+   * collection nearer.
+   */
   #expectFullPage(): void {
     const { length } = this.#entries;
     const entryBytes = Math.ceil((1.125 * this.bytes) / this.count);
@@ -168,20 +171,20 @@ export class BestItems {
   }
 
   /** Completes the entry that was written last, and drops what has no room any more. */
-  #insert(rank: RankView, place: number): void {
-    const itemBytes = this.#entries.length - place - LENGTHS_BYTES - rank.fieldsLength - rank.keyLength;
+  #insert(rank: RankView, offset: number): void {
+    const itemBytes = this.#entries.length - offset - LENGTHS_BYTES - rank.fieldsLength - rank.keyLength;
     const entries = this.#entries.room(0);
-    writeUint32(entries, place - SLOT_BYTES, 0);
-    writeUint32(entries, place + 4, itemBytes);
+    writeUint32(entries, offset - SLOT_BYTES, 0);
+    writeUint32(entries, offset + 4, itemBytes);
     if (this.count === this.#limit) this.#dropLast();
-    if (this.count === this.#places.length) {
+    if (this.count === this.#offsets.length) {
       const grown = new Int32Array(4 * this.count);
-      grown.set(this.#places);
-      this.#places = grown;
+      grown.set(this.#offsets);
+      this.#offsets = grown;
     }
     const index = this.#indexFor(rank);
-    if (index < this.count) this.#places.copyWithin(index + 1, index, this.count);
-    this.#places[index] = place;
+    if (index < this.count) this.#offsets.copyWithin(index + 1, index, this.count);
+    this.#offsets[index] = offset;
     this.count++;
     this.#pageBytes += itemBytes + 1;
     this.#bound = null;
@@ -210,23 +213,23 @@ export class BestItems {
 
   #dropLast(): void {
     const entries = this.#entries.room(0);
-    const place = this.#places[--this.count]!;
-    this.#pageBytes -= itemBytesAt(entries, place) + 1;
-    this.#garbageBytes += SLOT_BYTES + sizeAt(entries, place);
-    writeUint32(entries, place - SLOT_BYTES, DROPPED);
+    const offset = this.#offsets[--this.count]!;
+    this.#pageBytes -= itemBytesAt(entries, offset) + 1;
+    this.#garbageBytes += SLOT_BYTES + sizeAt(entries, offset);
+    writeUint32(entries, offset - SLOT_BYTES, DROPPED);
   }
 
   /** Moves the entries together within their buffer. */
   #compact(): void {
     const entries = this.#entries.room(0);
-    for (let i = 0; i < this.count; i++) writeUint32(entries, this.#places[i]! - SLOT_BYTES, i);
+    for (let i = 0; i < this.count; i++) writeUint32(entries, this.#offsets[i]! - SLOT_BYTES, i);
     let to = 0;
     for (let from = 0; from < this.#entries.length;) {
       const slot = readUint32(entries, from);
       const end = from + SLOT_BYTES + sizeAt(entries, from + SLOT_BYTES);
       if (slot !== DROPPED) {
         entries.copyWithin(to, from, end);
-        this.#places[slot] = to + SLOT_BYTES;
+        this.#offsets[slot] = to + SLOT_BYTES;
         to += end - from;
       }
       from = end;
@@ -246,21 +249,21 @@ function writeRank(writer: ByteWriter, rank: RankView): void {
   writer.bytes(rank.key, rank.keyStart, rank.keyLength);
 }
 
-function showRank(view: RankView, entries: Uint8Array, place: number): RankView {
+function showRank(view: RankView, entries: Uint8Array, offset: number): RankView {
   view.fields = view.key = entries;
-  view.fieldsStart = place + LENGTHS_BYTES;
-  view.fieldsLength = entries[place]! | (entries[place + 1]! << 8);
+  view.fieldsStart = offset + LENGTHS_BYTES;
+  view.fieldsLength = entries[offset]! | (entries[offset + 1]! << 8);
   view.keyStart = view.fieldsStart + view.fieldsLength;
-  view.keyLength = entries[place + 2]! | (entries[place + 3]! << 8);
+  view.keyLength = entries[offset + 2]! | (entries[offset + 3]! << 8);
   return view;
 }
 
-function itemBytesAt(entries: Uint8Array, place: number): number {
-  return readUint32(entries, place + 4);
+function itemBytesAt(entries: Uint8Array, offset: number): number {
+  return readUint32(entries, offset + 4);
 }
 
 /** The size of an entry without its slot. */
-function sizeAt(entries: Uint8Array, place: number): number {
-  const lengths = readUint32(entries, place);
-  return LENGTHS_BYTES + (lengths & 0xffff) + (lengths >>> 16) + itemBytesAt(entries, place);
+function sizeAt(entries: Uint8Array, offset: number): number {
+  const lengths = readUint32(entries, offset);
+  return LENGTHS_BYTES + (lengths & 0xffff) + (lengths >>> 16) + itemBytesAt(entries, offset);
 }

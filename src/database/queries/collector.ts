@@ -1,5 +1,5 @@
-// What becomes of the candidates of a plan: a page of items, or groups. The asked node, the other
-// nodes and the workers all run the same collectors, and the asked node merges their results.
+// A collector reduces the candidates of a plan to a page of items, or to groups. The node that received the
+// query, other nodes and workers all run the same collectors. The receiving node merges their results.
 
 import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
@@ -18,16 +18,16 @@ import { keyDirectionOf, RankView, type Order, type Rank } from './rank.js';
 export interface Task {
   readonly request: AnyRequest;
   readonly plan: Plan;
-  /** The last rank of the page before. */
+  /** The last rank of the previous page. */
   readonly after: Rank | null;
 }
 
 interface Collects extends Sink {
   /** About the size of the partial result. */
   readonly bytes: number;
-  /** All that it has, for `merge` of another collector of the task. It can't be used after that. */
+  /** Returns the partial result, for `merge` of another collector of the task. This consumes the collector. */
   partial(): Uint8Array;
-  /** Takes a little of a partial result from `at` on, and returns where the rest begins. */
+  /** Merges a small chunk of a partial result from offset `at`, and returns the offset of the rest. */
   merge(partial: Uint8Array, at: number): number;
 }
 

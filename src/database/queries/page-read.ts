@@ -1,7 +1,7 @@
-// One page by one plan. Each partition is read on a node that has it, and all results go into one
-// collector. A position and the results up to it are taken together or not at all: here with each
-// candidate, from another node with each step. So when a node fails, another replica goes on at the
-// position, and no key counts twice or is left out (rule steps-count-once).
+// Reads one page with one plan. Each partition is read on a node that has a replica, and all results go
+// into one collector. The position advances atomically with the results: locally with each candidate,
+// remotely with each step. So when a node fails, another replica continues at the position, and no key is
+// counted twice or left out (rule steps-count-once).
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
@@ -35,7 +35,7 @@ export interface PageReader {
 /** How far some partitions are read. */
 interface Progress {
   position: Uint8Array;
-  /** A replica must be found by then. Each advance gives new time. */
+  /** The deadline for finding a replica. Any progress extends it. */
   deadlineMs: number;
 }
 
@@ -71,7 +71,7 @@ export class PageRead {
     return this.#readFrom(partitions, { position: START, deadlineMs: this.#options.parts.deadlineMs() });
   }
 
-  /** Ends the reads that are still under way. */
+  /** Ends the reads that are still in progress. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -88,7 +88,7 @@ export class PageRead {
 
   async #readOn(nodeId: string, partitions: readonly number[], progress: Progress): Promise<void> {
     const { nodeId: self, parts } = this.#options;
-    if (!this.#goesOn()) return;
+    if (!this.#shouldContinue()) return;
     const timestamp = this.#timestamp;
     const indexes = indexesOf(timestamp, partitions);
     const part = { task: this.#task, revision: timestamp.revision, partitions, indexes, position: progress.position };
@@ -97,7 +97,7 @@ export class PageRead {
       await (nodeId === self ? this.#readHere(part, progress) : this.#readThere(nodeId, part, progress));
     } catch (error) {
       if (!(error instanceof CairnError) || OF_THE_QUERY.has(error.code)) throw error;
-      if (!this.#goesOn()) return;
+      if (!this.#shouldContinue()) return;
       parts.failed(nodeId, error, this.#failures);
       await this.#readFrom(partitions, progress);
     }
@@ -107,7 +107,7 @@ export class PageRead {
     const candidates = openCandidates(this.#options, part, this.collector, this.#reader.slice, false);
     this.#open.add(candidates);
     try {
-      while (!candidates.done && this.#goesOn()) {
+      while (!candidates.done && this.#shouldContinue()) {
         await candidates.read(KEYS_AT_ONCE);
         progress.deadlineMs = this.#options.parts.deadlineMs();
       }
@@ -126,10 +126,10 @@ export class PageRead {
     const { user, slice } = this.#reader;
     // The partitions have replicas here, which are chosen again when they have caught up.
     if (!features.has('queries')) throw new CairnError('not_ready', 'the replica on this node is behind');
-    while (this.#goesOn()) {
+    while (this.#shouldContinue()) {
       const step = { ...part, position: progress.position, bound: collector.bound, user };
       const { partial, examined, position } = await ask(QUERY_STEP, nodeId, step, parts.responseMs);
-      if (!this.#goesOn()) return;
+      if (!this.#shouldContinue()) return;
       this.#examinedElsewhere += examined;
       await mergePartial(collector, partial, slice).catch(unmerged);
       if (position === null) return;
@@ -144,13 +144,13 @@ export class PageRead {
     throw featureMissing('queries', 'a query of keys that other nodes have');
   }
 
-  #goesOn(): boolean {
+  #shouldContinue(): boolean {
     this.#reader.check();
     return !this.#isClosed;
   }
 }
 
-/** Some of the partial result may count already, so no other replica may repeat its step. */
+/** A part of the result may already be merged, so no other replica may repeat the step. */
 function unmerged(error: unknown): never {
   if (!(error instanceof CairnError) || OF_THE_QUERY.has(error.code)) throw error;
   throw new CairnError('protocol_error', `a node has sent a damaged partial result: ${error.message}`, {

@@ -14,7 +14,7 @@ export interface QueryPieceInput {
   readonly task: Task;
   /** The bound of the page when the piece began. */
   readonly bound: Rank | null;
-  /** Shared memory. It is not 0 once nobody waits for the result. */
+  /** A cancellation flag in shared memory. Any value other than 0 means that the result is no longer needed. */
   readonly dropped: Int32Array;
 }
 

@@ -47,7 +47,7 @@ export interface Planning {
 }
 
 export interface Planner {
-  /** Throws `index_not_found` or `index_refused` if the request demands an index in vain. */
+  /** Throws `index_not_found` or `index_refused` if the request names an index that cannot be used. */
   choose(planning: Planning): Plan | Promise<Plan>;
   explain(planning: Planning): ExplanationJson | Promise<ExplanationJson>;
   /** An index that would make the request faster. */
@@ -63,7 +63,7 @@ export interface PlanRead extends ReadReplicas {
   /** The keys of the prefix. */
   readonly range: KeyRange;
   readonly order: Order;
-  /** The last rank of the page before. It comes from a client, so it may have any bytes. */
+  /** The last rank of the previous page. It comes from a client, so it may have any bytes. */
   readonly after: Rank | null;
   /** Empty at the start. Otherwise the `position` that a read of these partitions has reached. */
   readonly position: Uint8Array;
@@ -75,13 +75,13 @@ export interface Sink {
   /** The keys that this node has looked at: those that were offered, and index rows that were stepped over. */
   examined: number;
   /**
-   * Takes a key with its value at the read timestamp. False: the page is full, and no item behind
-   * this one in the order gets in. Throws `query_too_slow` or `too_large`.
+   * Takes a key with its value at the read timestamp. Returns false if the page is full and no item that
+   * ranks after this item can be admitted. Throws `query_too_slow` or `too_large`.
    */
   offer(item: ItemView): boolean;
   /** The same for an item that is known to match, and to have this rank. */
   offerMatch(item: ItemView, rank: RankView): boolean;
-  /** Null until the page is full. Then only ranks before this one get in. */
+  /** Null until the page is full. From then on, only items that rank before the bound are admitted. */
   readonly bound: Rank | null;
   /** How many items the page lacks. Infinity for an aggregate. */
   readonly room: number;
@@ -90,17 +90,17 @@ export interface Sink {
 export interface Candidates {
   /**
    * Offers up to about `maxKeys` candidates, and perhaps none. It uses at most one time slice.
-   * Rejects with `indexUnreadable`, or with the reason why another replica should go on.
+   * Rejects with `indexUnreadable`, or with the reason why another replica should continue.
    */
   read(maxKeys: number): Promise<void>;
   readonly done: boolean;
-  /** Exactly behind all that was offered, also after an error. It is the same on every replica. */
+  /** The position just after the last offered candidate, even after an error. It is valid on every replica. */
   readonly position: Uint8Array;
-  /** May be called while a read is under way. */
+  /** May be called while a read is in progress. */
   close(): void;
 }
 
-/** Has the page planned again without this index (rule only-whole-indexes). */
+/** Returns the error that makes the query plan the page again without this index (rule only-whole-indexes). */
 export function indexUnreadable(name: string, why: string): CairnError {
   return new CairnError('index_refused', `index "${name}" can't be read: ${why}`, { extra: { index: name } });
 }

@@ -12,7 +12,7 @@ export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'permits
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
 }
 
-/** Each may hold a page or its groups. */
+/** This bounds memory: each query may hold a page of items or its groups. */
 export const MAX_RUNNING_QUERIES = 64;
 const DRAIN_MS = 1000;
 

@@ -20,11 +20,11 @@ export interface QueryCursor {
   /** The read timestamp of all pages. */
   readonly revision: Revision;
   readonly order: Order;
-  /** The last rank of the page before. */
+  /** The last rank of the previous page. */
   readonly after: Rank;
 }
 
-/** The cursors of ranges have 1. */
+/** The cursors of range reads have version 1. */
 const VERSION = 2;
 const REVISION_AT = 5;
 const ORDER_AT = 17;

@@ -9,9 +9,9 @@ export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevi
   readonly instant?: Revision;
   /** The query ends when the caller is gone. */
   readonly caller?: Caller;
-  /** The user for whom it is done. A node that is asked for a step checks the rights again. */
+  /** The requesting user. A node that executes a step checks the rights again. */
   readonly user?: Principal;
-  /** Why the query may not go on, or null. It may take long, and the rights may change meanwhile. */
+  /** Returns why the query must stop, or null. The user's rights may change during a long query. */
   readonly refusal?: () => CairnError | null;
   /** Whether the user may know of an index with this prefix. Without it, all may be known. */
   readonly maySee?: (prefix: Uint8Array) => boolean;
@@ -19,12 +19,12 @@ export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevi
 
 /** Counts since the start of the node. */
 export interface QueryStats {
-  /** The queries and aggregates of this node's clients that are under way. */
+  /** The queries and aggregates of this node's clients that are in progress. */
   running: number;
-  /** Those that were answered, by their plan. `explain` does not count. */
+  /** The completed queries and aggregates, by plan. `explain` is not counted. */
   byScan: number;
   byIndex: number;
-  /** The keys that were read from the replicas here, also for other nodes. */
+  /** The keys that were read from the local replicas, also for other nodes. */
   examined: number;
   timeouts: number;
   /** Pages that were planned again, because a replica could not read their index. */

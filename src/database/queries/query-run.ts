@@ -26,7 +26,7 @@ export interface QueryRunOptions extends PageReadOptions {
   readonly allPartitions: readonly number[];
 }
 
-/** A query that has timed out waits so long for a suggested index. */
+/** A query that has timed out waits this long for a suggested index. */
 const SUGGESTION_MS = 500;
 
 /** One request of a client: it pins a read timestamp, has the page planned and read, and answers. */
@@ -68,7 +68,7 @@ export class QueryRun implements PageReader {
         timestamp.release();
         return answer;
       }).then(resolve, (error: Error) => {
-        // Whatever has ended the query answers it.
+        // If the query was ended from outside, the code that ended it sends the response.
         if (error !== this.#ending) reject(error);
       });
     });
@@ -81,7 +81,7 @@ export class QueryRun implements PageReader {
     this.#reject?.(reason);
   }
 
-  /** Stops the query, and rejects the answer as soon as the planner has looked briefly for a remedy. */
+  /** Stops the query, and rejects it after the planner has briefly looked for an index to suggest. */
   async timeOut(): Promise<void> {
     const { timeoutMs } = this.#request;
     const { clock, stats } = this.#options;
@@ -107,8 +107,8 @@ export class QueryRun implements PageReader {
   }
 
   /**
-   * It has a pin of its own, as that of the query ends meanwhile. Many queries may time out at once,
-   * so the cursors of its sample need a permit.
+   * Pins its own timestamp, as the query's pin is released meanwhile. Many queries may time out at once, so
+   * the cursors of its sample need a permit.
    */
   async #suggestion(): Promise<IndexDefinitionJson | null> {
     const { engine, planner, permits } = this.#options;
@@ -198,7 +198,7 @@ export class QueryRun implements PageReader {
     return collector.items.json('{"items":[', end);
   }
 
-  /** A full page has a cursor. To learn whether an item follows, it might have to read all keys. */
+  /** A full page always has a cursor, because finding out whether an item follows might mean reading all keys. */
   #cursorBehind(items: BestItems, order: Order, revision: Revision): string | null {
     if (items.bound === null) return null;
     return encodeQueryCursor({ revision, order, after: items.lastRank }, this.#request as QueryRequest);

@@ -4,9 +4,9 @@ import type { SortPath } from '../../encoding/json/query/request.js';
 /** The order of a query's items. Keys break ties, in the direction of the last path. */
 export type Order = readonly SortPath[];
 
-/** The place of an item in an order. No two keys have the same. */
+/** The position of an item in an order. Different keys have different ranks. */
 export interface Rank {
-  /** The sort keys of the order's paths, joined (json/filter/order-key.ts). */
+  /** The sort keys of the order's paths, joined (encoding/json/filter/order-key.ts). */
   readonly fields: Uint8Array;
   readonly key: Uint8Array;
 }

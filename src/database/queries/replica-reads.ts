@@ -19,7 +19,7 @@ export interface ReplicaReadsOptions extends ScanCandidatesOptions {
   readonly planner: Planner;
 }
 
-/** What is left to read of some partitions. Any replicas of them can go on with it. */
+/** What is left to read of some partitions. Any replicas of them can continue with it. */
 export interface Part {
   readonly task: Task;
   readonly revision: Revision;
@@ -30,7 +30,7 @@ export interface Part {
   readonly position: Uint8Array;
 }
 
-/** Between two reads of candidates, a query looks whether it has to end. */
+/** A query checks for cancellation after this many candidates. */
 export const KEYS_AT_ONCE = 1024;
 
 export function rangeOf({ prefix }: AnyRequest): KeyRange {
@@ -38,7 +38,7 @@ export function rangeOf({ prefix }: AnyRequest): KeyRange {
   return { startKey, endKey: successorOfPrefix(startKey) };
 }
 
-/** Reads a part from the replicas here, by the plan of its task. The caller pins the timestamp. */
+/** Reads a part from the local replicas, by the plan of its task. The caller pins the timestamp. */
 export function openCandidates(
   options: ReplicaReadsOptions,
   { task, revision, partitions, indexes, position }: Part,

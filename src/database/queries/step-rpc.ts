@@ -7,7 +7,7 @@ import type { Task } from './collector.js';
 import type { Rank } from './rank.js';
 import type { Part } from './replica-reads.js';
 
-/** Asks a node to go on with a part for a bounded time. */
+/** Asks a node to continue with a part for a bounded time. */
 export interface StepRequest extends Part {
   /** The bound that the page has so far. */
   readonly bound: Rank | null;

@@ -9,7 +9,7 @@ import type { QuerySlices } from './query-slices.js';
 import { KEYS_AT_ONCE, openCandidates, type ReplicaReadsOptions } from './replica-reads.js';
 import type { StepRequest, StepResponse } from './step-rpc.js';
 
-/** A step ends at either of these, and after STEP_MS. */
+/** A step ends when it reaches either limit, or after STEP_MS. */
 export interface StepLimits {
   /** The examined keys. */
   readonly stepKeys: number;
@@ -26,11 +26,11 @@ export interface StepServerOptions extends ReplicaReadsOptions {
 const DEFAULT_LIMITS: StepLimits = { stepKeys: Infinity, stepBytes: 1 << 20 };
 /** A step may then wait a second for a worker, and must be answered within two. */
 const STEP_MS = 250;
-/** Steps at a time, as each holds a partial result. More are refused as `overloaded`. */
+/** This bounds memory: each step holds a partial result. Further steps are rejected with `overloaded`. */
 const MAX_CONCURRENT_STEPS = 128;
 
 /**
- * Filters, sorts and aggregates the replicas here for a query that runs on another node. It keeps
+ * Filters, sorts and aggregates the local replicas for a query that runs on another node. It keeps
  * nothing of the query between two steps, so any replica can take the next one.
  */
 export class StepServer {
@@ -94,7 +94,7 @@ export class StepServer {
   }
 }
 
-/** A request that no node would send must not end the process. */
+/** A malformed request must not end the process. */
 function collectorFor({ task, bound }: StepRequest): Collector {
   try {
     return collectorOf(task, bound);

@@ -27,12 +27,12 @@ const OLD_MS = 2 * REFRESH_ALL_MS;
 const TIMEOUT_MS = 250;
 /** How much the wall clocks of the nodes may differ: see TRUSTED in cluster-clocks.ts. */
 const CLOCK_ERROR_MS = 60_000;
-/** What the protocols have room for: 49 days. */
+/** The largest staleness that the protocols can encode: 49 days. */
 const MAX_STALENESS_MS = 0xffff_ffff;
 
 /** A state of a group that a quorum has confirmed and this replica has applied. */
 export interface Confirmed {
-  /** In this node's monotonic time. All that was answered before is applied. */
+  /** A time of this node's monotonic clock. All writes that were acknowledged before it are applied. */
   readonly asOfMs: number;
   /** Reads judge expiry at this timestamp: the leader's clock in that round. */
   readonly timestamp: Revision;
@@ -62,15 +62,14 @@ interface State {
 }
 
 /**
- * Knows how old the data on this node are at most.
+ * Tracks an upper bound of the staleness of this node's replicas.
  *
- * A ReadIndex round shows that this node has everything that was answered before it asked for the
- * round. That moment is a time of its own monotonic clock, so it trusts no other clock.
- * Every read passes such a round or starts one if the last is old, so Cairn sends nothing while
- * nobody reads.
+ * A ReadIndex round shows that this node has every write that was acknowledged before it asked for the
+ * round. That moment is a time of its own monotonic clock, so it trusts no other clock. Every read passes
+ * such a round or starts one if the last is old, so Cairn sends nothing while nobody reads.
  *
- * The data of a group that was not confirmed since the process started are as old as their newest
- * entry, by the wall clocks.
+ * The data of a group that was not confirmed since the process started are as old as their newest entry, by
+ * the wall clocks.
  */
 export class Freshness<G extends Replica> {
   readonly #host: Rounds<G>;
@@ -126,14 +125,14 @@ export class Freshness<G extends Replica> {
     return { asOfMs: nowMs - ageMs, timestamp: revision };
   }
 
-  /** Begins anew if the group has another replica here, which begins empty. */
+  /** Resets the state if the group has a new replica here, because a new replica starts empty. */
   #stateOf({ partition, generation }: G): State {
     const state = this.#states[partition]!;
     if (state.generation === generation) return state;
     return (this.#states[partition] = { generation, confirmed: null, triedMs: -Infinity, round: null });
   }
 
-  /** The age of an answer that is given now from this state. */
+  /** The staleness of a response that is served from this state now. */
   stalenessMs({ asOfMs }: Confirmed): number {
     return Math.min(MAX_STALENESS_MS, Math.max(0, Math.ceil(this.#clock.monotonicMs() - asOfMs)));
   }

@@ -22,19 +22,19 @@ export interface HistoryBeginOptions {
   readonly engine: Pick<Engine, 'historyFloor'>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
-  /** A cluster that is or was a mirror has the begin of its source. */
+  /** A current or former mirror uses the revision at which its source began. */
   readonly mirrorView?: MirrorView;
 }
 
 /**
- * Refuses revisions from before the store began (rule history-has-a-begin).
+ * Rejects revisions from before the store was created (rule history-has-a-begin).
  *
- * Revisions are times, so one of a lost store is also a valid number in the store that replaces it.
- * There it shows no keys, and a watch from it delivers only puts. A client that comes back with
- * such a revision would keep keys that are gone, or take a range for ended. So the first cluster
- * map says when the store began, and each node compares the revisions of clients with that.
+ * Revisions are times, so a revision of a lost store is also a valid number in the store that replaces it.
+ * A read there would show no keys, and a watch would deliver only puts. A returning client would then keep
+ * keys that are gone, or conclude that a range has ended. So the first cluster map records when the store
+ * began, and each node compares the revisions of clients with that time.
  *
- * This is not the history floor: that belongs to one node's tables, and moves.
+ * This is not the history floor, which belongs to one node's tables and advances.
  */
 export class HistoryBegin {
   readonly #options: HistoryBeginOptions;
@@ -43,10 +43,7 @@ export class HistoryBegin {
     this.#options = options;
   }
 
-  /**
-   * The store was empty at this revision. 0 if it does not know its begin, or this node does not
-   * yet.
-   */
+  /** A revision at which the store was empty. It is 0 if the store did not record it, or this node lacks the map. */
   get revision(): Revision {
     const { identity, host, mirrorView } = this.#options;
     const beganAt = mirrorView?.position.beganAt ?? null;
@@ -64,8 +61,7 @@ export class HistoryBegin {
   async check(revision: Revision): Promise<void> {
     const { map, identity, engine } = this.#options;
     if (revision === EMPTY_STORE && engine.historyFloor <= EMPTY_STORE) return;
-    // Partitions serve a moment before there is a map, and that is when the clients of a lost store
-    // come back.
+    // Partitions start serving shortly before the map exists, just when the clients of a lost store reconnect.
     const isUnknown = map() === null && identity.members.length !== 1;
     if (isUnknown && revision < (identity.createdAt ?? 0) && !bugPlanted('history-begin-not-awaited'))
       await this.#awaitMap();
@@ -76,7 +72,7 @@ export class HistoryBegin {
     });
   }
 
-  /** The revision behind which a watch with this `since` begins; 0 stays 0. Rejects as `check`. */
+  /** The revision after which a watch with this `since` begins; 0 stays 0. Rejects as `check`. */
   async since(since: Revision): Promise<Revision> {
     if (since === 0) return since;
     // The floor of a young store is below its begin, so nothing is forgotten yet.

@@ -5,16 +5,17 @@ import type { Cursor } from '../../storage/lsm/cursor.js';
 const MAX_RUN_MS = 100;
 
 /**
- * One move of a cursor through rows that its timestamp does not show, such as millions of keys that
- * were deleted, or written later. A query must be able to stop in there, and to go on from that place.
+ * One move of a cursor through rows that its timestamp does not show, such as millions of keys that were
+ * deleted, or written later. A query must be able to stop within such a run, and to resume from that
+ * position.
  */
 export class InvisibleRun {
   #beganMs = 0;
   #reached: Uint8Array | null = null;
 
   /**
-   * Call it each time that the move returns false. Null: go on. Otherwise the move has taken long,
-   * and no row is left to show up to this key, nor the key itself.
+   * Call this each time the cursor's move returns false. Returns null to continue. If the move has taken
+   * too long, returns a key to resume after: no visible row is left up to and including that key.
    */
   stopsBehind(cursor: Cursor, nowMs: number): Uint8Array | null {
     const reached = cursor.restingKey?.() ?? null;

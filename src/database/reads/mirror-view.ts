@@ -1,7 +1,7 @@
-// A mirror stores rows with the revisions of its source, while its own clock may show any time. So
-// its reads can't ask a clock or a leader what "now" is. They read at the *mark*: the revision of the
-// source up to which the mirror has everything. Rows above the mark are on their way in, and stay
-// invisible. mirror/ moves the mark. This class shows it to reads and watches.
+// A mirror stores rows with the revisions of its source, while its own clock may show any time. So its
+// reads can't ask a clock or a leader what "now" is. They read at the *watermark*: the revision of the
+// source up to which the mirror has everything. Rows above the watermark are still arriving, and stay
+// invisible. streams/mirror/ advances the watermark. This class shows it to reads and watches.
 
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
@@ -28,7 +28,7 @@ export interface MirrorPosition {
 }
 
 const NEVER_A_MIRROR: MirrorPosition = { isOn: false, mark: null, isCopying: false, historyFrom: 0, beganAt: null };
-/** A revision that a client knows is mostly on its way. Only after this time is the source asked for it. */
+/** A revision that a client names usually arrives soon. The source is asked only after this time. */
 const ARRIVAL_MS = 50;
 
 export class MirrorView {
@@ -44,7 +44,7 @@ export class MirrorView {
     this.#timeoutMs = requestTimeoutMs;
   }
 
-  /** The revision of the mark, or 0. */
+  /** The revision of the watermark, or 0. */
   get revision(): Revision {
     return this.position.mark?.revision ?? 0;
   }
@@ -66,7 +66,7 @@ export class MirrorView {
   }
 
   /**
-   * Resolves with a timestamp for a linearizable read, once the mark has reached it. Rejects with
+   * Resolves with a timestamp for a linearizable read, once the watermark has reached it. Rejects with
    * `unavailable`.
    */
   async latest(): Promise<Revision> {
@@ -76,7 +76,7 @@ export class MirrorView {
   }
 
   /**
-   * Waits for the mark to reach a revision that a client has named. Resolves with the source's
+   * Waits for the watermark to reach a revision that a client has named. Resolves with the source's
    * latest revision if that is lower. Rejects with `unavailable`.
    */
   async reach(revision: Revision): Promise<Revision> {

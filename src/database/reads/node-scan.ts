@@ -16,7 +16,7 @@ import type { Gate } from '../transactions/lock-gate.js';
 import { Slice, type TimeSlice } from '../../ports/slice.js';
 import { keyAfter, rangeBehind } from './user-keys.js';
 
-/** A reader that asks for nothing for this long is slow. */
+/** A cursor is closed when its reader has been idle for this long. */
 const IDLE_MS = 1_000;
 const OLDEST_CURSOR_MS = 5_000;
 
@@ -44,11 +44,11 @@ export interface NodeScanOptions {
   /** The timestamp that the scan sees; pinned by the caller until `onClose`. */
   readonly revision: Revision;
   readonly onClose?: () => void;
-  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate | undefined;
   /**
-   * The caller's own time. A read then ends with its slice, as soon as it has given an item. In a
-   * long run of invisible keys it may end without one.
+   * The caller's time slice. A read ends with the slice once it has returned an item. In a long run of
+   * invisible keys, a read may end without an item.
    */
   readonly slice?: TimeSlice;
   readonly permit?: CursorPermit;

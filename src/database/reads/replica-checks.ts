@@ -1,4 +1,4 @@
-// What a scan does each time before it takes the memtables and tables of the replicas here.
+// What a scan does each time before it takes the memtables and tables of the local replicas.
 
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -19,7 +19,7 @@ export interface ReadReplicas {
   readonly gate?: Gate | undefined;
 }
 
-/** Each replica has to show what transactions have decided, also one that has come since. */
+/** Waits for the intents in the range. This is repeated for each cursor, as a replica may have been replaced. */
 export function passLocks({ gate, groups, revision }: ReadReplicas, range: KeyRange): Promise<void> | null {
   if (gate === undefined) return null;
   const { startKey, endKey } = range;

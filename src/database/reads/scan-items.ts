@@ -20,7 +20,7 @@ export async function collectItems(source: ItemSource, limit: number, maxBytes: 
   return items;
 }
 
-/** Counting so many keys takes some milliseconds. */
+/** Counting this many keys takes some milliseconds. */
 const KEYS_COUNTED_AT_ONCE = 16_384;
 
 /**

@@ -25,19 +25,19 @@ export interface ReadOptions {
    */
   readonly everywhere?: boolean;
   readonly caller?: Caller;
-  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
+  /** The requesting user. If the read is forwarded, the other node checks the rights again. */
   readonly user?: string;
-  /** For a stale read of one key. Called before the answer, with the age that it has at most. */
+  /** For a stale read of one key. Called before the result, with an upper bound of its staleness. */
   readonly onStaleness?: (stalenessMs: number) => void;
 }
 
 export interface VersionsOptions {
-  /** 0 for the first page, then the revision of the last version of the page before. */
+  /** 0 for the first page, then the revision of the last version of the previous page. */
   readonly before: Revision;
   /** The most versions of the page, which may have fewer; 0: no limit of the caller. */
   readonly limit: number;
   readonly caller?: Caller;
-  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
+  /** The requesting user. If the read is forwarded, the other node checks the rights again. */
   readonly user?: string;
 }
 
@@ -52,7 +52,7 @@ export interface VersionsPage {
 export interface MultiGetResult {
   readonly revision: Revision;
   readonly versions: readonly (StoredVersion | null)[];
-  /** For a stale read: the age that the answer has at most. Missing if it can't lag. */
+  /** For a stale read, an upper bound of the staleness. Absent if the result cannot be stale. */
   readonly stalenessMs?: number;
 }
 
@@ -66,7 +66,7 @@ export interface ScanOptions extends PartRange {
   /** About how many items the caller will read first. As many are read ahead from other nodes. */
   readonly expectedItems?: number;
   /**
-   * The caller writes the whole range as JSON lines. An item with a `count` may stand for so many
+   * The caller writes the whole range as JSON lines. An item with a `count` may stand for that many
    * keys, and has their finished lines as its value.
    */
   readonly lines?: true;
@@ -87,7 +87,7 @@ export interface ItemSource {
 export interface Scan extends ItemSource {
   /** The timestamp that the scan sees. */
   readonly revision: Revision;
-  /** A stale scan is at most so old. Missing if it cannot lag. */
+  /** For a stale scan, an upper bound of the staleness. Absent if the scan cannot be stale. */
   readonly stalenessMs?: number;
 }
 

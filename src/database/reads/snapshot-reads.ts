@@ -35,11 +35,11 @@ export interface SnapshotReadsOptions {
   readonly parts: PartReads | null;
   /** Reads large pieces for a full backup. */
   readonly runs?: RunReads | null;
-  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate;
 }
 
-/** A scan that names no number reads so many items ahead. */
+/** The default of `expectedItems`: how many items a scan reads ahead. */
 const EXPECTED_ITEMS = 100;
 
 /** Reads several partitions at one read timestamp, here and on other nodes. */
@@ -68,7 +68,7 @@ export class SnapshotReads {
         const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
         const passing = this.#passLocks(timestamp, ownPartitions, wanted);
         if (passing !== null) await passing;
-        // A replica may have left meanwhile. One that has just caught up has not passed its locks.
+        // A replica may have left meanwhile. A replica that has just caught up was not checked for intents.
         const here = wanted.filter(
           ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
         );
@@ -140,7 +140,7 @@ export class SnapshotReads {
     );
   }
 
-  /** Whether the replica here has all that the timestamp shows. */
+  /** Whether the local replica has all that the timestamp shows. */
   #isHere({ indexes }: PinnedTimestamp, partition: number): boolean {
     return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
   }

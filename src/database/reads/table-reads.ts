@@ -12,7 +12,7 @@ import type { RunReads } from './runs/run-reads.js';
 export interface TableReadsOptions {
   readonly engine: Pick<Engine, 'flush' | 'shareScan' | 'keptFrom'>;
   readonly groups: readonly Group[];
-  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate;
   /** Reads what other nodes have. */
   readonly runs?: RunReads | null;
@@ -49,8 +49,7 @@ export class TableReads {
       const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
       const replicas = spaces.join();
       if (this.#flushed === replicas) return engine.shareScan({ spaces, startKey, endKey: null, at: revision });
-      // What transactions have decided by the timestamp gets its rows now. Nothing else comes below
-      // it.
+      // Resolve the transactions that committed at or below the timestamp. No other rows can still appear there.
       const passing = gate?.pass(groups, revision, () => true) ?? null;
       if (passing !== null) await passing;
       // The worker reads only tables, so the memtables are flushed first.

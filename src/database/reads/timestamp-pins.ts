@@ -58,7 +58,7 @@ export class TimestampPins {
    * Pins the timestamp `at`, or one during this call if `at` is 0. When it resolves, nothing new
    * can commit at or below the timestamp in these partitions. The caller releases the pin. Rejects
    * with `invalid_request` if `at` is in the future, with `history_gone` if it is too old, or with
-   * `unavailable`. On a mirror, 0 stands for the mark.
+   * `unavailable`. On a mirror, 0 stands for the watermark.
    */
   async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
@@ -132,7 +132,7 @@ export class TimestampPins {
     });
   }
 
-  /** The replica here has everything that will ever be below this revision in the partition. */
+  /** The local replica has everything that will ever be below this revision in the partition. */
   completeUpTo(partition: number): Revision {
     if (this.#timestamps !== null) return this.#timestamps.completeUpTo(partition);
     const group = this.#host.groups[partition]!;

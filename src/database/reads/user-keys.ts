@@ -21,10 +21,7 @@ export function keyAfter(key: Uint8Array): Uint8Array {
   return successorOfPrefix(key) ?? key;
 }
 
-/**
- * What is left of a range when all up to `key` was read, and with `groups` also the rest of its
- * group.
- */
+/** The rest of a range after `key`. With `groups`, the rest of the key's group is skipped too. */
 export function rangeBehind(range: PartRange, key: Uint8Array): PartRange {
   const { startKey, endKey, reverse, groups } = range;
   const group = groups === undefined ? null : groupOf(key, groups);

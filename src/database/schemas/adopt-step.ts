@@ -6,8 +6,8 @@ export class AdoptStep extends Step {
   override readonly adoptsSchemas = true;
 
   /**
-   * The writer adds the row. It does so also if an earlier entry has it: that one may not be committed,
-   * and the answer must wait for that.
+   * The writer adds the adoption row, even if an earlier entry has it. That entry may be uncommitted, and
+   * the response must wait for a commit.
    */
   evaluate({ revision }: Evaluation): Outcome {
     return { revision };

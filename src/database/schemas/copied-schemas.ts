@@ -18,7 +18,7 @@ export function exportSchemas(set: SchemaSet | null): CopiedSchemas {
   return { schemas: set?.schemas ?? [], indexes };
 }
 
-/** The set of a mirror that has taken `copied`, or null if it has it already. */
+/** Returns a mirror's set after it adopts `copied`, or null if nothing changes. */
 export function adoptSchemas(current: SchemaSet | null, copied: CopiedSchemas): SchemaSet | null {
   if (JSON.stringify(exportSchemas(current)) === JSON.stringify(copied)) return null;
   const before = current?.epoch ?? 0;
@@ -29,7 +29,7 @@ export function adoptSchemas(current: SchemaSet | null, copied: CopiedSchemas): 
     const isSame = known !== undefined && meaningOf(known) === meaningOf({ prefix, fields });
     return { name, prefix, fields, id: isSame ? known.id : ++lastId };
   });
-  // Users see the source's versions, and these must go on rising after a promotion.
+  // Users see the source's versions, and these must continue rising after a promotion.
   const epoch = Math.max(before + 1, lastId, ...copied.schemas.map(({ version }) => version));
   const hasHadIndexes = indexes.length > 0 || current?.indexes !== undefined;
   return { epoch, schemas: copied.schemas, ...(hasHadIndexes && { indexes }) };

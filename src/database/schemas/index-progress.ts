@@ -29,7 +29,7 @@ export interface IndexProgress {
 export const NOT_BEGUN: IndexProgress = { phase: 'building', last: new Uint8Array(0) };
 export const READY: IndexProgress = { phase: 'ready', last: new Uint8Array(0) };
 
-/** The progress of an index that is whole from this revision on, whichever its entry has. */
+/** The progress of an index that is complete from `revision` on, regardless of the revision of its log entry. */
 export function readyFrom(revision: Revision): IndexProgress {
   const last = new Uint8Array(REVISION_BYTES);
   writeUint53(last, 0, revision);

@@ -13,7 +13,7 @@ export interface LongCheck {
   readonly value: Uint8Array;
 }
 
-/** What workers have found for one write. It is evaluated again, perhaps several times. */
+/** The results of workers' checks for one write. They are kept across repeated evaluations of the write. */
 export class CheckedValues {
   readonly #known = new Map<number, (LongCheck & { readonly violations: readonly Violation[] })[]>();
 

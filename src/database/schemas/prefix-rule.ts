@@ -43,7 +43,7 @@ export class PrefixRule {
       // Compiled at the first write, so that a start does not take longer.
       this.#schema ??= compileSchema(Buffer.from(this.source.schema));
     } catch (error) {
-      // The worker will say so.
+      // The worker will report this error.
       if (error instanceof CairnError) return { violations: null, steps: 0 };
       throw error;
     }
@@ -51,7 +51,7 @@ export class PrefixRule {
   }
 }
 
-/** The rule that counts for a key, or null. `rules` begins with the longest prefix. */
+/** The rule that applies to a key, or null. `rules` begins with the longest prefix. */
 export function ruleFor(rules: readonly PrefixRule[], key: Uint8Array): PrefixRule | null {
   for (const rule of rules) if (rule.covers(key)) return rule;
   return null;
@@ -68,7 +68,7 @@ function isSame(a: PrefixSchema, b: PrefixSchema): boolean {
   return a.prefix === b.prefix && a.version === b.version && a.mode === b.mode && a.schema === b.schema;
 }
 
-/** The error of a write whose value does not fit. `count`: of all violations that are known. */
+/** The error for a value that violates its schema. `count` is the number of all known violations. */
 export function violationError(prefix: string, violations: readonly Violation[], count: number): CairnError {
   const [{ path, message }] = violations as [Violation];
   const where = path === '' ? 'the value' : path;

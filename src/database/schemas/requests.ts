@@ -7,7 +7,7 @@ import { isPrefixSchema, type PrefixSchema } from './schema-set.js';
 /** What nodes ask each other about schemas. It is JSON, as it is rare. */
 export type SchemaRequest =
   /**
-   * For the leader of the meta group. It is refused with `not_ready` if the set has another epoch,
+   * For the leader of the meta group. It is rejected with `not_ready` if the set has another epoch,
    * so that a request that comes late undoes nothing.
    */
   | ({ readonly kind: 'set'; readonly epoch: number } & Omit<PrefixSchema, 'version'>)

@@ -15,7 +15,7 @@ import type { SchemaSet } from './schema-set.js';
 /** A row in each partition has the epoch of the schemas that check its writes, in digits. */
 const NAME = Buffer.from('schemas');
 export const ADOPTED: Key = systemKey(NAME);
-/** Values that do not fit are logged at most so often. */
+/** The minimum interval between log lines about schema violations. */
 const LOG_EVERY_MS = 1000;
 
 export interface SchemaCacheOptions {
@@ -37,7 +37,7 @@ export class SchemaCache {
   /** Called when this node has a newer set. */
   onChanged: () => void = () => undefined;
   readonly longChecks: LongChecks;
-  /** Values that were stored although they do not fit. */
+  /** How many values were stored although they violate their schema. */
   warnings = 0;
   readonly #options: SchemaCacheOptions;
   /** The epoch that each partition has adopted. An entry is valid during its term. */
@@ -82,8 +82,8 @@ export class SchemaCache {
   }
 
   /**
-   * Adds to an entry that it was written with a newer set than those before. Each new index gets its
-   * progress row, so that no index has rows which a removal would not find.
+   * Records in an entry that the partition adopts a newer set. Each new index gets its progress row in the
+   * same entry, so that a removal finds every index that has rows.
    */
   adopt({ partition }: Group, rows: RowWriter): void {
     for (const { id } of this.indexes.all) {
@@ -97,10 +97,7 @@ export class SchemaCache {
     this.#adopted[partition] = { term: raft.term, epoch: this.epoch };
   }
 
-  /**
-   * A value was stored although it does not fit: its schema only warns. The log gets neither key
-   * nor value.
-   */
+  /** Logs a violation of a schema in `warn` mode. The log contains neither the key nor the value. */
   warn({ source: { prefix, schema } }: PrefixRule, [first]: readonly Violation[]): void {
     this.warnings++;
     const nowMs = this.#options.clock.monotonicMs();

@@ -3,13 +3,11 @@ import type { IndexDefinition } from '../commands/index-rows.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
 import { isIndexDefinition, withDefinition, type NewIndex } from './index-definitions.js';
 
-/** `warn`: values that do not fit are stored, and counted. */
+/** In `warn` mode, values that violate the schema are stored and counted. */
 export const SCHEMA_MODES = ['enforce', 'warn'] as const;
 export type SchemaMode = (typeof SCHEMA_MODES)[number];
 
-/**
- * The schema for the values under a prefix. Of several prefixes of a key the longest one counts.
- */
+/** The schema for the values under a prefix. If several prefixes match a key, the longest prefix applies. */
 export interface PrefixSchema {
   readonly prefix: string;
   /** The epoch of the set in which it changed last. */

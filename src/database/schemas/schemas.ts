@@ -34,7 +34,10 @@ export interface SchemaChange {
   readonly version: number;
   /** Later writes are checked with the change. */
   readonly revision: Revision;
-  /** Partitions that may not do so yet. They will, and `revision` counts for the others. */
+  /**
+   * The partitions that may not enforce the change yet. They will later. `revision` applies to all other
+   * partitions.
+   */
   readonly pending: readonly number[];
 }
 

@@ -5,21 +5,21 @@ import type { ItemSource } from '../reads/scan.js';
 import { CheckedValues, type LongCheck, type LongChecks } from './long-checks.js';
 import { ruleFor, type PrefixRule } from './prefix-rule.js';
 
-/** A stored value that would not fit a schema. */
+/** A stored value that would violate a schema. */
 export interface Misfit {
   readonly key: Uint8Array;
   readonly revision: Revision;
   readonly violations: readonly Violation[];
 }
 
-/** Values that are read at once. Checking so many small ones takes some milliseconds. */
+/** Values that are read at once. Checking this many small ones takes some milliseconds. */
 const KEYS_AT_ONCE = 500;
 const BYTES_AT_ONCE = 1 << 20;
 const MAX_STEPS = 50_000;
 
-/** Tries a schema on what is stored. */
+/** A dry run of a schema against the stored values. */
 export class Trial {
-  /** Values so far. */
+  /** How many values were checked so far. */
   checked = 0;
   /** The keywords of the schema that are not checked. */
   readonly unchecked: readonly string[];
@@ -27,7 +27,7 @@ export class Trial {
   readonly #rule: PrefixRule;
   readonly #longChecks: LongChecks;
 
-  /** `rules`: all that there would be, `rule` among them. */
+  /** `rules` is the whole set as it would be after the change, including `rule`. */
   constructor(rules: readonly PrefixRule[], rule: PrefixRule, unchecked: readonly string[], longChecks: LongChecks) {
     this.unchecked = unchecked;
     this.#rules = rules;
@@ -43,7 +43,7 @@ export class Trial {
     let stepsLeft = MAX_STEPS;
     await scan.read(KEYS_AT_ONCE, BYTES_AT_ONCE, ({ key, keyStart, keyLength, bytes, start, length, ...item }) => {
       const own = key.subarray(keyStart, keyStart + keyLength);
-      // Another schema counts for a longer prefix.
+      // The schema of a longer prefix applies to this key.
       if (ruleFor(this.#rules, own) !== rule) return;
       this.checked++;
       const value = bytes.subarray(start, start + length);

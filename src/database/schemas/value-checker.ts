@@ -14,7 +14,7 @@ interface Warning {
   readonly violations: readonly Violation[];
 }
 
-/** In the answer to one write. After that, each value has one. */
+/** The limit for the response to one write. Beyond the limit, each value reports one violation. */
 const MAX_VIOLATIONS = 100;
 
 /** Checks the values of one write after the other, while they are evaluated. */

@@ -44,7 +44,7 @@ export interface NodeServiceOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly revisionClock: RevisionClock;
-  /** `openNode` sets this and the next three, also on a node alone. */
+  /** `openNode` sets this and the next three, also on a single node. */
   readonly timestamps?: ReadTimestamps;
   readonly pairReads?: PairReads;
   readonly parts?: PartReads;
@@ -57,7 +57,7 @@ export interface NodeServiceOptions {
   readonly clock: Clock;
   /** Default: none. */
   readonly roundTrips?: RoundTrips;
-  /** Why the node can't tell who may do what, or null. */
+  /** Returns why the node cannot authorize requests, or null. */
   readonly accessProblem?: () => CairnError | null;
   readonly status: () => NodeStatus;
 }
@@ -178,18 +178,18 @@ export class NodeService implements LocalService {
     const list = (revision: Revision, readAt: Revision): Promise<VersionsPage> =>
       listVersions(this.#engine, spaceOf(group.replicaId, USER_DATA), key.bytes, { revision, readAt }, options);
     const page = await (this.#mirrorView?.position.isOn === true
-      ? this.#latestAtMirror(this.#mirrorView, group).then((instant) => list(instant, instant))
+      ? this.#latestAtMirror(this.#mirrorView, group).then((timestamp) => list(timestamp, timestamp))
       : this.#latest(key, LINEARIZABLE, (newest, readAt) => list(newest?.revision ?? 0, readAt)));
     return { ...page, minRevision: Math.max(page.minRevision, this.#historyBegin?.revision ?? 0) };
   }
 
-  /** Resolves with a new read timestamp of the source, when the replica here has everything up to it. */
+  /** Resolves with a new read timestamp of the source, when the local replica has everything up to it. */
   async #latestAtMirror(view: MirrorView, group: Group): Promise<Revision> {
-    const instant = await view.latest();
+    const timestamp = await view.latest();
     const index = view.mark.indexes[group.partition]!;
     await this.#host.whenReached(group, index);
-    if (group.appliedIndex < index || instant < this.#engine.historyFloor) throw overtaken();
-    return instant;
+    if (group.appliedIndex < index || timestamp < this.#engine.historyFloor) throw overtaken();
+    return timestamp;
   }
 
   async #past({ bytes: key, partition }: Key, at: Revision): Promise<StoredVersion | null> {

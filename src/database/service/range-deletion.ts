@@ -24,7 +24,7 @@ export interface RangeDeletion {
 export interface DeletionStep {
   readonly deleted: number;
   readonly upTo: Revision;
-  /** The next step begins behind this key. It is null after the last step. */
+  /** The next step begins after this key. It is null after the last step. */
   readonly lastKey: Uint8Array | null;
 }
 
@@ -32,7 +32,7 @@ type DeletionService = Pick<Service, 'openScan' | 'write' | 'partitionCount'>;
 
 /** Keys that were read together. */
 interface Page {
-  /** Those that have not changed since the deletion's revision, and their revisions. */
+  /** The keys that have not changed since the deletion's revision, and their revisions. */
   readonly keys: readonly Key[];
   readonly revisions: readonly Revision[];
   /** How many keys were read, and the last of them. */

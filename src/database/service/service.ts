@@ -33,7 +33,7 @@ export interface Service {
   /**
    * Linearizable point read that never waits. 'found' leaves the version in `found`, valid until
    * the current call stack returns to the event loop or calls the service again; 'blocked' means:
-   * use `get`. With `isStale` a mirror answers at its mark, if that has reached `minRevision`.
+   * use `get`. With `isStale` a mirror answers at its watermark, if that has reached `minRevision`.
    * `arrivedMs`, by the monotonic clock, saves it a reading of the clock.
    */
   tryGet(
@@ -44,10 +44,10 @@ export interface Service {
     minRevision?: Revision,
     arrivedMs?: number,
   ): 'found' | 'absent' | 'blocked';
-  /** The age that the last answer of `tryGet` has at most. */
+  /** An upper bound of the staleness of the last result of `tryGet`. */
   readonly stalenessMs?: number;
   readonly found: VersionView;
-  /** The partition of the key that `tryGet` looked up last, also if it was not found. */
+  /** The partition of the key that `tryGet` looked up last, even if it was not found. */
   readonly triedPartition: number;
 
   /**
@@ -129,7 +129,7 @@ export interface NodeStatus {
     readonly leader: string;
     /** The nodes that have a replica. */
     readonly replicas: readonly string[];
-    /** Those of them that vote; empty while that changes. */
+    /** The replicas that vote. Empty during a configuration change. */
     readonly voters: readonly string[];
     /** The role of this node's replica. `none`: it has none, and the fields behind `term` are 0. */
     readonly role: string;

@@ -2,8 +2,8 @@ import type { KeyIdentity } from '../../base/small-map.js';
 import type { Age } from '../writes/step.js';
 
 /**
- * One attempt of a transaction. Only the leader that `primary` had in `term` can commit it. No two
- * attempts have the same name, so a late message of one can't be taken for another's.
+ * One attempt of a transaction. Only the leader that `primary` had in `term` can commit it. No two attempts
+ * have the same id, so a late message is never attributed to the wrong attempt.
  */
 export interface Attempt {
   /** The primary partition. proto/peer.proto calls it `home`. */

@@ -5,17 +5,17 @@ const SLOTS = 4096;
 const HALF_LIFE_MS = 1000;
 /** A key reaches this count when about eleven transactions a second name it. */
 const BUSY_COUNT = 16;
-/** A key is also busy when so many transactions in progress name it. */
+/** A key is also busy when this many transactions in progress name it. */
 const BUSY_IN_PROGRESS = 3;
 
 /**
- * Finds the keys that many transactions name. An intent closes its keys for two commits, but the
- * primary partition locks nothing, so it should be the one of the busiest key.
+ * Detects hot keys. An intent locks its keys for two commits, but the primary partition locks nothing, so
+ * the partition of the hottest key should be the primary.
  *
- * Each slot counts one key, by its hash, and the count fades with time. Another key of the slot
- * takes one off, and gets the slot when nothing is left. So rare keys do not push a busy one out.
- * Where commits are slow, the queue for a lock keeps that count low. So a slot also counts the
- * transactions in progress. A wrong guess costs only speed.
+ * Each slot counts one key, by its hash, and the count fades with time. Another key of the slot decrements
+ * the count, and takes over the slot at 0. So rare keys do not push a busy one out. Where commits are slow,
+ * the queue for a lock keeps that count low. So a slot also counts the transactions in progress. A wrong
+ * guess costs only speed.
  */
 export class BusyKeys {
   readonly #hashes = new Uint32Array(SLOTS);
@@ -43,7 +43,7 @@ export class BusyKeys {
       highest = Math.max(highest, this.#weightOf(key));
     }
     if (highest < 1) return null;
-    // Of keys that are about as busy, all nodes take the same one. Transactions that lock each
+    // Among keys that are about equally busy, all nodes choose the same key. Transactions that lock each
     // other's primary partition would abort each other.
     let lowest = Infinity;
     for (const key of keys) if (2 * this.#weightOf(key) >= highest) lowest = Math.min(lowest, key.partition);

@@ -71,7 +71,7 @@ export class CommitStep extends Step {
     this.maxWaitMs = options.maxWaitMs;
   }
 
-  /** The commit lies above every intent, and above every reader that was told that it is open. */
+  /** The commit revision is above every intent, and above the timestamp of every reader that saw the attempt open. */
   override get above(): Revision {
     const { live, others } = this.#options;
     if (bugPlanted('txn-decided-below-locks')) return live.above;

@@ -80,7 +80,7 @@ interface Run {
   readonly deadlineMs: number;
   /** The leader of another partition has handed it over. */
   readonly isHandedOver: boolean;
-  /** The part at which the last attempt failed. The next one queues there before it locks others. */
+  /** The part at which the last attempt failed. The next attempt queues there before it locks other parts. */
   contended: TxnPart | null;
 }
 
@@ -99,7 +99,7 @@ export class Coordinator {
   /** The number of transactions that were given to the partition of a busy key. */
   handovers = 0;
   readonly results = { committed: 0, refused: 0, failed: 0, unknown: 0 };
-  /** Gets how long each transaction took. */
+  /** Called with the duration of each transaction. */
   onEnded: (durationMs: number) => void = () => undefined;
 
   constructor(options: CoordinatorOptions) {

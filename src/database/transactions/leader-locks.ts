@@ -3,7 +3,7 @@
 // partitions, where no node sees the cycle.
 //
 // This is the lock table of the partitions that this node leads, with the wait-die rule: a
-// transaction waits only for younger ones, and is refused and retried if an older one has a key.
+// transaction waits only for younger ones, and is rejected and retried if an older one has a key.
 // Work that holds no lock anywhere always waits: other writes, and the first intent of an attempt
 // that asks for no other meanwhile. The table also knows intents that are not committed yet. When
 // one is resolved, the waiting writes are judged again in the order of arrival, new intents last.
@@ -64,7 +64,7 @@ class PartitionLocks {
   }
 }
 
-/** The limits hold for all partitions together. More writes are refused. */
+/** These limits apply to all partitions together. Further writes are rejected. */
 const MAX_WAITING = 16_384;
 const MAX_WAITING_BYTES = 64 << 20;
 /** Writes that are resumed in one loop turn. */
@@ -76,7 +76,7 @@ export class LeaderLocks implements LockTable {
   readonly resolves = new PendingResolves();
   readonly maxWaitMs: number;
   readonly #options: LeaderLocksOptions;
-  /** The index is the partition. It is filled at the partition's first intent. */
+  /** Indexed by partition. An element is created at the partition's first intent. */
   readonly #partitions: (PartitionLocks | undefined)[] = [];
   #usedCount = 0;
   #waitingBytes = 0;
@@ -84,7 +84,7 @@ export class LeaderLocks implements LockTable {
   waitingCount = 0;
   /** Called when a write begins to wait. */
   onWait: () => void = () => undefined;
-  /** Gets how long each write has waited. */
+  /** Called with the time that each write has waited. */
   onWaited: (durationMs: number) => void = () => undefined;
   resume: LockTable['resume'] = () => undefined;
 
@@ -140,7 +140,7 @@ export class LeaderLocks implements LockTable {
   }
 
   /**
-   * The entry of an intent is in the log. Its keys are locked from now on, also if its writer is
+   * The entry of an intent is in the log. Its keys are locked from now on, even if its writer is
    * told that the outcome is unknown: the entry may still commit.
    */
   appended({ partition, raft }: Group, attempt: Attempt, age: Age, keys: readonly Key[]): void {
@@ -229,7 +229,7 @@ export class LeaderLocks implements LockTable {
     const waiting = own.waiting.filter(({ isOver }) => !isOver);
     own.waiting = waiting;
     let resumed = 0;
-    // An intent closes its keys again, so all work that only passes through goes first.
+    // An intent locks its keys again, so work that takes no lock goes first.
     for (const each of [...waiting.filter((one) => !locksKeys(one)), ...waiting.filter(locksKeys)]) {
       // A resumed write can resolve intents, which calls this again.
       if (each.isOver) continue;
@@ -261,7 +261,7 @@ function locksKeys({ work }: Waiting): boolean {
   return work.kind === 'step' && work.locksKeys;
 }
 
-/** Whether this leader has the resolve in its log. That of an earlier leader may be lost. */
+/** Whether the resolve is in this leader's log. A resolve that an earlier leader appended may be lost. */
 function isResolving({ resolvingTerm }: Pick<OpenIntent, 'resolvingTerm'>, term: number): boolean {
   return resolvingTerm === term || (resolvingTerm > 0 && bugPlanted('txn-ended-lock-trusted'));
 }

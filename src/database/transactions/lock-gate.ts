@@ -45,7 +45,7 @@ export class LockGate {
   }
 
   /**
-   * Resolves when the replicas here show everything at or below `readTimestamp` for the keys that
+   * Resolves when the local replicas show everything at or below `readTimestamp` for the keys that
    * are wanted. Returns null if no intent is in the way. Rejects with `unavailable` after
    * `maxWaitMs`. The caller's own replicas must have applied what the read needs.
    *
@@ -102,9 +102,7 @@ export class LockGate {
     await Promise.all(met.map((intent, i) => this.#settle(intent, readTimestamp, shown, outcomes[i]!, deadlineMs)));
   }
 
-  /**
-   * Resolves when the older version counts, or the intent is gone and the rows have the outcome.
-   */
+  /** Resolves when the reader may show the older version, or when the intent is resolved. */
   async #settle(
     { partition, attempt }: MetIntent,
     readTimestamp: Revision,

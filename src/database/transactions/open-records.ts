@@ -42,7 +42,7 @@ const FIRST_PAUSE_MS = 1000;
 const LAST_PAUSE_MS = 60_000;
 
 /**
- * The intents and commit records that the replicas here have applied, in memory. The rows are the
+ * The intents and commit records that the local replicas have applied, in memory. The rows are the
  * truth: they are read at the start and after a snapshot, and followed entry by entry.
  */
 export class OpenRecords {
@@ -81,7 +81,7 @@ export class OpenRecords {
     return { keys, oldestMs: nowMs - sinceMs };
   }
 
-  /** Resolves when the rows on disk were read, or could not be. Then other attempts follow. */
+  /** Resolves after the first attempt to read the rows from disk. A failed read is retried in the background. */
   static async open(options: OpenRecordsOptions): Promise<OpenRecords> {
     const records = new OpenRecords(options);
     for (const group of options.groups) {
@@ -179,7 +179,7 @@ export class OpenRecords {
 
   /**
    * Resolves after the first attempt. Until one succeeds, reads and writes of the partition wait or
-   * are refused, as they could miss a transaction.
+   * are rejected, as they could miss a transaction.
    */
   async #read(group: Group): Promise<void> {
     const records = this.#records[group.partition]!;

@@ -45,11 +45,11 @@ const LONGEST_WAIT_MS = 50;
  */
 const FAR_MS = 20;
 /**
- * An intent of this age is asked about, after the two round trips of the vote, the commit and the
- * outcome. Normally the coordinator has resolved it long before.
+ * The outcome of an intent is requested at this age, plus the two round trips for vote, commit and outcome.
+ * Normally the coordinator has resolved the intent long before.
  */
 const OLD_INTENT_MS = 100;
-/** The same age when a write waits for the intent. */
+/** The lower age that applies while a write waits for the intent. */
 const OLD_WAIT_MS = 20;
 /** An open attempt is asked about again when its intent is twice as old, or after this time. */
 const LONGEST_ASK_PAUSE_MS = 500;
@@ -276,7 +276,7 @@ export class Participants {
     void this.#options.outcomes
       .of([attempt], 0, 'leader')
       .then(async ([outcome]) => {
-        // A coordinator that lives tells the outcome by itself. If it is slow, questions only add load.
+        // A live coordinator sends the outcome by itself. If it is slow, polling only adds load.
         if (outcome === 'open') pauseMs = Math.min(LONGEST_ASK_PAUSE_MS, clock.monotonicMs() - intent.sinceMs);
         if (outcome === undefined || outcome === 'open' || outcome === 'not-known') return;
         await this.answerEnd({ partition, attempt, committed: outcome === 'over' ? null : outcome, canWait: false });

@@ -68,7 +68,7 @@ export interface PrepareStepOptions {
   readonly age: Age;
   /** The part of the transaction in this partition. */
   readonly txn: Txn;
-  /** The name of the whole transaction, if it may be repeated. */
+  /** The idempotency key or session of the whole transaction, if it has one. */
   readonly retry: Retry | undefined;
   /** The attempt has no other intent, so it may wait for older transactions too. */
   readonly mayQueue: boolean;
@@ -143,7 +143,7 @@ export class PrepareStep extends Step {
     const effort = new Effort(MAX_PART_READ_BYTES);
     const compared = TxnView.over(state, limits, effort);
     const isHolding = compared.meets(txn.compares);
-    // If a comparison fails here, the other list is certain.
+    // If a comparison fails here, the failure branch will certainly run.
     const success = isHolding ? tryBranch(txn, true, state, limits, effort) : NOTHING;
     const failure = tryBranch(txn, false, state, limits, effort);
     const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));

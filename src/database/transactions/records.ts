@@ -34,8 +34,8 @@ export interface Intent extends LockClaim {
   readonly success: readonly Change[];
   readonly failure: readonly Change[];
   /**
-   * The epoch of the indexes whose rows were counted for its size, so those that its resolve keeps.
-   * It is 0 if none covers a changed key.
+   * The epoch of the indexes that were included in the intent's size, and that its resolve maintains. It is
+   * 0 if no index covers a changed key.
    */
   readonly indexEpoch: number;
 }

@@ -17,7 +17,7 @@ import { writeChanges } from '../commands/txn-view.js';
 
 /** The largest intent that shares an entry. For a larger one its own entry costs little more. */
 const MAX_JOINING_BYTES = 1024;
-/** The rows take at most so many times the bytes of the record. */
+/** The rows take at most this many times the bytes of the record. */
 const ROWS_PER_RECORD = 11;
 
 /** A committed transaction. */

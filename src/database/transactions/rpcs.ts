@@ -36,7 +36,7 @@ export interface PrepareRequest {
   readonly age: Age;
   /** The part of the transaction in this partition. */
   readonly txn: TxnFields;
-  /** The name of the whole transaction, if it may be repeated. */
+  /** The idempotency key or session of the whole transaction, if it has one. */
   readonly retry: Retry | undefined;
   /** The attempt has no other intent, so it may wait for older transactions too. */
   readonly mayQueue: boolean;
@@ -178,7 +178,7 @@ export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
       decodePeerMessage(peerWire.OutcomesAnswer, bytes).outcomes.map(({ state, revision, succeeded }) => {
         if (state === peerWire.AttemptState.COMMITTED)
           return { revision: revision ?? 0, succeeded: succeeded ?? false };
-        // A state that this version does not know says nothing.
+        // A state that this release does not know is treated as an unknown outcome.
         return state === STATES.open ? 'open' : state === STATES.over ? 'over' : 'not-known';
       }),
   },
@@ -238,7 +238,7 @@ function branchOf({ error, results }: FoundBranchFields): FoundBranch {
   };
 }
 
-/** Gives a result that may have travelled the kind of its operation. */
+/** Restores the kind of a result, which is not sent between nodes. */
 export function typed(result: OperationResult, { kind }: TxnOperation): OperationResult {
   if (kind === 'get' || kind === 'increment') return result.kind === 'found' ? result : { kind: 'found', found: null };
   return kind === 'delete' ? result : WRITTEN;

@@ -1,7 +1,7 @@
 // The change feed of a node: it follows partitions while somebody watches them.
 //
 // Watches need every change of their keys, in one order over all partitions, and a node without
-// watches must pay nothing. So the feed listens to the entries that the replicas here apply, copies
+// watches must pay nothing. So the feed listens to the entries that the local replicas apply, copies
 // the changes of followed partitions into memory, and reports their keys. It schedules the rounds
 // that advance the resolved revision (resolved-revision.ts): at once after a change that somebody
 // waits for, otherwise a few times a second. It pins the MVCC history above the resolved revision.
@@ -31,7 +31,7 @@ const IDLE_MS = 200;
 const CONSUMER_IDLE_MS = 500;
 /** The shortest time between two rounds. Changes that come meanwhile share the next one. */
 const BUSY_MS = 5;
-/** Recent changes are kept for so long after the last watch has ended: it may come back. */
+/** Recent changes are kept for this long after the last watch has ended: it may come back. */
 const KEPT_MS = 60_000;
 /** At this interval a node without watches drops the changes that nobody needs. */
 const UNWATCHED_MS = 1000;
@@ -118,7 +118,7 @@ export class ChangeFeed {
     if (this.#timer === null) this.#later(UNWATCHED_MS);
   }
 
-  /** `mayComeBack`: recent changes are kept for a while all the same. */
+  /** With `mayComeBack`, recent changes are still kept for a while. */
   unfollow(partitions: readonly number[], mayComeBack = true): void {
     for (const partition of partitions) {
       const followed = this.#followed[partition]!;
@@ -149,7 +149,7 @@ export class ChangeFeed {
     return this.#followed[partition]!.index;
   }
 
-  /** The partitions whose resolved revision has not advanced for so long. */
+  /** The partitions whose resolved revision has not advanced for this long. */
   stalled(partitions: readonly number[], forMs: number): readonly number[] {
     const sinceMs = this.#clock.monotonicMs() - forMs - this.resolver.travelMs;
     return partitions.filter((partition) => this.#followed[partition]!.advancedMs < sinceMs);
@@ -172,7 +172,7 @@ export class ChangeFeed {
     if (revision > this.#wantedLater) this.#wantedLater = revision;
   }
 
-  // --- What the replicas here apply.
+  // --- What the local replicas apply.
 
   #applied(group: Group, { kind, data, revision }: Entry): void {
     const { partition } = group;
@@ -207,13 +207,13 @@ export class ChangeFeed {
     if (appliedRevision > followed.resolved) this.#options.onUnknown(appliedRevision);
   }
 
-  /** The mark of a mirror has moved. If its history now begins later, each topic must find that out. */
+  /** The watermark of a mirror has moved. If its history now begins later, each topic must find that out. */
   #moved(before: MirrorPosition, { historyFrom, mark }: MirrorPosition): void {
     if (historyFrom > before.historyFrom) this.#options.onUnknown(historyFrom);
     if (mark !== before.mark && this.#followed.some(Boolean)) this.#soon();
   }
 
-  /** A mirror judges time by its mark. */
+  /** A mirror judges time by its watermark. */
   get #now(): Revision {
     const { mirrorView, host } = this.#options;
     return mirrorView?.position.isOn === true ? mirrorView.revision : host.now();
@@ -290,9 +290,7 @@ export class ChangeFeed {
     former?.release();
   }
 
-  /**
-   * The partitions without a round, by the node that leads them: one that hangs holds up no other.
-   */
+  /** Groups the partitions without a round by their leader's node, so that a hanging node delays no other node. */
   #byLeader(watched: readonly Followed[], nowMs: number): Iterable<Followed[]> {
     const slowMs = nowMs - ALONE_AFTER_MS - this.resolver.travelMs;
     const due = watched.filter(({ roundMs, isAlone }) => roundMs <= slowMs && !isAlone);

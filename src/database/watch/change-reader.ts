@@ -23,7 +23,7 @@ export interface ChangesRequest {
    * it.
    */
   readonly needsAllPrevious?: boolean;
-  /** The list ends after about so many bytes, but has whole revisions. */
+  /** The list ends after about this many bytes, but has whole revisions. */
   readonly maxBytes: number;
   /** If all changes are in memory here, the list has only a small part of them. */
   readonly inSlices?: boolean;
@@ -45,7 +45,7 @@ export interface ChangesElsewhere {
 }
 
 export interface ChangeReaderOptions {
-  /** The index is the partition. */
+  /** Indexed by partition. */
   readonly groups: readonly Group[];
   readonly recent: RecentChanges;
   readonly stored: StoredChanges;
@@ -54,15 +54,13 @@ export interface ChangeReaderOptions {
   readonly mayHaveExpired: (partition: number, after: Revision, upTo: Revision) => boolean;
 }
 
-/** A list of recent changes ends after about so many. */
+/** A list of recent changes ends after about this many. */
 const MAX_CHANGES = 1000;
-/** `previous` asks for so many keys at once. */
+/** `previous` asks for this many keys at once. */
 const MAX_PREVIOUS = 256;
-/** A slice has so many changes, which take a backup some 0.2 ms, */
+/** A slice has at least this many changes, which take a backup about 0.2 ms. */
 const SLICE_CHANGES = 48;
-/**
- * or this share of all that wait. So the reader keeps up, however many are written in a loop turn.
- */
+/** A slice grows to this share of the backlog, so that the reader keeps up with any write rate. */
 const SLICE_SHARE = 1 / 24;
 
 /**

@@ -5,9 +5,9 @@ import type { Revision } from '../../base/times.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
 
-/** A list ends after about so many bytes, but has whole revisions. */
+/** A list ends after about this many bytes, but has whole revisions. */
 export const LIST_BYTES = 1 << 20;
-/** A list ends after so many changes, also if few of them are wanted. */
+/** A list ends after this many changes, even if few of them are wanted. */
 export const MAX_LOOKED_AT = 20_000;
 
 /** Only a filter gives `leave`: a put has replaced a value that matched by one that does not. */
@@ -22,15 +22,15 @@ export interface Change {
   readonly bytes: Uint8Array;
   readonly keyStart: number;
   readonly keyLength: number;
-  /** The record (lsm/record.ts) that was stored. Only a put needs it. */
+  /** The record (storage/lsm/record.ts) that was stored. Only a put needs it. */
   readonly recordStart: number;
   readonly recordLength: number;
-  /** The key of its row in the expiry index (commands/expiry-rows.ts); null if it was written. */
-  readonly place: Uint8Array | null;
+  /** For an expiry, the key of its row in the expiry index (commands/expiry-rows.ts). Null for a write. */
+  readonly position: Uint8Array | null;
   /**
-   * What the key had before: null for nothing, undefined if nobody asked for it. Also undefined if
-   * it had no room in the list: one revision may replace any number of large values.
-   * `ChangeReader.previous` adds it then.
+   * The key's previous version: null if the key was absent, undefined if it was not requested. Also
+   * undefined if it did not fit into the list, as one revision may replace any number of large values.
+   * `ChangeReader.previous` then adds it.
    */
   readonly previous?: StoredVersion | null;
 }
@@ -64,7 +64,7 @@ export interface ChangeList {
  * and in the order of their revisions.
  */
 export interface PackedChanges {
-  /** Each row has a revision of its own (groups/rows.ts). The watch's next list overwrites them. */
+  /** Each row has a revision of its own (replication/groups/rows.ts). The watch's next list overwrites them. */
   readonly rows: Uint8Array;
   readonly count: number;
 }
@@ -74,7 +74,7 @@ export interface ListRequest {
   readonly ranges: readonly KeyRange[];
   readonly after: Revision;
   readonly upTo: Revision;
-  /** The list ends after about so many changes or bytes. */
+  /** The list ends after about this many changes or bytes. */
   readonly maxChanges: number;
   readonly maxBytes: number;
 }
@@ -95,7 +95,7 @@ export function bytesOf({ keyLength, recordLength, previous }: Change): number {
   return keyLength + recordLength + (previous?.value.length ?? 0);
 }
 
-/** Merges lists of other keys each. What some of them do not have yet is left out. */
+/** Merges lists of disjoint keys. The result ends where the list with the least progress ends. */
 export function mergeLists(lists: readonly ChangeList[]): ChangeList {
   const [first, ...others] = lists;
   if (first !== undefined && others.length === 0) return first;
@@ -107,18 +107,18 @@ export function mergeLists(lists: readonly ChangeList[]): ChangeList {
     to = list.to;
     if (list.within !== null && (within === null || compareBytes(list.within, within) < 0)) within = list.within;
   }
-  const isCovered = ({ revision, place }: Change): boolean =>
-    revision < to || (revision === to && (within === null || place === null || compareBytes(place, within) <= 0));
+  const isCovered = ({ revision, position }: Change): boolean =>
+    revision < to || (revision === to && (within === null || position === null || compareBytes(position, within) <= 0));
   const filled = lists.filter((list) => list.changes.length > 0);
-  // Mostly nothing has expired, and what was written is in order already.
+  // Usually nothing has expired, and the writes are already in order.
   if (filled.length === 1 && isCovered(filled[0]!.changes.at(-1)!)) return { changes: filled[0]!.changes, to, within };
   const changes = ([] as Change[]).concat(...filled.map((list) => list.changes.filter(isCovered)));
   return { changes: bugPlanted('watch-unsorted') ? changes : changes.sort(inOrder), to, within };
 }
 
-/** At one revision, what was written comes before what expires. */
+/** At one revision, writes come before expiries. */
 function inOrder(a: Change, b: Change): number {
   if (a.revision !== b.revision) return a.revision - b.revision;
-  if (a.place === null || b.place === null) return Number(a.place !== null) - Number(b.place !== null);
-  return compareBytes(a.place, b.place);
+  if (a.position === null || b.position === null) return Number(a.position !== null) - Number(b.position !== null);
+  return compareBytes(a.position, b.position);
 }

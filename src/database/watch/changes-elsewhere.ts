@@ -35,7 +35,7 @@ const RESPONSE_MS = 2000;
 
 /**
  * Gets changes of partitions that have no replica here from nodes that have one, and gives other
- * nodes what the replicas here have.
+ * nodes what the local replicas have.
  */
 export class ChangesElsewhere {
   readonly #options: ChangesElsewhereOptions;
@@ -65,9 +65,9 @@ export class ChangesElsewhere {
   /** Reports the keys that changed above the resolved revision of each part, up to `upTo`. */
   async poll(parts: readonly PolledPart[], upTo: number, changed: ChangedKey, onPolled: OnPolled): Promise<void> {
     const begins = parts.filter((part) => part.resolved === 0);
-    const goesOn = parts.filter((part) => part.resolved > 0);
+    const continues = parts.filter((part) => part.resolved > 0);
     await Promise.all(
-      [begins, goesOn].map(async (some) => {
+      [begins, continues].map(async (some) => {
         if (some.length === 0) return;
         const indexes = new Map(some.map(({ partition, index }) => [partition, index]));
         const request = {

@@ -69,13 +69,13 @@ function decodeResponse(bytes: Uint8Array): ChangesResponse {
 }
 
 function fieldsOf(change: Change): ChangeFields {
-  const { revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place, previous } = change;
+  const { revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, position, previous } = change;
   return {
     revision,
     partition,
     key: bytes.subarray(keyStart, keyStart + keyLength),
     record: bytes.subarray(recordStart, recordStart + recordLength),
-    place: place ?? NO_BYTES,
+    place: position ?? NO_BYTES,
     ...(previous !== undefined && { previous: previous ?? {} }),
   };
 }
@@ -97,7 +97,7 @@ function changeOf({ revision, partition, key, record, place, previous }: ChangeF
     keyLength: keyBytes.length,
     recordStart,
     recordLength: recordBytes.length,
-    place: orNull(place),
+    position: orNull(place),
     ...(previous && { previous: versionOf(previous) }),
   };
 }

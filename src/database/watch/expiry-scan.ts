@@ -12,7 +12,7 @@ import { LATEST } from '../../storage/lsm/row-key.js';
 import type { ChangeListener } from './change.js';
 import type { StoredChanges } from './stored-changes.js';
 
-/** If more keys per topic expire in one round, each topic looks for its own. */
+/** If more keys per topic expire in one round, each topic scans for its own keys. */
 const MAX_EXPIRING = 10_000;
 
 export interface ExpiryScanOptions extends ChangeListener {
@@ -30,7 +30,7 @@ export class Expiries {
   /** How many scans are running. */
   scans = 0;
 
-  /** The replica here did not see all that expired. */
+  /** The local replica did not see all that expired. */
   forget(): void {
     this.next = 0;
     this.knownFrom = LATEST;
@@ -64,7 +64,7 @@ export function reportExpiries(options: ExpiryScanOptions, advances: readonly Ad
     followed.expiries.forget();
     options.onUnknown(to);
   }
-  // Two rounds may have the same partition. While one scans, `next` tells the other nothing.
+  // Two rounds may cover the same partition. While one round scans, `next` is not valid for the other round.
   const isDue = advances.some(({ followed: { expiries }, to }) => expiries.scans > 0 || expiries.next <= to);
   return isDue && !bugPlanted('watch-expiry-forgotten') ? scan(options, advances) : null;
 }

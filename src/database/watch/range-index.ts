@@ -9,12 +9,12 @@ export interface HasRanges {
 type EndKey = KeyRange['endKey'];
 
 /**
- * Finds whose ranges have a key. It is an interval tree in an array: the ranges are sorted by their
- * start, and the middle of each stretch is the root of that stretch.
+ * Finds the owners of all ranges that contain a key. This is an interval tree in an array: the ranges are
+ * sorted by their start, and the middle element of each subarray is the root of that subtree.
  */
 export class RangeIndex<T extends HasRanges> {
   readonly #sorted: (KeyRange & { readonly owner: T })[] = [];
-  /** For each root: the last end of the ranges of its stretch. */
+  /** For each root, the highest end key in its subtree. */
   readonly #lastEnds: EndKey[];
 
   constructor(owners: Iterable<T>) {

@@ -12,22 +12,22 @@ import { ChangeSlabs, type SpareSlabs } from './change-slabs.js';
 import { isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 
-/** The changes of all partitions together take at most so much memory. */
+/** The changes of all partitions together take at most this much memory. */
 const MAX_BYTES = 64 << 20;
 /** About what a change takes in the lists of its partition. */
 const LISTED_BYTES = 40;
-/** A packed list ends after about so many changes. */
+/** A packed list ends after about this many changes. */
 const MAX_PACKED = 16_384;
-/** If they do not fit, the next attempt takes so many that they fill this share of the room. */
+/** If the changes do not fit, the next attempt aims to fill this share of the buffer. */
 const FILLED_SHARE = 0.75;
 
 /** The record follows the key. */
 export type ChangedRow = Pick<RowReader, 'bytes' | 'keyStart' | 'keyLength' | 'recordLength'>;
 
 /**
- * The changes of one partition, by revision. They are no objects, as the garbage collector would
- * have to move and visit hundreds of thousands while a backup runs. Each is a row with a revision of
- * its own (groups/rows.ts), which is also how it travels to a mirror.
+ * The changes of one partition, by revision. They are not stored as objects, as the garbage collector would
+ * have to move and visit hundreds of thousands while a backup runs. Each is a row with a revision of its
+ * own (replication/groups/rows.ts), which is also how it travels to a mirror.
  */
 class Recent {
   /** All changes above this revision are here. */
@@ -60,7 +60,7 @@ class Recent {
   }
 }
 
-/** The last changes of partitions that somebody watches, as the replicas here have applied them. */
+/** The last changes of partitions that somebody watches, as the local replicas have applied them. */
 export class RecentChanges {
   readonly #partitions: (Recent | undefined)[] = [];
   readonly #spare: SpareSlabs = [];
@@ -99,7 +99,7 @@ export class RecentChanges {
     return Math.min(recent.skipped, recordedFrom) <= after || bugPlanted('watch-skipped-change-unnoticed');
   }
 
-  /** Notes a change that is not copied. Who needs it after all reads it from the tables. */
+  /** Notes a change that is not copied. A reader that needs it after all reads it from the tables. */
   skip(partition: number, revision: Revision): void {
     const recent = this.#partitions[partition]!;
     if (revision > recent.skipped) recent.skipped = revision;
@@ -186,7 +186,7 @@ export class RecentChanges {
     }
   }
 
-  /** The highest revision from `low` to `high` that leaves at least so many changes above it. */
+  /** The highest revision from `low` to `high` that leaves at least this many changes above it. */
   #endOf(partitions: readonly number[], low: Revision, high: Revision, left: number): Revision {
     if (this.countAfter(partitions, high) >= left) return high;
     while (high - low > 1) {
@@ -244,5 +244,5 @@ function changeAt(bytes: Uint8Array, start: number, partition: number, revision:
   const recordStart = keyStart + keyLength;
   const recordLength = recordLengthOfRow(bytes, start);
   const kind = kindOfRecord(bytes, recordStart, revision);
-  return { kind, revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, place: null };
+  return { kind, revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, position: null };
 }

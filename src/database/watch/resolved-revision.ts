@@ -112,7 +112,7 @@ export class Resolver {
     return (await Promise.all(polls.map((some) => this.#poll(some, upTo, indexes)))).includes(true);
   }
 
-  /** The replicas here get a moment to apply what the mark names. Those that don't are polled elsewhere. */
+  /** Waits briefly until the local replicas reach the watermark. Partitions that lag are polled on other nodes. */
   async #awaitMark(part: readonly Followed[], { indexes }: Mark): Promise<CompleteIndexes> {
     const groups = part.map(({ group }) => group).filter(({ isCurrent }) => isCurrent);
     const needed = groups.map(({ partition }) => indexes[partition]!);
@@ -134,7 +134,7 @@ export class Resolver {
     return lowest;
   }
 
-  /** The replicas here have applied everything up to `closed`. */
+  /** The local replicas have applied everything up to `closed`. */
   async #resolveHere(part: readonly Followed[], closed: Revision): Promise<void> {
     const advances = part.map((followed) => {
       const { partition, appliedIndex: index, replicaId } = followed.group;

@@ -1,7 +1,7 @@
-// A client resumes its watch behind the last revision that it has. That is right only if this store
-// still has everything that the client has received (rule readers-notice-a-rewind). The TypeScript
-// client proves it with the token of a timeline. A browser sends only the id of its last event, which
-// betrays a rewind if the store was down at that revision.
+// A client resumes its watch after the last revision that it has. That is right only if this store still
+// has everything that the client has received (rule readers-notice-a-rewind). The TypeScript client proves
+// it with the token of a timeline. A browser sends only the id of its last event, which reveals a rewind if
+// the store was down at that revision.
 
 import { CairnError } from '../../base/errors.js';
 import type { Settings } from '../../replication/cluster/settings.js';

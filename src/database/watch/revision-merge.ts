@@ -1,9 +1,6 @@
 import type { Revision } from '../../base/times.js';
 
-/**
- * Goes through several sorted lists of revisions in one order. Of equal ones, those of an earlier
- * list come first.
- */
+/** A k-way merge of sorted lists of revisions. Among equal revisions, the earlier list comes first. */
 export class RevisionMerge {
   /** Where the merge stands: `lists[list][index]`. The revision is Infinity at the end. */
   revision: Revision = Infinity;

@@ -2,13 +2,13 @@ import type { Revision } from '../../base/times.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ChangeFeed } from './change-feed.js';
 
-/** The next round waits so long for each change that came since the last one. */
+/** The next round waits this long for each change that came since the last one. */
 const PAUSE_MS_PER_CHANGE = 0.25;
-/** A shorter pause is skipped: rounds have a distance of their own. */
+/** A shorter pause is skipped, because rounds already have a minimum interval. */
 const MIN_PAUSE_MS = 2;
 const MAX_PAUSE_MS = 25;
 /** A standby stores each batch with an entry in every partition, and a sync. */
-const MAX_PATIENT_PAUSE_MS = 100;
+const MAX_RELAXED_PAUSE_MS = 100;
 
 /**
  * Decides when the changes of a prompt consumer are worth a round. A round and the delivery that
@@ -27,8 +27,8 @@ export class RoundDemand {
   #isOpen = false;
   #pause: Timer | null = null;
 
-  constructor(feed: Pick<ChangeFeed, 'want' | 'wantLater'>, clock: Clock, isPatient = false) {
-    this.#maxPauseMs = isPatient ? MAX_PATIENT_PAUSE_MS : MAX_PAUSE_MS;
+  constructor(feed: Pick<ChangeFeed, 'want' | 'wantLater'>, clock: Clock, isRelaxed = false) {
+    this.#maxPauseMs = isRelaxed ? MAX_RELAXED_PAUSE_MS : MAX_PAUSE_MS;
     this.#feed = feed;
     this.#clock = clock;
   }

@@ -19,12 +19,12 @@ export interface SharedReadsOptions {
 /** The ranges of a pass are sorted in one step, and may be sent to another node. */
 const MAX_RANGES = 4096;
 const MAX_RANGE_BYTES = 256 << 10;
-/** A pass ends when it has found so much for all its topics together. */
+/** A pass ends when it has found this much for all its topics together. */
 const PASS_BYTES = 8 << 20;
 /** About what a change takes in the list of a topic, besides its bytes. */
 const LISTED_BYTES = 16;
 /**
- * A loop turn does at most so much work. A list with changes counts 1, as it goes to a connection.
+ * A loop turn does at most this much work. A list with changes counts 1, as it goes to a connection.
  */
 const TURN_WORK = 256;
 const EMPTY_RESULT_WORK = 1 / 8;
@@ -39,30 +39,28 @@ interface Reader {
   readonly reject: (error: unknown) => void;
 }
 
-/** The readers that go on from the same position. */
+/** The readers that continue from the same position. */
 interface Pass {
   readonly name: string;
   readonly readers: Reader[];
   readonly topics: Set<ReadKeys>;
   ranges: number;
   rangeBytes: number;
-  /** As they were when the pass began, or the one that it was split from. Null before that. */
+  /** The log indexes at the start of this pass, or of the pass that it was split from. Null before the start. */
   indexes: ReadonlyMap<number, number> | null;
 }
 
 /**
- * Changes are kept by revision, not by key. Whoever looks for those of some keys has to look at
- * all, so N topics that each read for themselves after N changes would take N * N steps. Here all
- * that go on from the same revision share one pass over the changes, which hands each change to its
- * topics.
+ * Changes are kept by revision, not by key. A reader of a few keys has to examine all changes, so N topics
+ * that each read for themselves after N changes would take N * N steps. Here all readers that continue from
+ * the same revision share one pass over the changes, which hands each change to its topics.
  *
- * Passes and results get a slice of each loop turn. The busier the node, the more readers share a
- * pass.
+ * Passes and results get a slice of each loop turn. The busier the node, the more readers share a pass.
  */
 export class SharedReads {
   readonly #options: SharedReadsOptions;
   readonly #passes = new Fifo<Pass>();
-  /** By name: the passes that take more readers. */
+  /** The passes that still accept readers, by name. */
   readonly #open = new Map<string, Pass>();
   readonly #results = new Fifo<{ readonly reader: Reader; readonly list: ChangeList }>();
   #isDue = false;
@@ -74,7 +72,7 @@ export class SharedReads {
     this.#options = options;
   }
 
-  /** Reads one list of changes. The list may end before `upTo`, also if it is empty. */
+  /** Reads one list of changes. The list may end before `upTo`, even if it is empty. */
   read(keys: ReadKeys, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
     return new Promise((resolve, reject) => {
       const name = `${keys.withPrevious} ${after} ${within?.join() ?? ''}`;
@@ -88,22 +86,22 @@ export class SharedReads {
   #newPass(name: string, indexes: Pass['indexes'] = null): Pass {
     const pass: Pass = { name, readers: [], topics: new Set(), ranges: 0, rangeBytes: 0, indexes };
     this.#passes.push(pass);
-    this.#soon();
+    this.#schedule();
     return pass;
   }
 
-  /** Goes on when the code that runs has ended, which may bring more readers. */
-  #soon(): void {
+  /** Runs the queues in a microtask, so that the current code can add more readers first. */
+  #schedule(): void {
     if (this.#isDue) return;
     this.#isDue = true;
-    void Promise.resolve().then(() => this.#goOn());
+    void Promise.resolve().then(() => this.#runQueued());
   }
 
-  #goOn(): void {
+  #runQueued(): void {
     // Results come first. Many of their readers ask again, and can then share a pass.
     while (this.#results.length + this.#passes.length > 0) {
       if (this.#isTurnOver) {
-        this.#options.clock.defer(() => this.#goOn());
+        this.#options.clock.defer(() => this.#runQueued());
         return;
       }
       const result = this.#results.shift();
@@ -133,7 +131,7 @@ export class SharedReads {
     try {
       const lists = await this.#listsOf(pass);
       for (const reader of pass.readers) this.#results.push({ reader, list: lists.get(reader.keys)! });
-      this.#soon();
+      this.#schedule();
     } catch (error) {
       if (error instanceof CairnError && pass.topics.size > 1) this.#split(pass);
       else for (const { reject } of pass.readers) reject(error);
@@ -196,7 +194,7 @@ function partitionsOf(topics: Iterable<ReadKeys>): number[] {
 /** What a pass has found for each of its topics. */
 class FoundChanges {
   readonly index: RangeIndex<{ readonly ranges: ReadKeys['ranges']; readonly changes: Change[]; bytes: number }>;
-  /** One topic has as much as a list may have, or all have together. */
+  /** True when the list of one topic, or the whole pass, has reached its size limit. */
   isFull = false;
   readonly #changes = new Map<ReadKeys, Change[]>();
   #bytes = 0;

@@ -42,7 +42,10 @@ export class StateScan implements ItemSource {
     return this.#scan.done && this.#later.length === 0;
   }
 
-  /** With a filter the limits count what is looked at, and there may be no item before the end. */
+  /**
+   * With a filter, the limits apply to the examined items, so a read may return no item although the scan
+   * is not done.
+   */
   async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     if (this.#filter === null) return this.#readAll(limit, maxBytes, take);
     // A scan's callback can't wait for the next loop turn, as a costly filter must.
@@ -67,7 +70,7 @@ export class StateScan implements ItemSource {
     if (this.#refusal !== null) throw this.#refusal;
   }
 
-  /** The client may not read on. */
+  /** Ends the scan because the client has lost its permission. */
   end(refusal: CairnError): void {
     this.#refusal ??= refusal;
     this.close();

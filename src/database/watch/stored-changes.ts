@@ -23,9 +23,9 @@ import type { IndexedVersion, VersionIndex } from './version-index.js';
 import { VersionIndexes } from './version-indexes.js';
 import type { SpillOptions } from './version-spills.js';
 
-/** A list has at most one change for each of so many bytes that it may have. */
+/** The assumed size of a change, for deriving the default of `maxChanges` from `maxBytes`. */
 const BYTES_OF_CHANGE = 256;
-/** So many records are read at the same time, as each may need a block from the disk. */
+/** This many records are read at the same time, as each may need a block from the disk. */
 const READ_AT_ONCE = 64;
 const SLAB_BYTES = 128 << 10;
 const MAX_EXPIRIES = 2_000;
@@ -37,7 +37,7 @@ export interface StoredRequest {
   /** As in the list before; null for all that expires after `after`. */
   readonly within: Uint8Array | null;
   readonly upTo: Revision;
-  /** The list ends after about so many bytes, but has whole revisions. */
+  /** The list ends after about this many bytes, but has whole revisions. */
   readonly maxBytes: number;
   /** The same for the number of written changes. By default it follows from `maxBytes`. */
   readonly maxChanges?: number;
@@ -47,7 +47,7 @@ export interface StoredChangesOptions extends SpillOptions {
   readonly engine: Engine;
   /** The memory of all version indexes. */
   readonly indexBytes?: number;
-  /** The index is the partition. */
+  /** Indexed by partition. */
   readonly groups: readonly Group[];
 }
 
@@ -69,10 +69,7 @@ export class StoredChanges {
     this.indexes = new VersionIndexes(options, indexBytes);
   }
 
-  /**
-   * What was written. The oldest changes come first, so a later list can have the others. This one
-   * ends at `listUpTo` at the latest.
-   */
+  /** Lists the writes, oldest first, up to `listUpTo` at most. A later list continues with the rest. */
   versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
     const { ranges, after, upTo, maxBytes, maxChanges = maxBytes / BYTES_OF_CHANGE } = request;
     return this.#pinning(after, async (pin) => {
@@ -84,7 +81,7 @@ export class StoredChanges {
       };
       const scope = { replicas, ranges, after, upTo };
       let index = await this.indexes.covering(scope, maxBytes, fill);
-      // The pass of another reader may have halved it meanwhile, or its spill has failed.
+      // Another reader's pass may have halved the index meanwhile, or its spill may have failed.
       while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
       const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, maxChanges, maxBytes });
       await this.#complete(versions, slice, pin);
@@ -172,7 +169,7 @@ export class StoredChanges {
     throw replicaLeft();
   }
 
-  /** What has expired. Nothing was written at that moment, so these changes have no other trace. */
+  /** Lists the expiries. Nothing is written when a key expires, so only the expiry index knows them. */
   async expiries(partitions: readonly number[], request: StoredRequest): Promise<ChangeList> {
     const { ranges, after, within, upTo, maxBytes } = request;
     const changes: Change[] = [];
@@ -244,8 +241,9 @@ export class StoredChanges {
   }
 
   /**
-   * The same changes with what each key had before, as many as `maxBytes` allow. If that is in the
-   * middle of a revision, the rest of it follows: with `inParts` without what the keys had before.
+   * Adds the previous version to as many changes as `maxBytes` allows. If the limit falls within a
+   * revision, the remaining changes of that revision follow. With `inParts` they follow without previous
+   * versions.
    */
   async withPrevious(list: ChangeList, maxBytes: number, inParts: boolean): Promise<ChangeList> {
     const [first] = list.changes;
@@ -256,8 +254,8 @@ export class StoredChanges {
     await this.#pinning(first.revision - 1, async () => {
       for (const change of list.changes) {
         const last = changes.at(-1);
-        if (bytes >= maxBytes && (change.revision > last!.revision || last!.place !== null)) return;
-        const isLeftOut = inParts && bytes >= maxBytes && change.place === null;
+        if (bytes >= maxBytes && (change.revision > last!.revision || last!.position !== null)) return;
+        const isLeftOut = inParts && bytes >= maxBytes && change.position === null;
         changes.push(isLeftOut ? change : await this.#addPrevious(change));
         bytes += bytesOf(changes.at(-1)!);
         if (slice.step()) await slice.turn();
@@ -265,10 +263,10 @@ export class StoredChanges {
     });
     const next = list.changes[changes.length];
     if (next === undefined) return { ...list, changes };
-    const { revision, place } = changes.at(-1)!;
+    const { revision, position } = changes.at(-1)!;
     return next.revision > revision
       ? { changes, to: next.revision - 1, within: null }
-      : { changes, to: revision, within: place };
+      : { changes, to: revision, within: position };
   }
 
   async #addPrevious(change: Change): Promise<Change> {
@@ -348,7 +346,7 @@ function expiringKey({ value, valueStart, valueLength }: Cursor): Uint8Array {
   return copyBytes(value, start, valueStart + valueLength - start);
 }
 
-function changeOfExpiry(key: Uint8Array, revision: Revision, partition: number, place: Uint8Array): Change {
+function changeOfExpiry(key: Uint8Array, revision: Revision, partition: number, position: Uint8Array): Change {
   return {
     kind: 'expire',
     revision,
@@ -358,6 +356,6 @@ function changeOfExpiry(key: Uint8Array, revision: Revision, partition: number, 
     keyLength: key.length,
     recordStart: key.length,
     recordLength: 0,
-    place,
+    position,
   };
 }

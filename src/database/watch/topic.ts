@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { ChangeList } from './change.js';
 import type { RoundDemand } from './round-demand.js';
 
-/** So many watches are woken in one loop turn. Each then writes to its connection. */
+/** This many watches are woken in one loop turn. Each then writes to its connection. */
 const WOKEN_AT_ONCE = 256;
 
 /** A watch that waits for the next list. */
@@ -76,7 +76,7 @@ export class Topic {
     this.wake();
   }
 
-  /** Each watch reads for itself what there is up to this revision. */
+  /** Publishes no list up to this revision. Each watch reads those changes itself. */
   skipTo(revision: Revision): void {
     this.after = revision;
     this.last = null;
@@ -106,7 +106,7 @@ export class Topic {
 
   /** Gives a tick to all waiting watches. Called about once a second. */
   tick(): void {
-    // Whoever has not taken the list yet reads it again. It may keep much memory.
+    // The list may hold much memory, so it is dropped. A watch that has not taken it yet reads it again.
     this.last = null;
     const waiting = this.#waiting;
     if (waiting.length > WOKEN_AT_ONCE) {

@@ -18,7 +18,7 @@ const SMALL_RECORD_BYTES = 128;
 /** A run is sorted and copied in one step, so it is short. */
 const RUN_VERSIONS = 4096;
 const RUN_BYTES = 1 << 20;
-/** `halve` looks at one revision in so many. */
+/** `halve` samples one in this many revisions. */
 const SAMPLED = 64;
 
 /** The versions of these keys above `after` and up to `upTo`. */
@@ -31,12 +31,12 @@ export interface VersionScope {
 }
 
 /**
- * A change as a view of the index, which its reader completes in place. `recordLength` is 0 if the
- * record has to be read from the engine, and `kind` is not known yet.
+ * A change as a view of the index, which its reader completes in place. `recordLength` is 0 if the record
+ * has to be read from the engine, and `kind` is not known yet.
  */
 export type IndexedVersion = { -readonly [Member in keyof Change]: Change[Member] };
 
-/** Some versions of one partition, by revision. They are no objects, as there may be a million. */
+/** Some versions of one partition, by revision. They are not stored as objects, as there may be a million. */
 export interface Run {
   readonly partition: number;
   readonly revisions: Float64Array;
@@ -56,7 +56,7 @@ export class VersionIndex {
   to: Revision;
   bytes = 0;
   #runs: Run[] = [];
-  /** So many more bytes of large records are kept. */
+  /** The remaining memory for large records, in bytes. */
   #roomForRecords: number;
   /** The versions of the next run, in the order of their keys. */
   #revisions: Revision[] = [];
@@ -203,7 +203,7 @@ export class VersionIndex {
         keyLength,
         recordStart,
         recordLength,
-        place: null,
+        position: null,
       });
       listBytes += keyLength + readUint32(bytes, start + 4);
     }

@@ -2,7 +2,7 @@ import type { Clock } from '../../ports/clock.js';
 import { coversScope, VersionIndex, type VersionScope } from './version-index.js';
 import { VersionSpills, type SpillOptions } from './version-spills.js';
 
-/** All indexes together take at most so much memory. */
+/** All indexes together take at most this much memory. */
 const MAX_BYTES = 64 << 20;
 /** An index is not halved below this share. Otherwise it would save no pass. */
 const MIN_SHARE = 1 / 32;
@@ -11,25 +11,25 @@ const SPILL_SHARE = 3 / 4;
 /** An index that is filled from a spill takes about this share. */
 const REFILL_SHARE = 1 / 4;
 const MAX_INDEXES = 1000;
-/** An index is dropped when nobody has read it for one to two of these times. */
+/** An unread index is dropped after one to two of these intervals. */
 const IDLE_MS = 10_000;
 
 interface Use {
-  /** Resolves when the pass has ended, also if it has failed. Null after that. */
+  /** Resolves when the pass has ended, even if it has failed. Null after that. */
   building: Promise<void> | null;
   wasRead: boolean;
 }
 
 /**
- * The indexes of a node. They belong to no watch: whoever asks for changes that one of them covers
- * gets it, also another node. When they take too much memory, a pass spills to disk, or the
- * largest index gives up its newer half.
+ * The version indexes of a node. Any reader, including another node, may use an index that covers its
+ * request. When the indexes take too much memory, a pass spills to disk, or the largest index drops its
+ * newer half.
  */
 export class VersionIndexes {
   readonly spills: VersionSpills;
   readonly #clock: Clock;
   readonly #maxBytes: number;
-  /** The one that was read last comes last. */
+  /** Least recently used first. */
   readonly #indexes = new Map<VersionIndex, Use>();
   #isSweepDue = false;
 

@@ -69,7 +69,7 @@ export class VersionSpill {
   }
 }
 
-/** The revision at which the blocks that end above `after` have so many bytes. */
+/** The revision at which the blocks that end above `after` have `maxBytes`. */
 function revisionAfterBytes(runs: readonly SpilledRun[], after: Revision, maxBytes: number): Revision {
   const lists = runs.map(({ lastRevisions }) => lastRevisions);
   const merge = new RevisionMerge(lists, after);

@@ -9,15 +9,15 @@ import { ScratchFile } from './scratch-file.js';
 import { coversScope, type VersionIndex, type VersionScope } from './version-index.js';
 import { VersionSpill } from './version-spill.js';
 
-/** Below so much free disk space the retention holds of consumers are suspended. A spill must not cause that. */
+/** Below this much free disk space the retention holds of consumers are suspended. A spill must not cause that. */
 export const MIN_FREE_BYTES = 5e9;
 /** The limits for all spills of a node. */
 const MAX_SPILLS = 64;
 const MAX_SPILLED_BYTES = 8 * 2 ** 30;
 const MAX_SHARE_OF_FREE_SPACE = 1 / 4;
-/** A spill is dropped when nobody has asked for its versions for so long. */
+/** A spill is dropped when nobody has asked for its versions for this long. */
 const IDLE_MS = 120_000;
-/** After a failure no pass spills for so long. */
+/** After a failure no pass spills for this long. */
 const PAUSE_MS = 600_000;
 
 export interface SpillOptions {
@@ -34,7 +34,7 @@ export interface SpillOptions {
  */
 export class VersionSpills {
   readonly #options: SpillOptions;
-  /** The spills of the passes that are under way. */
+  /** The spills of the passes that are in progress. */
   readonly #growing = new Map<VersionIndex, VersionSpill>();
   readonly #complete = new Map<VersionSpill, { readonly scope: VersionScope; readonly expiry: Timer }>();
   #pausedUntilMs = -Infinity;
@@ -105,7 +105,7 @@ export class VersionSpills {
   }
 
   close(): void {
-    // A pass that is under way may still leave a spill.
+    // A pass that is in progress may still leave a spill.
     this.#idleMs = 0;
     for (const spill of this.#complete.keys()) this.#drop(spill);
   }

@@ -8,8 +8,8 @@ import { keyOf, type Change, type ChangeKind } from './change.js';
 import { FilterJobs } from './filter-jobs.js';
 
 /**
- * The limit for the distinct filters of a node, in characters and instructions of patterns. One of
- * these takes up to 200 bytes when it is compiled.
+ * The limit for the distinct filters of a node, in characters and instructions of patterns. Each takes up
+ * to 200 bytes when it is compiled.
  */
 const MAX_FILTERS_SIZE = 2 << 20;
 
@@ -127,15 +127,15 @@ export class WatchFilter {
 
 const written = new RecordView();
 
-/** Raw values never match, also if their bytes are JSON. Throws `query_too_slow`. */
+/** Raw values never match, even if their bytes are JSON. Throws `query_too_slow`. */
 function isMatch(matcher: Matcher, { bytes, start, length, contentType }: VersionView): boolean {
   return contentType === '' && matcher.matches(bytes, start, start + length);
 }
 
 /**
- * The event that a change is for somebody who follows the values that match; null for none. The
- * change must have its `previous`. So the answer depends on nothing that was delivered before, and
- * any node can go on from any revision (rule filtered-watches-match). Throws `query_too_slow`.
+ * Returns the event that a filtered watch gets for a change, or null. The change must have its `previous`.
+ * So the result does not depend on earlier deliveries, and any node can resume from any revision (rule
+ * filtered-watches-match). Throws `query_too_slow`.
  */
 function filteredKind(matcher: Matcher, change: Change): ChangeKind | null {
   const { kind, bytes, recordStart, recordLength, revision, previous } = change;

@@ -42,22 +42,22 @@ export interface WatchHost {
  * The interval of progress events. It is below a second, as the time is checked only now and then.
  */
 const PROGRESS_MS = 850;
-/** Clients give up a watch that says nothing at all for 5 seconds. */
+/** Clients abandon a watch that is silent for 5 seconds. */
 const MAX_SILENCE_MS = 3000;
 const PAUSE_MS = 100;
 /** More changes are delivered in several parts. */
 const MAX_AT_ONCE = 1000;
 
 /**
- * One client's watch. The client asks for the next event when it is ready for them, so a slow one
- * takes no memory: it reads what it has missed from the history.
+ * One client's watch. The client pulls the next event when it is ready. So a slow client needs no queue: it
+ * reads what it has missed from the history.
  */
 export class Watch implements Waiting {
-  /** With `initial`: what there was at the begin. Read it first. */
+  /** With `initial`, the keys and values at the start of the watch. Read them before the first event. */
   readonly state: StateScan | null;
-  /** The watch begins behind this revision, that of the state. */
+  /** The revision of the initial state. The watch delivers the changes after it. */
   readonly from: Revision;
-  /** Returns the token that the client presents when it resumes (cluster/timelines.ts). */
+  /** Returns the token that the client presents when it resumes (replication/cluster/timelines.ts). */
   timeline: (() => string) | null = null;
   /** On a single node, no write up to `from` has a higher revision. */
   lastChangeBefore: Revision = 0;
@@ -113,7 +113,7 @@ export class Watch implements Waiting {
     this.state = state;
   }
 
-  /** A watch that begins behind this revision gets everything that this one has not delivered. */
+  /** A new watch that starts after this revision gets everything that this watch has not delivered. */
   get deliveredRevision(): Revision {
     return this.#delivered;
   }
@@ -135,7 +135,7 @@ export class Watch implements Waiting {
         continue;
       }
       const nowMs = clock.monotonicMs();
-      // Before the first change, silence still allows an ordinary error as the answer.
+      // Until the first event is sent, a failure can still be reported as an ordinary error response.
       const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= MAX_SILENCE_MS;
       if (hasBegun && (nowMs - this.#progressMs >= PROGRESS_MS || this.#hasReachedAwaited())) {
         return { kind: 'progress', revision: this.#progress() };
@@ -206,7 +206,7 @@ export class Watch implements Waiting {
     if (this.#host.clock.monotonicMs() - this.#progressMs < PROGRESS_MS) return true;
     const isDelivered = this.onProgress !== null && this.#host.stalled(this.#topic).length === 0;
     if (isDelivered && this.onProgress!(this.#progress())) return true;
-    // `next` returns it instead, so that its caller goes on.
+    // `next` returns it instead, so that its caller continues.
     this.#progressMs = -Infinity;
     this.wake();
     return false;
@@ -216,7 +216,7 @@ export class Watch implements Waiting {
     return this.#isClosed;
   }
 
-  /** The client may not watch any more. */
+  /** Ends the watch with an error, for example because the client has lost its permission. */
   end(refusal: CairnError): void {
     this.#refusal ??= refusal;
     this.state?.end(refusal);
@@ -246,8 +246,8 @@ export class Watch implements Waiting {
   }
 
   /**
-   * Does what the next event waits for, but returns earlier if the client has to learn that the
-   * watch is alive. `unfiltered` are changes that lack nothing else.
+   * Does the reading or filtering that the next event needs. Returns early if the client is due a
+   * heartbeat. `unfiltered` are changes that only need filtering.
    */
   #readOn(unfiltered: readonly Change[] | null): Promise<void> {
     if (unfiltered !== null) this.#reading ??= this.#applyFilter(unfiltered);
@@ -335,7 +335,7 @@ export class Watch implements Waiting {
     return { kind: 'progress', revision, packed };
   }
 
-  /** Passes `part` of the list, of which the client gets `changes`. Null if these are none. */
+  /** Advances past `part` of the list, and returns an event with `changes`, or null if they are empty. */
   #deliver(part: readonly Change[], changes: readonly Change[]): WatchEvent | null {
     const list = this.#list!;
     this.#completed = this.#filtered = null;

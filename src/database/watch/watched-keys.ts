@@ -4,7 +4,7 @@ import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { RangeIndex, type HasRanges } from './range-index.js';
 
-/** Ranges that are neither a key nor a prefix. They are sorted anew after one has come or gone. */
+/** The limit on ranges that are neither a key nor a prefix. They are sorted again after each addition or removal. */
 const MAX_OTHER_RANGES = 1000;
 
 /** Watches by the hash of their key or prefix. Most have one of their own. */

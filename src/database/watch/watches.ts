@@ -43,11 +43,11 @@ import { WatchedKeys } from './watched-keys.js';
 
 export interface WatchOptions {
   readonly ranges: readonly KeyRange[];
-  /** The watch begins behind this revision; 0: now. */
+  /** The watch begins after this revision; 0: now. */
   readonly since: Revision;
-  /** The client goes on with an earlier watch, from which it has `since` (resumed-watches.ts). */
+  /** The client continues with an earlier watch, from which it has `since` (resumed-watches.ts). */
   readonly resumed?: 'by-event-id' | { readonly timeline: string; readonly lastChange: Revision };
-  /** Begin with the state of the keys at the revision behind which the watch begins. */
+  /** Begin with the state of the keys at the revision after which the watch begins. */
   readonly withState: boolean;
   /** The state has only the keys from this one on: the client has the others already. */
   readonly stateFrom?: Uint8Array;
@@ -68,7 +68,7 @@ export interface WatchOptions {
    * with its progress, and in larger batches while many are written.
    */
   readonly isPacked?: boolean;
-  /** The user for whom it is done. A node that it is forwarded to checks the rights again. */
+  /** The requesting user. If the call is forwarded, the other node checks the rights again. */
   readonly user?: string;
 }
 
@@ -88,17 +88,17 @@ export interface WatchesOptions extends Omit<StoredChangesOptions, 'groups'> {
 }
 
 const MAX_WATCHES = 100_000;
-/** So many marked topics begin to read in one loop turn. */
+/** This many marked topics begin to read in one loop turn. */
 const PUBLISHED_AT_ONCE = 4096;
-/** A consumer reads at most so many bytes of changes at once. */
+/** A consumer reads at most this many bytes of changes at once. */
 const CONSUMER_BYTES = 32 << 20;
 /** Dozens of prompt consumers may each hold a list of this size. */
 const PROMPT_BYTES = 4 << 20;
-/** So many changes are worth a round for a consumer. */
+/** This many changes are worth a round for a consumer. */
 const CONSUMER_CHANGES = 1024;
 /** A consumer pauses before each list, so that most requests of clients wait for at most one. */
 const CONSUMER_PAUSE_MS = 4;
-/** Each watch gets a tick once in so many sweeps, to deliver its progress. */
+/** Each watch gets a tick once in this many sweeps, to deliver its progress. */
 const SWEEP_MS = 50;
 const SWEEPS = 18;
 const STALLED_MS = 2000;
@@ -115,7 +115,7 @@ export class Watches implements WatchHost {
   readonly #options: WatchesOptions;
   readonly #pins: TimestampPins;
   readonly #indexOf: IndexOf = (partition) => this.feed.indexOf(partition);
-  /** There are two, so that no topic waits for the watches that are behind. */
+  /** Topics and lagging watches read separately, so that no topic waits for a lagging watch. */
   readonly #topicReads: SharedReads;
   readonly #watchReads: SharedReads;
   readonly #allPartitions: readonly number[];
@@ -129,7 +129,7 @@ export class Watches implements WatchHost {
    * since that began.
    */
   #visit: 'none' | 'running' | 'again' = 'none';
-  /** Watches that wait until the feed has reached their begin. */
+  /** Watches that wait until the change feed has reached their start revision. */
   readonly #beginning = new Set<() => void>();
   /** The change whose topics are being marked. A closure for each would burden every write. */
   #changedAt: Revision = 0;
@@ -276,7 +276,7 @@ export class Watches implements WatchHost {
     }
     if (topic.watches++ === 0) {
       this.feed.follow(topic.partitions);
-      // Changes that were applied before, and are not complete yet, were not marked for it.
+      // Changes that are already applied but not yet resolved have not marked this new topic.
       if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
     }
     this.#count++;
@@ -420,7 +420,7 @@ export class Watches implements WatchHost {
   }
 
   async #readFor(topic: Topic, upTo: Revision): Promise<void> {
-    // At the begin nobody knows yet what came before, or it was not copied. A consumer reads at its own pace.
+    // At the start nobody knows yet what came before, or it was not copied. A consumer reads at its own pace.
     if (topic.after === 0 || topic.after < topic.recordedFrom || topic.isConsumer) {
       topic.skipTo(upTo);
       return;

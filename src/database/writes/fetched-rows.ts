@@ -18,7 +18,7 @@ import type { TrackedRead } from '../../replication/groups/tracked-reads.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { sizeOf, StoredRows } from './stored-rows.js';
 
-/** So many values of one write are read at a time. */
+/** This many values of one write are read at a time. */
 const CONCURRENT_READS = 32;
 
 /** A value that an evaluation needs, and that is on disk. */
@@ -44,7 +44,7 @@ export class FetchedValue {
   readonly expiresAt: Revision;
   /** The rows that the successor lacks. */
   readonly gone: IndexRows;
-  /** Has a 1 for each row of the successor that this value has too. */
+  /** Has a 1 for each index row of the new value that the old value has too. */
   readonly #isShared: Uint8Array;
 
   constructor(wanted: MissingValue, read: TrackedRead, record: Uint8Array | null) {

@@ -1,6 +1,6 @@
 // A write under an indexed prefix can't be blind: it must delete the index rows of the value that
 // it replaces (rule rows-with-their-value). So the old value is read, the rows of both values are
-// computed, and those that differ join the entry. If the old value is on disk, the evaluation goes on
+// computed, and those that differ join the entry. If the old value is on disk, the evaluation continues
 // to find all such keys. The writer then drops it, has them read, and evaluates again.
 
 import { copyBytes } from '../../base/bytes.js';

@@ -43,8 +43,8 @@ export abstract class Step {
   /** The part of a transaction that it evaluates. Of other users' keys, a step may read only the record's header. */
   readonly txn: Txn | null = null;
   /**
-   * The age of its transaction: it waits for younger ones, and is refused for older ones. Without
-   * an age it waits for all.
+   * The age of the step's transaction. The step waits for younger transactions, and is rejected if an older
+   * transaction has a key. Without an age, the step always waits.
    */
   readonly age: Age | null = null;
   /** Its entry locks its keys. */

@@ -34,7 +34,10 @@ import { PatchAdmission } from './patch-admission.js';
 import { workSpecOf, type Work } from './step.js';
 import type { ValueValidator } from './value-validator.js';
 
-/** A write fails after so many evaluations for which it has read no further row, so that it does not loop for ever. */
+/**
+ * A write fails after this many evaluations for which it has read no further row, so that it does
+ * not loop for ever.
+ */
 const MAX_REPEATS = 16;
 
 export interface WriterOptions extends WriteLimits {
@@ -258,10 +261,7 @@ export class Writer {
     }
   }
 
-  /**
-   * Reads the keys that the last evaluation missed, and has the values checked that it did not
-   * check.
-   */
+  /** Reads the keys that the last evaluation missed, and has a worker check the values that it left unchecked. */
   async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
     const missing = this.#state.takeMissing();
     const replaced = this.#state.indexes.takeMissing();

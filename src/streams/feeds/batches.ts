@@ -96,10 +96,10 @@ export class Batches {
 
   /** Throws `too_large` if the changes of one revision exceed `maxRevisionBytes`. */
   add(change: Change): void {
-    const { revision, place } = change;
-    if (place !== null && !this.#format.hasExpiries) return;
+    const { revision, position } = change;
+    if (position !== null && !this.#format.hasExpiries) return;
     // Within a revision, writes come before expiries.
-    if (revision > this.#newest || place !== null) this.#cut(revision - 1);
+    if (revision > this.#newest || position !== null) this.#cut(revision - 1);
     this.#format.write(this.#writer, change);
     this.#revisions.push(revision);
     if (this.#uncut.length < MAX_NAMED_KEYS) this.#uncut.push(change);

@@ -99,8 +99,8 @@ export class PageSource {
     const rows = new RowList();
     while (this.#next < changes.length && rows.length < this.#pageBytes) {
       const change = changes[this.#next++]!;
-      const { bytes, recordStart, recordLength, revision, place } = change;
-      if (place === null) rows.add(keyOf(change), revision, bytes.subarray(recordStart, recordStart + recordLength));
+      const { bytes, recordStart, recordLength, revision, position } = change;
+      if (position === null) rows.add(keyOf(change), revision, bytes.subarray(recordStart, recordStart + recordLength));
     }
     const following = changes[this.#next];
     if (following === undefined) [this.#changes, this.#next] = [[], 0];

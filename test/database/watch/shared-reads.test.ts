@@ -42,7 +42,7 @@ function keysOf(key: string, partition = 0): ReadKeys {
 
 function changeOf(key: string, revision: number, recordLength = 0): Change {
   const where = { bytes: Buffer.from(key), keyStart: 0, keyLength: key.length, recordStart: key.length, recordLength };
-  return { kind: 'put', revision, partition: 0, ...where, place: null };
+  return { kind: 'put', revision, partition: 0, ...where, position: null };
 }
 
 test('2,000 topics share one read, and get their answers in several loop turns', async () => {

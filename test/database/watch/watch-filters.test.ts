@@ -74,7 +74,7 @@ test('many cheap filters share a slice of each turn, and all end', () => {
 test('watches with the same filter get the same array of events for a list', async () => {
   const filters = new WatchFilters(new TurnClock());
   const bytes = Buffer.from('k\u00001');
-  const place = { partition: 0, place: null, keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
+  const place = { partition: 0, position: null, keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
   const changes: Change[] = [{ kind: 'put', revision: 5, bytes, ...place, previous: null }];
   const events = await filters.join('{"":1}', false).events(changes);
   assert.equal(events.length, 1);
@@ -85,7 +85,7 @@ test('watches with the same filter get the same array of events for a list', asy
 test('a put that ends the match of a value is a leave event', async () => {
   const record = { bytes: Buffer.from('k\u00001'), keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
   const previous = { value: Buffer.from('2'), contentType: '', revision: 4, expiresAtMs: 0 };
-  const change: Change = { kind: 'put', revision: 5, partition: 0, place: null, ...record, previous };
+  const change: Change = { kind: 'put', revision: 5, partition: 0, position: null, ...record, previous };
   const [event] = await new WatchFilters(new TurnClock()).join('{"":2}', false).events([change]);
   assert.equal(event?.kind, 'leave');
 });

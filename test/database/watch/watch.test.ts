@@ -48,7 +48,7 @@ test('a watch that reads a long history shows after some seconds that it is aliv
 test('when a filter drops the rest of a revision, a progress event says at once that it is whole', async () => {
   const scheduler = new Scheduler(new Prng(1));
   const clock = new SimClock(scheduler);
-  const place = { partition: 0, place: null, keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
+  const place = { partition: 0, position: null, keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
   const put = (value: number, revision: number): Change => {
     return { kind: 'put', revision, bytes: Buffer.from(`k\0${value}`), ...place, previous: null };
   };

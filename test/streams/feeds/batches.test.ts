@@ -15,9 +15,9 @@ function batchesOf(maxBytes: number, maxRevisionBytes = Infinity): Batches {
 
 function changeOf(kind: 'delete' | 'expire', key: string, revision: number): Change {
   const bytes = Buffer.from(key);
-  const place = kind === 'expire' ? bytes : null;
+  const position = kind === 'expire' ? bytes : null;
   const record = { recordStart: 0, recordLength: 0 };
-  return { kind, revision, partition: 0, bytes, keyStart: 0, keyLength: bytes.length, ...record, place };
+  return { kind, revision, partition: 0, bytes, keyStart: 0, keyLength: bytes.length, ...record, position };
 }
 
 /** Cuts random transactions and expiries while a sink takes batches at random moments. */
@@ -63,7 +63,7 @@ function check(seed: number): void {
     assert.equal(data.after, after);
     after = data.revision;
     const { revision: last } = data.changes.at(-1)!;
-    assert.ok(next?.revision !== last || next.place !== null, 'a transaction is split');
+    assert.ok(next?.revision !== last || next.position !== null, 'a transaction is split');
     assert.ok(data.revision < (next?.revision ?? Infinity), 'a receiver would skip a change');
     assert.ok(body!.length <= maxBytes || data.changes[0]!.revision === last, 'a batch is too large');
   }

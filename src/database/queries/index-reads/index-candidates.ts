@@ -25,15 +25,15 @@ import { indexUnreadable, type Candidates, type IndexPlan, type PlanRead } from 
 import { AccessPath, joined, wantedOf } from '../planner/access-path.js';
 import { RowCursor } from './row-cursor.js';
 import { rankOf, rowsProve } from './row-proof.js';
-import { WaitingRows, type RecordPlace, type RowPlace } from './waiting-rows.js';
+import { WaitingRows, type RecordLocation, type RowLocation } from './waiting-rows.js';
 
-/** So many values that are not in memory are read from disk at the same time. */
-const MAX_VALUES_UNDER_WAY = 16;
-/** So many rows may wait for them while the page has room. Behind a full page most rows are read in vain. */
+/** The limit on concurrent disk reads of values. */
+const MAX_VALUES_IN_FLIGHT = 16;
+/** The limit on rows that wait for disk reads while the page has room. Once it is full, most rows are read in vain. */
 const MAX_WAITING_ROWS = 64;
-/** Fewer do if they would have more than this, to judge by the largest value so far. */
-const MAX_BYTES_UNDER_WAY = 1 << 20;
-/** A cursor keeps memtables and tables, so a long read opens a new one after so many rows. */
+/** The limit on the size of these values, estimated from the largest value so far. */
+const MAX_BYTES_IN_FLIGHT = 1 << 20;
+/** A cursor keeps memtables and tables, so a long read opens a new one after this many rows. */
 const MAX_ROWS_OF_CURSOR = 65_536;
 
 export interface IndexCandidatesOptions {
@@ -139,7 +139,7 @@ export class IndexCandidates implements Candidates {
     if (passing !== null) await passing;
     let index = await this.#wholeIndex();
     if (index === null && request.index !== null) {
-      // A demanded index must not be refused only because this node's set of indexes lags.
+      // An index that the request names must not be rejected only because this node's set of indexes lags.
       await this.#options.indexes.latest();
       index = await this.#wholeIndex();
     }
@@ -160,7 +160,7 @@ export class IndexCandidates implements Candidates {
     return indexes.known.find((index) => index.id === id) ?? null;
   }
 
-  /** A look-up, unlike a cursor, finds nothing in a replica that was dropped. Ask after each wait. */
+  /** A point read, unlike a cursor, finds nothing in a replica that was dropped. Call this after each wait. */
   #mustHaveSameReplicas(): void {
     const spaces = this.#spaces!;
     if (readableSpaces(this.#read).every((space, i) => space - USER_DATA + INDEXES === spaces[i])) return;
@@ -205,7 +205,7 @@ export class IndexCandidates implements Candidates {
     const { engine, revision } = this.#read;
     const key = keyOfIndexRow(cursor);
     this.#rowsOfCursor++;
-    let record: RecordPlace | null = null;
+    let record: RecordLocation | null = null;
     if (this.#isWanted(cursor, key)) {
       const { groups } = this.#options;
       const hash = xxHash32(key, 0, key.length);
@@ -223,7 +223,7 @@ export class IndexCandidates implements Candidates {
     this.#lastRow.keep(cursor);
   }
 
-  /** The keys of other prefixes are not looked at, so no count tells of them. */
+  /** Keys of other prefixes are skipped uncounted, so that no statistic reveals them. */
   #isWanted(cursor: Cursor, key: Uint8Array): boolean {
     const path = this.#path!;
     const { sink } = this.#read;
@@ -243,16 +243,16 @@ export class IndexCandidates implements Candidates {
     return this.#path!.ranges[this.#range]!.constants.length > 0;
   }
 
-  /** The first value comes alone, and shows how large they are. */
+  /** The first value is read alone, to estimate the size of the other values. */
   #waitsForEnough(): boolean {
     const { rows, readCount } = this.#waiting;
     const { room } = this.#read.sink;
     const largest = this.#largestValueBytes;
     return (
       largest === 0 ||
-      readCount >= MAX_VALUES_UNDER_WAY ||
-      rows.length >= (room === 0 ? MAX_VALUES_UNDER_WAY : Math.min(room, MAX_WAITING_ROWS)) ||
-      rows.length * largest >= MAX_BYTES_UNDER_WAY
+      readCount >= MAX_VALUES_IN_FLIGHT ||
+      rows.length >= (room === 0 ? MAX_VALUES_IN_FLIGHT : Math.min(room, MAX_WAITING_ROWS)) ||
+      rows.length * largest >= MAX_BYTES_IN_FLIGHT
     );
   }
 
@@ -262,7 +262,7 @@ export class IndexCandidates implements Candidates {
     this.#mustHaveSameReplicas();
     const { sink, slice } = this.#read;
     for (const row of rows) {
-      // How far the read is ahead of a full page depends on the rows of other prefixes, so it must not count.
+      // The read-ahead beyond a full page depends on rows of other prefixes, so it is not counted as examined.
       const isLate = this.#rows!.hasReached(sink.bound, row) || this.#rows!.skipScan?.wants(row, sink.bound) === false;
       if (row.record !== null && !isLate) this.#offer(row, row.userKey, row.record);
       this.#lastRow.keep(row);
@@ -273,7 +273,7 @@ export class IndexCandidates implements Candidates {
     }
   }
 
-  #offer(row: RowPlace, key: Uint8Array, { bytes, start, length, revision }: RecordPlace): void {
+  #offer(row: RowLocation, key: Uint8Array, { bytes, start, length, revision }: RecordLocation): void {
     if (length > this.#largestValueBytes) this.#largestValueBytes = length;
     if (isAbsentAt(bytes, start, this.#read.revision)) return;
     const item = this.#item;
@@ -287,7 +287,7 @@ export class IndexCandidates implements Candidates {
   }
 
   /** Whether this is the first of the value's own rows that the access path admits. */
-  #countsAt({ key, keyStart, keyLength, revision }: RowPlace, item: Item): boolean {
+  #countsAt({ key, keyStart, keyLength, revision }: RowLocation, item: Item): boolean {
     const path = this.#path!;
     // A row that is not older than the value was written for it (rule rows-with-their-value).
     if (path.index.arrayField < 0 && revision >= item.revision) return true;

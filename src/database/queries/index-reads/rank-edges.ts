@@ -1,6 +1,6 @@
 // A cursor and the last item of a full page are ranks, and an index is read by rows. This finds the
-// place of a rank among the rows of a range. Where the index has only a part of the order, some rows
-// tie with the rank. They are always read, because only their values can tell.
+// position of a rank among the rows of a range. Where the index has only a part of the order, some rows tie
+// with the rank. They are always read, because only their values can tell.
 
 import { compareBytes } from '../../../base/bytes.js';
 import { keyBehind } from '../../../base/key-ranges.js';
@@ -40,7 +40,7 @@ export function rowsLeft(
   return { startKey, endKey };
 }
 
-/** The rows that are read before this edge have no item behind the rank. */
+/** Rows that are read before this edge have no item that ranks after `rank`. */
 function edgeBehind(path: AccessPath, range: RowRange, rank: Rank): Uint8Array {
   const { start, end, side } = zoneOf(path, range, rank);
   return (side === 'before' || side === 'same') === path.isBackward ? start : end;

@@ -12,7 +12,7 @@ import { rowsLeft } from './rank-edges.js';
 
 type Row = Pick<Cursor, 'key' | 'keyStart' | 'keyLength'>;
 
-/** A step to the next row costs about as much as a seek in so many partitions. */
+/** A step to the next row costs about as much as a seek in this many partitions. */
 const PARTITIONS_PER_STEP = 4;
 
 /** Moves a cursor over the regular rows of one range, in the direction of the access path. */
@@ -27,7 +27,7 @@ export class SkipScan {
   #edge: Uint8Array | null = null;
   #mustSeek = false;
 
-  /** `after` is the last rank of the page before. */
+  /** `after` is the last rank of the previous page. */
   constructor(path: AccessPath, partitions: number, after: Rank | null) {
     this.#path = path;
     this.#after = after;

@@ -10,13 +10,13 @@ import type { Cursor } from '../../../storage/lsm/cursor.js';
 /** A batch of small values fits. */
 const FIRST_BYTES = 24 << 10;
 
-export type RowPlace = Pick<Cursor, 'key' | 'keyStart' | 'keyLength' | 'revision'>;
-export type RecordPlace = Pick<Hit, 'bytes' | 'start' | 'length' | 'revision'>;
+export type RowLocation = Pick<Cursor, 'key' | 'keyStart' | 'keyLength' | 'revision'>;
+export type RecordLocation = Pick<Hit, 'bytes' | 'start' | 'length' | 'revision'>;
 
-export interface WaitingRow extends RowPlace {
+export interface WaitingRow extends RowLocation {
   readonly userKey: Uint8Array;
   /** Null if the key has no record, or is not wanted. */
-  record: RecordPlace | null;
+  record: RecordLocation | null;
 }
 
 export class WaitingRows {
@@ -30,7 +30,7 @@ export class WaitingRows {
   }
 
   /** Copies all that it is given. */
-  add(row: RowPlace, userKey: Uint8Array, record: RecordPlace | null): WaitingRow {
+  add(row: RowLocation, userKey: Uint8Array, record: RecordLocation | null): WaitingRow {
     const copies = (this.#copies ??= new ByteWriter(FIRST_BYTES));
     const keyStart = copies.length;
     const userKeyStart = keyStart + row.keyLength;
@@ -46,16 +46,16 @@ export class WaitingRows {
       keyLength: row.keyLength,
       revision: row.revision,
       userKey: bytes.subarray(userKeyStart, start),
-      record: record === null ? null : recordPlace(bytes, start, record.length, record.revision),
+      record: record === null ? null : recordLocation(bytes, start, record.length, record.revision),
     };
     this.rows.push(waiting);
     return waiting;
   }
 
-  addReading(row: RowPlace, userKey: Uint8Array, reading: Promise<FoundRecord | null>): void {
+  addReading(row: RowLocation, userKey: Uint8Array, reading: Promise<FoundRecord | null>): void {
     const waiting = this.add(row, userKey, null);
     const read = reading.then((found) => {
-      if (found !== null) waiting.record = recordPlace(found.record, 0, found.record.length, found.revision);
+      if (found !== null) waiting.record = recordLocation(found.record, 0, found.record.length, found.revision);
     });
     // `take` sees a failure, unless the query has ended for another reason.
     read.catch(() => {});
@@ -71,6 +71,6 @@ export class WaitingRows {
   }
 }
 
-function recordPlace(bytes: Uint8Array, start: number, length: number, revision: Revision): RecordPlace {
+function recordLocation(bytes: Uint8Array, start: number, length: number, revision: Revision): RecordLocation {
   return { bytes, start, length, revision };
 }

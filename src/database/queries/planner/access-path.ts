@@ -1,6 +1,6 @@
-// An access path is the way through one index for one query: which ranges of rows are read, in which
-// direction, and which of their rows are worth a look at the value. It follows from the definition,
-// the request and the order alone, so each node that reads a part derives the same one.
+// An access path describes how one query uses one index: which ranges of rows are read, in which direction,
+// and for which rows the value is fetched. It depends only on the definition, the request and the order, so
+// every node derives the same access path.
 
 import { copyBytes } from '../../../base/bytes.js';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
@@ -46,13 +46,13 @@ export interface RowRange {
   readonly constants: readonly (Uint8Array | null)[];
 }
 
-/** How much of the order the rows of a range have. `partial`: some paths, but not their ties. */
+/** How far the rows of a range are already in the query's order. `partial`: by the leading paths only. */
 export type Ordering = 'whole' | 'partial' | 'none';
 
 export class AccessPath {
   readonly index: Index;
   readonly order: Order;
-  /** For each path of the order its field, or -1. The rows of a `[]` field are in no order of values. */
+  /** For each path of the order, its field in the index or -1. A `[]` field cannot provide an order. */
   readonly orderFields: readonly number[];
   readonly ordering: Ordering;
   readonly isBackward: boolean;
@@ -71,7 +71,7 @@ export class AccessPath {
   readonly hasSubranges: boolean;
   readonly #isSorted: boolean;
   readonly #prefix: Uint8Array;
-  /** So many leading fields have equalities. */
+  /** This many leading fields have equalities. */
   readonly #equalFields: number;
 
   /** The prefix of the query must begin with that of the index. */
@@ -133,7 +133,10 @@ export class AccessPath {
     return this.admits(row, start, Math.min(this.#equalFields + 1, this.allowed.length));
   }
 
-  /** No row is admitted from this row up to the returned edge, in the order of reading. Null if this row is admitted. */
+  /**
+   * No row is admitted from this row up to the returned edge, in the order of reading. Null if this
+   * row is admitted.
+   */
   edgeOfGap(row: Uint8Array, start: number): Uint8Array | null {
     const fields = this.#fieldsOf(row, start);
     const refused = this.allowed.findIndex(
@@ -168,7 +171,7 @@ export function joined(parts: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** The conditions on a `[]` field may hold for different elements, so only the narrowest counts. */
+/** The conditions on a `[]` field may hold for different elements, so only the narrowest condition is used. */
 function restrictionsFor(restrictions: readonly Restriction[], { canonical }: Path, isArray: boolean): Restriction[] {
   const own = restrictions.filter(({ path, isEquality }) => path.canonical === canonical && (isEquality || !isArray));
   return isArray ? own.sort((a, b) => a.keys.points!.length - b.keys.points!.length).slice(0, 1) : own;
@@ -215,7 +218,7 @@ function irregularRange({ irregularStart: head }: Index, prefix: Uint8Array): Ro
   return { start, end: behind(start), head, fixed: 0, constants: [] };
 }
 
-/** A row has only so much of its key. */
+/** A row contains at most MAX_INDEXED_KEY_BYTES of its key. */
 export function withKey(head: Uint8Array, key: Uint8Array): Uint8Array {
   return joined([head, key.length <= MAX_INDEXED_KEY_BYTES ? key : key.subarray(0, MAX_INDEXED_KEY_BYTES)]);
 }
@@ -224,7 +227,7 @@ function fieldOf({ paths, arrayField }: Index, { canonical }: Path): number {
   return paths.findIndex((path, field) => path.canonical === canonical && field !== arrayField);
 }
 
-/** The order in which the rows lie, in terms of `sort`, so that any other plan can go on in it. */
+/** The order of the index rows, expressed as a `sort`, so that any other plan can continue in that order. */
 function ownOrder({ paths, arrayField }: Index, allowed: readonly (AllowedKeys | null)[], fixed: number): Order {
   const varies = (field: number): boolean => allowed[field]?.points?.length !== 1;
   const end = arrayField >= fixed && varies(arrayField) ? arrayField : paths.length;

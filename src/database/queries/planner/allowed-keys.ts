@@ -1,5 +1,5 @@
-// What a filter says about one field of an index, as a set of order keys. A set may have keys of
-// values that do not match, but it lacks none of a value that does.
+// The constraint of a filter on one field of an index, as a set of order keys. The set is a superset: it
+// has the keys of all matching values, and may have other keys too.
 
 import { compareBytes, compareRanges } from '../../../base/bytes.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
@@ -49,7 +49,7 @@ function restrictionOf(node: FilterNode): Restriction | null {
   }
 }
 
-/** The least bytes behind all that begin with these. An order key and a row never begin with 0xff. */
+/** The smallest byte string above all strings with this prefix. An order key and a row never begin with 0xff. */
 export function behind(start: Uint8Array): Uint8Array {
   return successorOfPrefix(start)!;
 }

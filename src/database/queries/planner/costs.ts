@@ -1,4 +1,4 @@
-// What each plan would cost, in keys of a scan. No I/O: estimates.ts supplies the counts.
+// The cost model. Its unit is one key of a scan. It does no I/O: estimates.ts supplies the counts.
 
 import type { AccessPath } from './access-path.js';
 import type { RowCount } from './sample.js';
@@ -12,26 +12,26 @@ const OTHER_KEYS_FACTOR = 1.25;
 const PARTIAL_ORDER_FACTOR = 2;
 /** Later ranges find the page full, and end early: 16 ranges cost less than four times one. */
 const MAX_RANGES_FACTOR = 4;
-/** On a few keys all plans are fast, and the index is what the user has made for the query. */
+/** With few keys all plans are fast, so the planner prefers the index that the user created for the query. */
 const SCAN_HANDICAP_KEYS = 50;
-/** An index in the order of the query with at most so many rows beats a scan of any number of keys. */
+/** An index in the order of the query with at most this many rows beats a scan of any number of keys. */
 export const FEW_ROWS = Math.floor(SCAN_HANDICAP_KEYS / (ROW_COST + VALUE_COST));
 
 export interface Counts {
-  /** The data are so many times as large as these counts. */
+  /** The ratio of the full data to the sample that was counted. */
   readonly scale: number;
   readonly keys: number;
   readonly areKeysExact: boolean;
   /** For each access path. */
   readonly rows: readonly RowCount[];
-  /** At most so many keys match. The rows may tell of fewer. */
+  /** An upper bound of the matching keys. The row counts may give a lower estimate. */
   readonly matches: number;
 }
 
 export interface Demand {
   /** Infinity for an aggregate. */
   readonly limit: number;
-  /** A scan needs no sort. Null: a scan is no choice. */
+  /** Whether a scan needs no sort. Null if a scan is not allowed. */
   readonly scanIsInOrder: boolean | null;
 }
 
@@ -39,7 +39,7 @@ export interface PricedPlan {
   /** Null for a scan. */
   readonly path: AccessPath | null;
   readonly cost: number;
-  /** False: the counts had ended early, so it costs at least that. */
+  /** False if counting stopped early. The cost is then a lower bound. */
   readonly isExact: boolean;
 }
 
@@ -55,7 +55,7 @@ export function priced(paths: readonly AccessPath[], counts: Counts, { limit, sc
     counts.matches,
     ...rows.map((each) => (each.isExact ? each.irregular + each.admitted : Infinity)),
   );
-  // A plan that has the order ends with the page.
+  // A plan that reads in the query's order stops when the page is full.
   const share = limit === Infinity ? 1 : Math.min(1, limit / (matches * scale));
   const plans = paths.map((path, i): PricedPlan => {
     const count = rows[i]!;
@@ -77,7 +77,7 @@ function shareOf({ ordering, combinations }: AccessPath, share: number): number 
   return Math.min(1, share * rangesFactor * (ordering === 'partial' ? PARTIAL_ORDER_FACTOR : 1));
 }
 
-/** Among plans of equal cost, the one first that would gain on more data. Names break the last ties. */
+/** Among plans of equal cost, prefers the plan that would win on more data. Names break the remaining ties. */
 export function byPromise(a: AccessPath | null, b: AccessPath | null): number {
   if (a === null || b === null) return Number(a === null) - Number(b === null);
   const restricted = ({ allowed }: AccessPath): number => allowed.filter((keys) => keys !== null).length;

@@ -19,13 +19,13 @@ import type { RowCount, Sample, SampledValue, SampledValues } from './sample.js'
 const FIRST_MAX_ROWS = 200;
 const MAX_ROWS_GROWTH = 8;
 const LAST_MAX_ROWS = 12_800;
-/** Counting goes on while the query costs so many times the next limit. */
+/** Counting continues while the query costs at least this many times the next count limit. */
 const COST_PER_COUNTED_ROW = 4;
-/** An only index with no row among so many keys is better than a scan. */
+/** If only one index applies, and it has no row among this many keys, it is better than a scan. */
 const KEYS_WITHOUT_ROW = 8;
-/** A partition with fewer keys of the prefix says too little. */
+/** A partition with fewer keys under the prefix is too small as a sample. */
 const MIN_SAMPLE_KEYS = 64;
-/** A partition can't tell which of two indexes with fewer rows in it is better. */
+/** With fewer rows, one partition is too small as a sample to compare two indexes. */
 const MIN_SAMPLE_ROWS = 4;
 const VALUES_AT_EACH_END = 32;
 
@@ -45,8 +45,9 @@ export function idealPath({ paths, isSorted }: Pick<Contest, 'paths' | 'isSorted
 }
 
 /**
- * Whether an only index has so few rows in all partitions that `rankPlans` would choose it, whatever
- * the keys are. The engine keeps the merged rows, so the read that follows does not seek them again.
+ * Whether the only applicable index has so few rows in all partitions that `rankPlans` would choose it,
+ * whatever the keys are. The engine keeps the merged rows, so the read that follows does not seek them
+ * again.
  */
 export async function hasFewRows(narrow: Sample, path: AccessPath): Promise<boolean> {
   const sample = narrow.wide ?? narrow;
@@ -134,8 +135,9 @@ interface Shares {
 }
 
 /**
- * Values often grow with their keys, so one end of the prefix may have all matches. The end with
- * fewer counts: a wrong index costs three times a scan, and a wrong scan can cost any multiple.
+ * Values often grow with their keys, so all matches may be at one end of the prefix. The end with fewer
+ * matches is used: a wrongly chosen index costs three times a scan, but a wrongly chosen scan can cost any
+ * multiple.
  */
 async function sharesOf({ first, last }: SampledValues, { paths, filter }: Contest, slice: TimeSlice): Promise<Shares> {
   const isAll = last.length === 0;
@@ -186,6 +188,6 @@ function extrapolated(counts: Counts, { values, isAll, rows: found, matches }: S
       isExact: true,
     };
   });
-  // What none of the values has may still be there.
+  // Half a match is added, because a sample without matches does not prove that there are none.
   return { ...counts, keys, rows, matches: ((matches + 0.5) * keys) / values };
 }

@@ -64,7 +64,7 @@ export class IndexPlanner implements Planner {
     };
   }
 
-  /** An index that is still being built counts as if it were ready, and one that is demanded as any other. */
+  /** Treats an index that is still being built as ready, and gives no preference to an index that the request names. */
   async suggest(planning: Planning): Promise<IndexDefinitionJson | null> {
     const wanted = wantedBy(planning);
     const paths = this.#options.indexes.known

@@ -18,14 +18,14 @@ import type { AccessPath } from './access-path.js';
 
 /** Copies of values end at this size. */
 const MAX_VALUE_BYTES = 512 << 10;
-/** So many rows are counted in less time than a few looks at the clock take. */
+/** The clock is read once for this many rows, because counting a row is much cheaper than reading the clock. */
 const ROWS_PER_STEP = 32;
-/** A count may step over so many rows between subranges for each row of its limit. */
+/** A count may step over this many rows between subranges for each row of its limit. */
 const GAP_ROWS_PER_ROW = 16;
 
 export interface SampleOptions {
   readonly engine: Pick<Engine, 'scan'>;
-  /** The replicas here that show the revision. */
+  /** The local replicas that show the revision. */
   readonly groups: readonly Pick<Group, 'replicaId'>[];
   /** How many partitions the query reads. */
   readonly partitions: number;
@@ -40,7 +40,7 @@ export interface RowCount {
   regular: number;
   /** The regular rows whose values are read. */
   admitted: number;
-  /** False: there are at least so many. */
+  /** False if the counts are only lower bounds. */
   isExact: boolean;
 }
 
@@ -57,7 +57,7 @@ export interface SampledValues {
 }
 
 export class Sample {
-  /** The data are so many times as large. */
+  /** The ratio of the full data to this sample. */
   readonly scale: number;
   readonly slice: TimeSlice;
   readonly #options: SampleOptions;
@@ -71,7 +71,7 @@ export class Sample {
     this.slice = options.slice;
   }
 
-  /** A sample of all replicas here, or null if that is no more. */
+  /** A sample of all local replicas, or null if that would be no larger than this sample. */
   get wide(): Sample | null {
     return this.#groups.length < this.#options.groups.length ? new Sample(this.#options, true) : null;
   }

@@ -16,14 +16,14 @@ const VALUES_AT_EACH_END = 1024;
 const MAX_COUNTED_KEYS = 65_536;
 /** An index costs each write something, so it must save at least a fifth. */
 const MAX_COST_SHARE = 0.8;
-/** A path with arrays in more of the values needs `[]`. Fewer are cheap as irregular values. */
+/** A path needs `[]` if it is an array in a larger share of the values. Fewer arrays are cheap as irregular values. */
 const MAX_IRREGULAR_SHARE = 0.1;
 
 export interface Suggesting {
   readonly prefix: string;
   readonly wanted: Wanted;
   readonly contest: Contest;
-  /** The access paths of the contest whose indexes are not ready. They have not all their rows. */
+  /** The competing access paths whose indexes are still being built, and so lack rows. */
   readonly unready: readonly AccessPath[];
   readonly sample: Sample;
 }

@@ -12,7 +12,7 @@ export function isPair({ joint, voters }: Configuration, a: MemberId, b: MemberI
 
 /** Answers the questions of another node. It changes no Raft core, and waits for nothing. */
 export function confirmTerms(host: GroupHost, questions: readonly TermQuestion[]): Confirmation {
-  // Rule new-directory-new-member: until then, this directory may not be the member that it seems.
+  // Until no member is missing, this data directory may belong to another member (rule new-directory-new-member).
   const takesPart = host.missingMembers.length === 0;
   let clock = host.now();
   let leadsAny = false;

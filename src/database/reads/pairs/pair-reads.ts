@@ -30,7 +30,7 @@ interface Read {
 }
 
 /**
- * Linearizable reads of one key from the replica here, confirmed by one other node (pair-rounds.ts).
+ * Linearizable reads of one key from the local replica, confirmed by one other node (pair-rounds.ts).
  *
  * Such a confirmation binds no clock. So it serves only answers that later reads can't contradict
  * by an earlier clock: a value that has not expired, or a key that was deleted or never written. An
@@ -96,7 +96,7 @@ export class PairReads {
     }
   }
 
-  /** Small copies share a slab, as memory of its own costs each more than the look-up. */
+  /** Small copies share a slab, because a separate allocation would cost more than the lookup. */
   #copyOf({ bytes, start, length, revision }: Hit): FoundRecord {
     const record = this.#slabs.view(this.#slabs.reserve(length), length);
     this.#slabs.take(length);

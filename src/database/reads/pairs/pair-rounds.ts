@@ -20,8 +20,8 @@ import { isPair } from './confirm-terms.js';
 /** A node that is silent for this long delays no more reads: they pass a ReadIndex round. */
 export const CONFIRM_TIMEOUT_MS = 250;
 /**
- * Over slow links a rank counts this long, and then the measured round trip does. Otherwise one
- * late response of the nearest node would send all later reads to a far one.
+ * Over slow links a rank is valid for this long, and then the measured round trip replaces it. Otherwise
+ * one late response of the nearest node would send all later reads to a far one.
  */
 const RANK_MS = 1000;
 
@@ -30,7 +30,7 @@ type PairRoundsOptions = Pick<ClusterContext, 'host' | 'clock' | 'ask' | 'roundT
 /** Exactly one of these is called for the reads of a partition and turn. */
 export interface RoundListener<Read> {
   /**
-   * The replica here has applied all that was answered before the reads began. Nothing that ended
+   * The local replica has applied all that was answered before the reads began. Nothing that ended
    * before then has judged expiry later than `timestamp`.
    */
   confirmed(group: Group, reads: readonly Read[], timestamp: Revision): void;
@@ -64,7 +64,7 @@ export class PairRounds<Read> {
     this.#listener = listener;
   }
 
-  /** The read joins no exchange that has begun, as that may be older than the read. */
+  /** A read never joins an exchange in progress, because the confirmation must be newer than the read. */
   add(group: Group, read: Read): void {
     if (this.#gathered.size === 0) this.#options.clock.defer(this.#endTurn);
     const reads = this.#gathered.get(group);
@@ -92,7 +92,7 @@ export class PairRounds<Read> {
     for (const [nodeId, questions] of byNode) this.#ask(nodeId, questions);
   };
 
-  /** The member that is a quorum with the one here, if one of the two leads. */
+  /** The member that forms a quorum with the local member, if one of the two is the leader. */
   #partnerOf({ raft, isServing }: Group): Member | undefined {
     const { configuration, id, leader } = raft;
     if (raft.repairing) return undefined;

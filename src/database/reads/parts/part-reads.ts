@@ -36,16 +36,16 @@ export interface PartReadsOptions {
   readonly host: Pick<GroupHost, 'groups'>;
   readonly engine: Engine;
   readonly directory: Pick<LeaderCache, 'holdersOf' | 'hurry'>;
-  /** Reads the replicas here. */
+  /** Reads the local replicas. */
   readonly server: Pick<PartServer, 'handle'>;
   readonly ask: CallPart;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
   /** The size of keys and values in one response. 256 KiB by default. */
   readonly pageBytes?: number;
-  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate;
-  /** Reads long scans of the replicas here with workers. Without it the main thread does. */
+  /** Reads long scans of the local replicas with workers. Without it the main thread does. */
   readonly pool?: ScanPool;
 }
 
@@ -134,9 +134,9 @@ export class PartReads {
     const byNode = new Map<string, number[]>();
     for (const partition of partitions) {
       const isHere = host.groups[partition]!.appliedIndex >= indexes.get(partition)! && !failures.has(self);
-      const place = detour('server-part-of-follower') ? -1 : 0;
+      const position = detour('server-part-of-follower') ? -1 : 0;
       // Most partitions are read here, so their holders are not listed.
-      const nodeId = isHere && !detour('server-part-elsewhere') ? self : holdersLeft(partition).at(place);
+      const nodeId = isHere && !detour('server-part-elsewhere') ? self : holdersLeft(partition).at(position);
       if (nodeId === undefined) return partition;
       const others = byNode.get(nodeId);
       if (others === undefined) byNode.set(nodeId, [partition]);

@@ -43,8 +43,8 @@ export class PartScan implements Scan {
       bytes += item.key.length + item.value.length;
     }
     this.#ahead = ahead.slice(count);
-    // Counts of several nodes end at different keys. So a client must not get the first one as a
-    // page of its own, behind which it would go on after a lost connection.
+    // The counts of several nodes end at different keys. So the first count must not be a page of its own:
+    // after a lost connection, the client would resume after its key.
     const isCount = ahead[0]!.count !== undefined && ahead[0]!.value.length === 0;
     return isCount && count < limit ? this.#source.read(limit - count, maxBytes, take) : Promise.resolve();
   }

@@ -26,13 +26,13 @@ export interface PartServerOptions {
   readonly engine: Engine;
   readonly clock: Clock;
   readonly roundTrips: RoundTrips;
-  /** Makes the read wait for the intents of transactions. Without it no key has one. */
+  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate;
   /** Counts with workers. Without it the main thread does. */
   readonly pool?: ScanPool;
 }
 
-/** Requests at a time, as each holds a page. More are refused as `overloaded`. */
+/** This bounds memory: each request holds a page. Further requests are rejected with `overloaded`. */
 const MAX_CONCURRENT_READS = 256;
 const KEYS_AT_ONCE = 16;
 const ABSENT: StoredItem = {
@@ -43,9 +43,7 @@ const ABSENT: StoredItem = {
   contentType: '',
 };
 
-/**
- * Shows other nodes what the replicas here have at a read timestamp that these nodes have found.
- */
+/** Serves reads of the local replicas for other nodes, at a read timestamp that those nodes have chosen. */
 export class PartServer {
   readonly #options: PartServerOptions;
   readonly #pins: PinCache;

@@ -1,11 +1,11 @@
-// A count, an export or a query of many keys would keep the main thread from other requests. So the
-// main thread reads only the first keys. It then cuts the rest into pieces, which workers reduce to
-// summaries over shared memory, and it gives each summary as one item with a `count`.
+// A count, an export or a query of many keys would keep the main thread from other requests. So the main
+// thread reads only the first keys. It then cuts the rest into pieces, which workers reduce to summaries
+// over shared memory, and it gives each summary as one item with a `count`.
 //
-// Each piece is read as a new cursor of a NodeScan is: behind the intents, from the replicas and
-// files of that moment, at the pinned timestamp (rule pieces-show-the-timestamp). So it does not
-// matter who reads which keys. Whenever the pool is full, late or failing, the main thread reads
-// the next keys, and then tries the pool again. It also reports a damaged table in its usual way.
+// Each piece is read as a new cursor of a NodeScan is: after waiting for intents, from the replicas and
+// files of that moment, at the pinned timestamp (rule pieces-show-the-timestamp). So it does not matter who
+// reads which keys. Whenever the pool is full, late or failing, the main thread reads the next keys, and
+// then tries the pool again. It also reports a damaged table in its usual way.
 
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
@@ -26,9 +26,9 @@ import type { Piece, PieceJob, ScanPool } from './scan-pool.js';
  * How long a scan waits for a piece. Giving up wastes the job, on a machine that is short of
  * processor time already. But another node waits only 2 s for its page, and a query has a timeout.
  */
-const PATIENCE_MS = 4000;
-const SHORT_PATIENCE_MS = 1000;
-/** After a late piece of a query, the main thread reads so many times more keys than before it. */
+const WORKER_TIMEOUT_MS = 4000;
+const SHORT_WORKER_TIMEOUT_MS = 1000;
+/** After a late piece of a query, the main thread reads this many times more keys than before it. */
 const LATE_PIECE_FACTOR = 8;
 /** Larger values cost little but their copy, and each piece would read many of them twice. */
 const MAX_MEAN_VALUE_BYTES = 16 << 10;
@@ -43,7 +43,7 @@ export interface PooledScanOptions extends Omit<NodeScanOptions, 'onClose'> {
   readonly isLaterPage?: boolean;
 }
 
-/** Reads the replicas here, with workers if they can help. The caller pins the timestamp. */
+/** Reads the local replicas, with workers if they can help. The caller pins the timestamp. */
 export function scanReplicas(pool: ScanPool | undefined, options: PooledScanOptions): NodeScan | PooledScan {
   const { countOnly, keysOnly, reverse, groups } = options.scan;
   if (pool === undefined || reverse || groups !== undefined) return new NodeScan(options);
@@ -157,7 +157,7 @@ export class PooledScan implements ItemSource {
     const pool = this.#pool;
     const pieces = this.#pieces;
     const { endKey } = this.#rest;
-    // The later page of a count is one piece. The step of a query goes on for some time.
+    // The later page of a count is one piece. The step of a query continues for some time.
     const wanted = this.#options.isLaterPage === true && this.#reduction.kind !== 'job' ? 1 : pool.piecesAhead;
     while (pieces.length < wanted && pool.hasRoom(pieces.length > 0)) {
       const before = pieces.at(-1);
@@ -171,9 +171,9 @@ export class PooledScan implements ItemSource {
   /** Null if it takes too long. */
   #resultOf(piece: Piece): Promise<ReduceScanOutput | Error | null> {
     const { clock, isLaterPage = false } = this.#options;
-    const patienceMs = isLaterPage || this.#reduction.kind === 'job' ? SHORT_PATIENCE_MS : PATIENCE_MS;
+    const timeoutMs = isLaterPage || this.#reduction.kind === 'job' ? SHORT_WORKER_TIMEOUT_MS : WORKER_TIMEOUT_MS;
     return new Promise((resolve) => {
-      const timer = clock.setTimer(patienceMs, () => resolve(null));
+      const timer = clock.setTimer(timeoutMs, () => resolve(null));
       void piece.result.then((result) => {
         timer.cancel();
         resolve(result);

@@ -14,7 +14,7 @@ export type Reduction =
   /** JSON lines, with a summary for about every `summaryBytes` of them. */
   | { readonly kind: 'lines'; readonly keysOnly: boolean; readonly summaryBytes: number };
 
-/** Stands for all keys behind the summary before it, up to `lastKey`. A scan can go on from there. */
+/** Summarizes all keys after the previous summary, up to `lastKey`. A scan can resume from there. */
 export interface Summary {
   readonly lastKey: Uint8Array;
   readonly count: number;
@@ -27,8 +27,8 @@ export interface Summary {
 
 export interface Reducer {
   /**
-   * False: it gets one partition after the other, which saves the merge. It must then take every
-   * key that it needs, and make one summary.
+   * If false, the reducer gets one partition after the other, which saves the merge. It must then take
+   * every key that it needs, and produce a single summary.
    */
   readonly needsOrder: boolean;
   /** Takes keys from the cursor's position on, until none is left or the output is full. */
@@ -71,7 +71,7 @@ class LineFormatter implements Reducer {
   readonly #output: Uint8Array;
   readonly #summaries: Summary[] = [];
   readonly #last = new LastKey();
-  /** The lines of the next summary, their number, and their place in the output. */
+  /** The lines of the next summary, their number, and their offset in the output. */
   readonly #lines: ByteWriter;
   #count = 0;
   #start = 0;

@@ -20,7 +20,7 @@ export interface ReduceScanOutput {
 /** What a worker does for a long scan. */
 export type ScanJobs = { reduceScan: { input: ReduceScanInput; output: ReduceScanOutput } };
 
-/** Most pieces are smaller. Jobs run one after the other, so a thread needs one such room. */
+/** Most pieces are smaller. Jobs run one after the other, so a thread needs only one such buffer. */
 const READ_AHEAD_BYTES = 6 << 20;
 let room: Uint8Array | null = null;
 

@@ -6,9 +6,9 @@ import type { Reduction } from './reductions.js';
 import type { ReduceScanOutput, ScanJobs } from './scan-job.js';
 
 export interface ScanPoolLimits {
-  /** The main thread reads so many keys of a scan itself, so a short one waits for no worker. */
+  /** The main thread reads this many keys of a scan itself, so a short one waits for no worker. */
   readonly ownKeys: number;
-  /** The room for the lines of one piece. */
+  /** The size of the output buffer for the lines of one piece. */
   readonly outputBytes: number;
   /** A page has whole summaries, so they are a fraction of its size. */
   readonly summaryBytes: number;
@@ -40,7 +40,7 @@ export interface PieceJob {
 
 /** A piece of a scan that was handed to the pool. */
 export interface Piece {
-  /** Where it ends, if all of it fits into the output. Null: behind all keys. */
+  /** The end of the piece, if all of it fits into the output. Null if it extends past the last key. */
   readonly endKey: Uint8Array | null;
   /** The size that was asked for. */
   readonly bytes: number;
@@ -51,14 +51,14 @@ export interface Piece {
   release(): void;
 }
 
-/** So many scans can keep all workers busy at the same time. */
+/** This many scans can keep all workers busy at the same time. */
 const SCANS_AT_ONCE = 4;
 const NO_OUTPUT = new Uint8Array(0);
 
 /** Hands pieces of long scans to workers, and limits the memory that they hold. */
 export class ScanPool {
   readonly limits: ScanPoolLimits;
-  /** The pieces that a scan keeps under way: one for each worker, and one that is being sent. */
+  /** The pieces that a scan keeps in progress: one for each worker, and one that is being sent. */
   readonly piecesAhead: number;
   /** The keys of counts, exports and queries, by the thread that has read them. */
   readonly keys = { main: 0, worker: 0 };
@@ -74,7 +74,7 @@ export class ScanPool {
     this.#freePieces = SCANS_AT_ONCE * this.piecesAhead;
   }
 
-  /** Whether a scan may begin a piece. The last free ones are for scans that have none. */
+  /** Whether a scan may begin a piece. The last free slots are reserved for scans that have no piece yet. */
   hasRoom(isAhead: boolean): boolean {
     return this.#freePieces > (isAhead ? this.piecesAhead : 0);
   }

@@ -5,7 +5,7 @@ export interface RunReadsOptions {
   readonly nodeId: string;
   /** Chooses the nodes. */
   readonly parts: PartReads;
-  /** Reads the replicas here. */
+  /** Reads the local replicas. */
   readonly server: { handle(request: RunRequest): Promise<SortedRun> };
   /** Rejects with a CairnError. */
   readonly ask: (nodeId: string, request: RunRequest, timeoutMs: number) => Promise<SortedRun>;

@@ -9,7 +9,7 @@ export interface RunRequest {
   /** For each partition the index up to which a replica must have applied before it answers. */
   readonly indexes: readonly number[];
   readonly startKey: Uint8Array;
-  /** The run ends behind so many bytes of lines. */
+  /** The run ends behind this many bytes of lines. */
   readonly maxBytes: number;
 }
 

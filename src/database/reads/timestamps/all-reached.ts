@@ -27,7 +27,7 @@ export interface ReachingHost {
 }
 
 /**
- * Resolves when the replicas here have applied these indexes, one for each group; null if they
+ * Resolves when the local replicas have applied these indexes, one for each group; null if they
  * have. Rejects with the code IS_BEHIND after `timeoutMs` and a round trip, and with `unavailable`
  * if the history at `revision`, which the caller has pinned, must go.
  */

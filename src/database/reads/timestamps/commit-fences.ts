@@ -1,7 +1,7 @@
 // The leader's side of a read timestamp (rule scans-hold-later-commits).
 //
 // A snapshot read needs a moment at which exactly the entries at or below its timestamp are
-// committed in all its partitions. So each leader sets a commit fence: it goes on appending and
+// committed in all its partitions. So each leader sets a commit fence: it continues appending and
 // replicating, but commits nothing above the timestamp until the reader confirms. A fence ends by
 // itself, so a reader that dies delays writes only briefly. README.md says why fences cannot
 // deadlock.
@@ -25,10 +25,7 @@ import { FENCE_ENDED } from './timestamp-round.js';
 
 /** This is longer than any reader requests. */
 const MAX_FENCE_MS = 1000 + 4 * MAX_ROUND_TRIP_MS;
-/**
- * A read timestamp that is further behind this node's clock is moved to that. The clocks of honest
- * leaders differ by less.
- */
+/** A read timestamp that lags this node's clock by more is raised to the clock. Correct clocks differ by less. */
 const BEHIND = 2 * AHEAD;
 /** This limits all scanning nodes together. Each has one or two fences. */
 const MAX_FENCES = 1024;
@@ -144,7 +141,7 @@ export class CommitFences {
     };
     this.#fences.set(fence.id, fence);
     fence.timer = this.#clock.setTimer(Math.min(holdMs, MAX_FENCE_MS), () => {
-      if (bugPlanted('cluster-instant-hold-broken')) this.#letGo(fence);
+      if (bugPlanted('cluster-instant-hold-broken')) this.#lift(fence);
       else this.#end(fence, ended());
     });
     this.#apply(fence);
@@ -197,8 +194,8 @@ export class CommitFences {
   }
 
   /**
-   * From now on nothing at or below `revision` is appended, also not by a later leader. When this
-   * resolves, it is decided which of the earlier entries count.
+   * From now on nothing at or below `revision` is appended, also not by a later leader. When this resolves,
+   * each earlier entry is either committed or lost.
    */
   async #close(groups: readonly Group[], revision: Revision): Promise<TimestampResponse> {
     this.#checkTrusted(revision);
@@ -243,7 +240,7 @@ export class CommitFences {
     throw error;
   }
 
-  /** Applies the fence to its groups. In each group the lowest fence counts. */
+  /** Applies the fence to its groups. In each group the lowest fence applies. */
   #apply(fence: Fence): void {
     fence.bound = this.#host.rely(fence.revision);
     fence.bound?.catch(() => undefined);
@@ -258,11 +255,11 @@ export class CommitFences {
     if (!this.#fences.delete(fence.id)) return;
     fence.timer?.cancel();
     this.fencedMs += this.#clock.monotonicMs() - fence.sinceMs;
-    this.#letGo(fence);
+    this.#lift(fence);
     fence.onEnd(why);
   }
 
-  #letGo(fence: Fence): void {
+  #lift(fence: Fence): void {
     for (const group of fence.groups) {
       const fences = this.#byPartition[group.partition]!;
       fences.delete(fence);

@@ -46,7 +46,7 @@ const SETTLE_MS = MAX_FENCE_MS;
  */
 const RESPONSE_MS = 450;
 /**
- * Fences and responses get so many round trips more. A leader commits what it has, responds, is
+ * Fences and responses get this many round trips more. A leader commits what it has, responds, is
  * advanced, commits again, responds and is asked to confirm: that takes four.
  */
 const ROUND_TRIPS = 4;
@@ -76,7 +76,7 @@ export interface ReadTimestampsOptions {
   readonly random: Random;
   readonly requestTimeoutMs: number;
   /**
-   * How long to wait for the replicas here, if other nodes can serve the read too. By default there
+   * How long to wait for the local replicas, if other nodes can serve the read too. By default there
    * is no limit.
    */
   readonly replicaTimeoutMs?: number;
@@ -98,14 +98,14 @@ export class ReadTimestamps {
   readonly #complete: Float64Array;
   readonly #completeIndex: Float64Array;
   /**
-   * By partition: the index that the replica here did not apply in time. Until it has, no read
+   * By partition: the index that the local replica did not apply in time. Until it has, no read
    * waits.
    */
   readonly #missed: Float64Array;
   /** By partition: the newest call of `complete` in progress. */
   readonly #completing = new Map<number, { readonly upTo: Revision; readonly done: Promise<void> }>();
   #fenceMs = FENCE_MS;
-  /** No fence begins before this time: after one that was too short, writes go on for as long. */
+  /** No commit fence begins before this time. After a fence that was too short, writes get an equally long break. */
   #restUntilMs = -Infinity;
   /** The number of rounds since the start. */
   rounds = 0;
@@ -125,7 +125,7 @@ export class ReadTimestamps {
   }
 
   /**
-   * Chooses a read timestamp between the begin and the end of this call, and pins it until the
+   * Chooses a read timestamp between the start and the end of this call, and pins it until the
    * caller releases it. Rejects with `unavailable` after the request timeout.
    */
   take(partitions: readonly number[]): Promise<PinnedTimestamp> {
@@ -165,17 +165,17 @@ export class ReadTimestamps {
     });
   }
 
-  /** Checks the replica here if it is read, otherwise those on other nodes. */
+  /** Checks the local replica if it is read, otherwise those on other nodes. */
   #isComplete(partition: number, revision: Revision): boolean {
     const isRead = this.#options.host.groups[partition]!.isCurrent;
     return (isRead ? this.completeUpTo(partition) : this.#complete[partition]!) >= revision;
   }
 
   /**
-   * The replica here has everything that will ever be at or below this revision in the partition.
+   * The local replica has everything that will ever be at or below this revision in the partition.
    */
   completeUpTo(partition: number): Revision {
-    // The replica here may be new, or it has not applied the index that other nodes have.
+    // The local replica may be new, or it has not applied the index that other nodes have.
     const { appliedIndex } = this.#options.host.groups[partition]!;
     return appliedIndex < this.#completeIndex[partition]! ? 0 : this.#complete[partition]!;
   }
@@ -273,9 +273,8 @@ export class ReadTimestamps {
   }
 
   /**
-   * Whether an intent counts is decided in the primary partition of its transaction. So those
-   * partitions need a fence too, and the round is repeated if one had none (rule
-   * instants-hold-homes).
+   * Whether an intent has committed is decided in the primary partition of its transaction. So those
+   * partitions need a fence too, and the round is repeated if one had none (rule instants-hold-homes).
    */
   async #withPrimaries(
     partitions: readonly number[],
@@ -292,7 +291,7 @@ export class ReadTimestamps {
   }
 
   /**
-   * Waits until the replicas here have applied these indexes, but at most `patienceMs`: other nodes
+   * Waits until the local replicas have applied these indexes, but at most `replicaTimeoutMs`: other nodes
    * have the data too.
    */
   async #bringHere(

@@ -14,12 +14,12 @@ import { CALL, isPeerRefusal, ONLY_ID, unknownOutcome } from './routed-call.js';
 import { RoutedWrite } from './routed-write.js';
 import type { Router, RouterOptions } from './router.js';
 
-/** The parts of a larger batch are worth their calls, and other calls may pass between them. */
+/** The parts of a larger batch are forwarded separately, so that other calls can pass between them. */
 const MAX_BATCH_BYTES = 1 << 20;
 
 export interface BatchForwardingOptions extends Pick<RouterOptions, 'map' | 'ask' | 'clock'> {
   readonly router: Router;
-  /** Takes the parts that travel alone, or not at all. */
+  /** Takes the parts that are local or are forwarded separately. */
   readonly route: CommandRoute;
   /** Called for each other part. */
   readonly onWrite: ((partition: number) => void) | undefined;
@@ -77,7 +77,7 @@ export class BatchForwarding {
           ? batch.operations.map(() => outcome)
           : outcome.results!.slice(next, next + length);
       next += length;
-      // A refusal is that of the whole part.
+      // A refusal applies to the whole part.
       const isRefused = results[0] instanceof CairnError && wasNotTaken(results[0], results[0] === outcome);
       if (isRefused) router.resume(new RoutedWrite(partition, deadlineMs, batch, done));
       else done(batchAnswer(results));

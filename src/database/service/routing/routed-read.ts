@@ -22,7 +22,7 @@ export interface KeyRead<Options, T> {
   /**
    * Returns a copy of what another node has read, or undefined if the response has no such answer.
    */
-  decode(response: ResponseFields, options: Options, underWayMs: number): T | undefined;
+  decode(response: ResponseFields, options: Options, inTransitMs: number): T | undefined;
 }
 
 export type KeyReadOptions = Pick<ReadOptions, 'caller' | 'user' | 'consistency'>;
@@ -84,8 +84,8 @@ export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
     );
   }
 
-  answered(response: ResponseFields, underWayMs: number): CairnError | null {
-    const result = this.#read.decode(response, this.#options, underWayMs);
+  answered(response: ResponseFields, inTransitMs: number): CairnError | null {
+    const result = this.#read.decode(response, this.#options, inTransitMs);
     if (result !== undefined) {
       this.#end(result);
       return null;
@@ -112,9 +112,9 @@ export const GET: KeyRead<ReadOptions, StoredVersion | null> = {
   encode: (key, { at, consistency }) => ({
     get: { key, at, consistency: consistency === 'stale' ? wire.Consistency.STALE : wire.Consistency.LINEARIZABLE },
   }),
-  decode({ get: found }, options, underWayMs) {
+  decode({ get: found }, options, inTransitMs) {
     if (!found) return undefined;
-    options.onStaleness?.((found.stalenessMs ?? 0) + Math.ceil(underWayMs));
+    options.onStaleness?.((found.stalenessMs ?? 0) + Math.ceil(inTransitMs));
     return found.revision ? versionOf(found, copyBytes) : null;
   },
 };

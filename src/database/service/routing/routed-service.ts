@@ -34,9 +34,9 @@ import { SharedEntries } from './shared-entries.js';
 
 export interface RoutedServiceOptions extends RouterOptions {
   readonly features: Features;
-  /** Without it nobody can watch. */
+  /** If absent, watches are not available. */
   readonly watches?: Pick<Watches, 'open'>;
-  /** Without it nobody can query. */
+  /** If absent, queries are not available. */
   readonly queries?: Pick<Queries, 'run'>;
   /** Without it an idempotency key is only known in the partitions of its request. */
   readonly claims?: Pick<IdempotencyReservations, 'reserve' | 'reserveNow'>;
@@ -46,11 +46,11 @@ export interface RoutedServiceOptions extends RouterOptions {
   readonly onWrite?: (partition: number) => void;
 }
 
-/** Ranges, queries and watches may last longer than what allows them. */
+/** Guards scans, queries and watches, which may outlast the permission that they began with. */
 export interface StreamGuard {
   openScan(open: () => Promise<Scan>): Promise<Scan>;
   openWatch(open: () => Promise<Watch>): Promise<Watch>;
-  /** Why a query may not go on, or null. */
+  /** Why a query may not continue, or null. */
   readonly refusal: () => CairnError | null;
 }
 
@@ -155,7 +155,7 @@ export class RoutedService implements Service {
     return true;
   }
 
-  /** Both steps together have the time of one request. */
+  /** The reservation and the write share one request timeout. */
   #reserveAndWrite(command: Command, retry: KeyedCall, done: Done): void {
     const deadlineMs = this.#router.deadlineMs();
     const write = (partition: number, part: Command, partDone: Done): void => {

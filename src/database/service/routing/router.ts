@@ -63,7 +63,7 @@ export class Router {
     else if (this.#admit(call)) this.#attempt(call, leader);
   }
 
-  /** Starts a call that has used up some of its time, so it is timed also if it runs here. */
+  /** Starts a call that has used up some of its time, so it is timed even if it runs here. */
   resume(call: RoutedCall): void {
     if (this.#admit(call)) this.#attempt(call, this.#map.leaderOf(call.partition));
   }
@@ -103,7 +103,7 @@ export class Router {
     return new CairnError('overloaded', `${held} are under way to other nodes or wait for a leader; retry`);
   }
 
-  /** Returns a function that gives the room back. */
+  /** Returns a function that releases the capacity. */
   #take(bytes: number): () => void {
     this.stats.heldCalls++;
     this.stats.heldBytes += bytes;
@@ -120,7 +120,7 @@ export class Router {
     }
     // The node that refused may have named a leader that the map does not know yet.
     const { hint, refusedBy } = call;
-    // The replica here may have been removed without knowing it. Then the leader refuses its reads,
+    // The local replica may have been removed without knowing it. Then the leader refuses its reads,
     // but can serve them itself.
     const isRefusedHere = refusedBy === this.#nodeId && hint !== '' && leader !== null;
     if (leader?.isLocal === true || (this.#isServedHere(call, true) && !isRefusedHere)) this.#runLocal(call);
@@ -131,7 +131,7 @@ export class Router {
   }
 
   /**
-   * Asks another replica at each attempt: the one here, the leader's, then the others. One here
+   * Tries another replica at each attempt: the local replica, the leader, then the others. A local replica
    * that is far behind comes last.
    */
   #askReplica(call: RoutedCall): void {
@@ -171,7 +171,7 @@ export class Router {
     if (refusal !== null) this.refused(call, refusal, nodeId);
   }
 
-  /** The other node did not get the call or refused it, or nobody knows what became of it. */
+  /** The other node did not receive the call, or rejected it, or the outcome is unknown. */
   #notTaken(call: RoutedCall, nodeId: string, error: unknown): void {
     if (!(error instanceof CairnError)) throw error;
     failpoint('server-call-failed');
@@ -209,12 +209,12 @@ export class Router {
   #wait(call: RoutedCall): void {
     const leftMs = call.deadlineMs - this.#clock.monotonicMs();
     if (leftMs <= 0) {
-      call.fail(this.#nobodyTookIt(call));
+      call.fail(this.#noLeaderError(call));
       return;
     }
     const pauseMs = Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(call.attempts++, 10), leftMs);
     this.#clock.setTimer(pauseMs, () => {
-      if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#nobodyTookIt(call));
+      if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#noLeaderError(call));
       else this.#attempt(call, this.#map.leaderOf(call.partition));
     });
   }
@@ -224,7 +224,7 @@ export class Router {
     return call.isRead ? new CairnError('unavailable', problem) : unknownOutcome(problem);
   }
 
-  #nobodyTookIt(call: RoutedCall): CairnError {
+  #noLeaderError(call: RoutedCall): CairnError {
     const tried = call.lastError === null ? 'no leader is known' : call.lastError.message;
     const problem = `no leader of partition ${call.partition} took the request within ${this.#options.requestTimeoutMs} ms`;
     return new CairnError('unavailable', `${problem}, and nothing was executed: ${tried}`, {

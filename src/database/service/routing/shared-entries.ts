@@ -18,7 +18,7 @@ import type { Clock } from '../../../ports/clock.js';
 const MAX_OPERATIONS = 512;
 /** Fewer operations are parsed so quickly that another turn seldom brings more. */
 const MIN_OPERATIONS_OF_TURN = 32;
-/** So many operations fill their entries well enough. */
+/** This many operations fill their entries well enough. */
 const MAX_GATHERED_OPERATIONS = 2048;
 const MAX_EXTRA_TURNS = 3;
 

@@ -10,7 +10,7 @@ const HOUR = 3_600_000 * REVISIONS_PER_MS;
 const RETENTION_HOURS = 24;
 /** How long the counted rows are kept. */
 export const DAY: Revision = RETENTION_HOURS * HOUR;
-/** Every so many rows their number is stored, for the next leader. */
+/** The count is stored after every this many rows, for the next leader. */
 const COUNTED_EVERY = 100;
 
 /** How many rows a partition got in each hour, as its leader knows it. */

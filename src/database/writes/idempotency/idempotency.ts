@@ -67,8 +67,8 @@ export class Idempotency {
   }
 
   /**
-   * Adds the row for an outcome, and returns what to answer: the same as later. It may be another
-   * error. Then `rows` is empty.
+   * Adds the row for an outcome, and returns the response that a retry will get too. If the outcome cannot
+   * be recorded, it returns an error and leaves `rows` empty.
    */
   record(command: Command, retry: Retry, outcome: Outcome, evaluation: Evaluation): Outcome | NeedsFetch {
     if (retry.by === 'key') {

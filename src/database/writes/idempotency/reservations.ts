@@ -23,7 +23,7 @@ import {
 } from './idempotency-keys.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM, type Reservation } from './reservation-rpcs.js';
 
-/** A leader that is silent for so long may be gone. Then the next one is asked. */
+/** A leader that is silent for this long may be gone. Then the next one is asked. */
 const ATTEMPT_MS = 1000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
 
@@ -50,7 +50,7 @@ export interface IdempotencyReservationsOptions extends WriteLimits {
  * one sync stores both.
  *
  * At cluster version 5, a write of one key has no reservation. Such a write keeps its answer even
- * if another request has reserved the key since: before it is refused, its partition is asked for
+ * if another request has reserved the key since: before it is rejected, its partition is asked for
  * its record.
  */
 export class IdempotencyReservations {

@@ -13,8 +13,8 @@ import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-ans
 import type { Evaluation } from '../step.js';
 
 /**
- * A slot is forgotten so long after its last write. Clients end their calls within an hour. The day
- * is for a node alone whose clock jumps.
+ * A slot is forgotten this long after its last write. Clients end their calls within an hour. The extra day
+ * allows for a clock jump on a single node.
  */
 const RETENTION = 25 * 3_600_000 * REVISIONS_PER_MS;
 /** The answer of a transaction contains the values that it has read. A larger one is not kept. */
@@ -34,14 +34,14 @@ interface Known {
 
 interface Client {
   readonly name: string;
-  /** The index is the partition. */
+  /** Indexed by partition. */
   readonly known: Known[];
   /** The keys of its rows, by slot. Versions that were read from disk are looked up by identity. */
   readonly keys: Key[];
 }
 
 /**
- * Remembers the writes that clients repeat by themselves. Each of a client's writes under way has
+ * Remembers the writes that clients repeat by themselves. Each of a client's writes in progress has
  * another slot, and each slot has one row in a partition. A row is written in the entry of its
  * write, over that of the slot's last write, so it costs little:
  *
@@ -133,7 +133,7 @@ function sequencesOf({ known }: Client, { partition, raft: { term } }: Group): n
   return before.sequences;
 }
 
-/** Says that the write was answered before, and not what. */
+/** Tells the client that the write was already executed, but that its result was not kept. */
 const LOST_ANSWER = wire.Response.encode({
   error: errorToWire(
     new CairnError('deadline_exceeded', 'the request was answered before, but the answer was too large to keep', {

@@ -28,7 +28,7 @@ function writeItemLine(writer: ByteWriter, item: ItemView): void {
 
 /** Returns false if the change has no line. */
 export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
-  const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, place } = change;
+  const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, position } = change;
   if (kind === 'put') {
     changed.set(bytes, recordStart, recordLength, revision);
     changed.key = bytes;
@@ -38,7 +38,7 @@ export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
     return true;
   }
   // The put of a key says when it expires. A write that expires at once is a delete.
-  if (kind === 'expire' && place !== null) return false;
+  if (kind === 'expire' && position !== null) return false;
   const key = Buffer.from(copyBytes(bytes, keyStart, keyLength).buffer);
   const name = isUtf8(key)
     ? `"delete":${JSON.stringify(key.toString())}`

@@ -8,7 +8,7 @@ import type { WatchEvent } from '../../../../src/database/watch/watch.js';
 const BYTES = new Uint8Array(600 << 10);
 
 function deletion(revision: number): Change {
-  const value = { kind: 'delete', revision, partition: 0, place: null } as const;
+  const value = { kind: 'delete', revision, partition: 0, position: null } as const;
   return { ...value, bytes: BYTES, keyStart: 0, keyLength: 3, recordStart: 3, recordLength: BYTES.length - 3 };
 }
 
