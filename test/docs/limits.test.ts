@@ -33,7 +33,11 @@ import { MAX_MODEL_BYTES } from '../../src/plugins/models/store/keys.js';
 import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
 import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.js';
-import { MAX_INDEX_FIELDS, MAX_INDEXES, MAX_INDEXES_OVER_KEY } from '../../src/database/schemas/index-definitions.js';
+import {
+  MAX_INDEX_FIELDS,
+  MAX_INDEXES,
+  MAX_INDEXES_OVER_KEY,
+} from '../../src/database/index-catalog/index-definitions.js';
 import { tableRows } from './pages.js';
 
 const UNITS: Readonly<Record<string, number>> = { KiB: 1 << 10, MiB: 1 << 20, minutes: 60, hours: 3600, days: 86_400 };

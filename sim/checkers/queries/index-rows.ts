@@ -1,6 +1,6 @@
 import { Index, IndexRows, type IndexDefinition } from '../../../src/database/commands/index-rows.js';
 import { CLUSTER_DATA, INDEXES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { idOfProgress, readProgress, type IndexProgress } from '../../../src/database/schemas/index-progress.js';
+import { idOfProgress, readProgress, type IndexProgress } from '../../../src/database/index-catalog/index-progress.js';
 import { ADOPTED } from '../../../src/database/schemas/schema-cache.js';
 import { SCHEMA_SET, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
 import { InvariantViolation } from '../invariant-violation.js';

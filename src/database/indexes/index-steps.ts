@@ -3,7 +3,7 @@ import type { Outcome } from '../commands/command.js';
 import type { Index } from '../commands/index-rows.js';
 import type { Key } from '../commands/key.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
-import { READY, writeProgress, type IndexProgress } from '../schemas/index-progress.js';
+import { READY, writeProgress, type IndexProgress } from '../index-catalog/index-progress.js';
 import { Step, type Evaluation } from '../writes/step.js';
 
 /**

@@ -7,7 +7,7 @@ import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import type { Setting, Settings } from '../../replication/cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
 import type { Group } from '../../replication/groups/group.js';
-import { indexNotFound, parseIndexDefinition } from '../schemas/index-definitions.js';
+import { indexNotFound, parseIndexDefinition } from '../index-catalog/index-definitions.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
 import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
 import type { LeaderLocks } from '../transactions/leader-locks.js';

@@ -17,7 +17,7 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
-import { readyFrom } from '../schemas/index-progress.js';
+import { readyFrom } from '../index-catalog/index-progress.js';
 import type { Evaluation } from '../writes/step.js';
 import { sizeOf, StoredRows } from '../writes/stored-rows.js';
 import { IndexStep, MAX_STEP_BYTES, type StepOwner } from './index-steps.js';

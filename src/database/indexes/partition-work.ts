@@ -25,7 +25,7 @@ import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.j
 import type { Clock } from '../../ports/clock.js';
 import { Slice } from '../../ports/slice.js';
 import { AdoptStep } from '../schemas/adopt-step.js';
-import { idOfProgress, readProgress, type IndexProgress } from '../schemas/index-progress.js';
+import { idOfProgress, readProgress, type IndexProgress } from '../index-catalog/index-progress.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
 import type { LeaderLocks } from '../transactions/leader-locks.js';
 import type { OpenRecords } from '../transactions/open-records.js';

@@ -5,7 +5,7 @@ import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import { isTombstone } from '../../storage/lsm/record.js';
 import { CLUSTER_DATA, INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
-import { progressKey, readProgress, wholeFrom } from '../schemas/index-progress.js';
+import { progressKey, readProgress, wholeFrom } from '../index-catalog/index-progress.js';
 import { ADOPTED, epochOf, type SchemaCache } from '../schemas/schema-cache.js';
 
 /** The cached state of one replica. It is valid until the replica adopts another set of indexes. */

@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.js';
 import { IndexSet } from '../commands/index-set.js';
 import { systemKey, type Key } from '../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
-import { NOT_BEGUN, writeProgress } from './index-progress.js';
+import { NOT_BEGUN, writeProgress } from '../index-catalog/index-progress.js';
 import type { LongChecks } from './long-checks.js';
 import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
 import type { SchemaSet } from './schema-set.js';

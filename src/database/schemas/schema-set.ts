@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { IndexDefinition } from '../commands/index-rows.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
-import { isIndexDefinition, withDefinition, type NewIndex } from './index-definitions.js';
+import { isIndexDefinition, withDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
 
 /** In `warn` mode, values that violate the schema are stored and counted. */
 export const SCHEMA_MODES = ['enforce', 'warn'] as const;

@@ -4,7 +4,7 @@ import { errorOrThrow } from '../../../base/errors.js';
 import type { SchemaEntry } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import type { IndexDefinition } from '../../../database/commands/index-rows.js';
-import { parseIndexDefinition, withDefinition } from '../../../database/schemas/index-definitions.js';
+import { parseIndexDefinition, withDefinition } from '../../../database/index-catalog/index-definitions.js';
 import type { PastIndex, PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { ConflictError, MirrorError } from '../../../client/errors.js';
 import {

@@ -7,7 +7,7 @@ import type { ExplanationJson, IndexDefinitionJson } from '../../../base/query-j
 import type { Index } from '../../commands/index-rows.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import type { Indexes } from '../../indexes/indexes.js';
-import { indexNotFound } from '../../schemas/index-definitions.js';
+import { indexNotFound } from '../../index-catalog/index-definitions.js';
 import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.js';
 import type { Candidates, IndexPlan, Plan, Planner, Planning, PlanRead } from '../plan.js';
 import { rangeOf } from '../replica-reads.js';

@@ -6,7 +6,7 @@ import type { IndexDefinitionJson } from '../../../base/query-json.js';
 import { ARRAY_SUFFIX, Index } from '../../commands/index-rows.js';
 import { PathReader } from '../../../encoding/json/filter/path-reader.js';
 import type { Path } from '../../../encoding/json/filter/path.js';
-import { MAX_INDEX_FIELDS } from '../../schemas/index-definitions.js';
+import { MAX_INDEX_FIELDS } from '../../index-catalog/index-definitions.js';
 import { AccessPath, type Wanted } from './access-path.js';
 import { idealPath, rankPlans, rowsOfValues, type Contest } from './estimates.js';
 import type { RowCount, Sample, SampledValue } from './sample.js';

@@ -3,7 +3,7 @@ import type { IndexJson } from '../../../base/query-json.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { readRequest } from '../../../encoding/json/query/request-object.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { indexNotFound } from '../../../database/schemas/index-definitions.js';
+import { indexNotFound } from '../../../database/index-catalog/index-definitions.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { decodePercent } from '../http/request/key.js';

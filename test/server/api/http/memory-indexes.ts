@@ -5,7 +5,7 @@ import {
   indexNotFound,
   parseIndexDefinition,
   withDefinition,
-} from '../../../../src/database/schemas/index-definitions.js';
+} from '../../../../src/database/index-catalog/index-definitions.js';
 
 /** The indexes of a cluster without partitions: they can be created and listed, and have no rows. */
 export function memoryIndexes(): IndexCalls {

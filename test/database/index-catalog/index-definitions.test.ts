@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseIndexDefinition } from '../../../src/database/schemas/index-definitions.js';
+import { parseIndexDefinition } from '../../../src/database/index-catalog/index-definitions.js';
 import { SCHEMA_SET, withIndex, withoutIndex, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
 
 test('a wrong definition is refused with the place of the fault', () => {
