@@ -88,13 +88,13 @@ export class Access {
       // Tokens expire by the cluster's time. A node whose clock is ahead would refuse all logins.
       clock: { wallMs: () => host.clusterClocks.wallMs, monotonicMs: () => clock.monotonicMs() },
     });
-    const mark = new UsersMark(disk.blocking, dataDir, logger);
+    const marker = new UsersMark(disk.blocking, dataDir, logger);
     const setting = await settings.open(AUTH_CONFIG, (config) => {
-      if (config.users.length > 0) mark.set();
+      if (config.users.length > 0) marker.set();
       known.changed(config);
     });
     // If a table or the end of the log is lost, the node must not conclude that there are no users.
-    if (mark.isSet && !known.hasUsers) known.forgot(setting.isUnreadable);
+    if (marker.isSet && !known.hasUsers) known.forgot(setting.isUnreadable);
     return new Access(options, setting, known);
   }
 

@@ -70,9 +70,9 @@ export class MirrorView {
    * `unavailable`.
    */
   async latest(): Promise<Revision> {
-    const instant = await this.askSource();
-    await this.whenMarked(instant);
-    return instant;
+    const timestamp = await this.askSource();
+    await this.whenMarked(timestamp);
+    return timestamp;
   }
 
   /**

@@ -41,9 +41,8 @@ export interface NodeScanOptions {
    */
   readonly indexes: readonly number[];
   readonly scan: PartRange;
-  /** The timestamp that the scan sees; pinned by the caller until `onClose`. */
+  /** The timestamp that the scan sees. The caller keeps it pinned until the scan is closed. */
   readonly revision: Revision;
-  readonly onClose?: () => void;
   /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate | undefined;
   /**
@@ -154,7 +153,6 @@ export class NodeScan implements Scan {
     this.#closed = true;
     this.#idle?.cancel();
     this.#giveUpCursor();
-    this.#options.onClose?.();
   }
 
   #openCursor(): Cursor {

@@ -14,8 +14,7 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { TimestampPins } from './timestamp-pins.js';
-import { NodeScan } from './node-scan.js';
-import { indexesOf, type PartReads, type WantedKey } from './parts/part-reads.js';
+import type { PartReads, WantedKey } from './parts/part-reads.js';
 import { PartScan } from './parts/part-scan.js';
 import { PartSource } from './parts/part-source.js';
 import { readAt } from './read-at.js';
@@ -31,12 +30,12 @@ export interface SnapshotReadsOptions {
   readonly engine: Engine;
   readonly clock: Clock;
   readonly timestamps: TimestampPins;
-  /** Reads partitions from other nodes. Without it, this node must have all partitions. */
-  readonly parts: PartReads | null;
+  /** Reads partitions from other nodes. */
+  readonly parts: PartReads;
   /** Reads large pieces for a full backup. */
-  readonly runs?: RunReads | null;
-  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
-  readonly gate?: Gate;
+  readonly runs: RunReads;
+  /** Makes the read wait for the intents of transactions. */
+  readonly gate: Gate;
 }
 
 /** The default of `expectedItems`: how many items a scan reads ahead. */
@@ -76,7 +75,7 @@ export class SnapshotReads {
         const reads = here.map(async (each) => {
           each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
         });
-        if (elsewhere.length > 0) reads.push(parts!.get(timestamp, elsewhere, user));
+        if (elsewhere.length > 0) reads.push(parts.get(timestamp, elsewhere, user));
         await Promise.all(reads);
         timestamp.release();
         return { revision, versions: wanted.map(({ found }) => found) };
@@ -104,7 +103,6 @@ export class SnapshotReads {
     const partitions = only < 0 ? this.#allPartitions : [only];
     const isWide = options.everywhere === true && options.at === 0;
     return readAt(this.#options, options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
-      if (parts === null) return this.#scanAlone(timestamp, partitions, range);
       const scan = new PartScan(timestamp, new PartSource(parts, timestamp, partitions, range, options.lines));
       if (!partitions.every((partition) => this.#isHere(timestamp, partition)))
         await scan.begin(countOnly ? 1 : expectedItems);
@@ -126,7 +124,6 @@ export class SnapshotReads {
     wanted: readonly WantedKey[],
   ): Promise<void> | null {
     const { groups, gate } = this.#options;
-    if (gate === undefined) return null;
     // Most reads meet no lock and need no set.
     let names: ReadonlySet<string> | null = null;
     const isWanted = (key: Uint8Array): boolean => {
@@ -143,19 +140,5 @@ export class SnapshotReads {
   /** Whether the local replica has all that the timestamp shows. */
   #isHere({ indexes }: PinnedTimestamp, partition: number): boolean {
     return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
-  }
-
-  #scanAlone(timestamp: PinnedTimestamp, partitions: readonly number[], scan: PartRange): NodeScan {
-    const { groups, engine, clock, gate } = this.#options;
-    return new NodeScan({
-      engine,
-      clock,
-      groups: partitions.map((partition) => groups[partition]!),
-      indexes: indexesOf(timestamp, partitions),
-      scan,
-      revision: timestamp.revision,
-      onClose: () => timestamp.release(),
-      gate,
-    });
   }
 }

@@ -3,11 +3,8 @@ import { instantOfTime, isoTime, revisionToMs, type Revision } from '../../base/
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import { USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Group } from '../../replication/groups/group.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Key } from '../commands/key.js';
 import type { HistoryBegin } from './history-begin.js';
 import { pinHistory } from './history-gone.js';
 import type { MirrorView } from './mirror-view.js';
@@ -16,8 +13,8 @@ export interface TimestampPinsOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly clock: Clock;
-  /** Calls the leaders on other nodes. Without it, this node must lead all partitions. */
-  readonly timestamps?: ReadTimestamps;
+  /** Calls the leaders on other nodes. */
+  readonly timestamps: ReadTimestamps;
   /** Without it the history reaches back to the floor. */
   readonly historyBegin?: HistoryBegin;
   readonly mirrorView?: MirrorView;
@@ -36,7 +33,7 @@ export class TimestampPins {
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #clock: Clock;
-  readonly #timestamps: ReadTimestamps | null;
+  readonly #timestamps: ReadTimestamps;
   readonly #historyBegin: HistoryBegin | null;
   readonly #mirrorView: MirrorView | null;
 
@@ -44,7 +41,7 @@ export class TimestampPins {
     this.#host = host;
     this.#engine = engine;
     this.#clock = clock;
-    this.#timestamps = timestamps ?? null;
+    this.#timestamps = timestamps;
     this.#historyBegin = historyBegin ?? null;
     this.#mirrorView = mirrorView ?? null;
   }
@@ -63,7 +60,7 @@ export class TimestampPins {
   async pin(at: Revision, partitions: readonly number[]): Promise<PinnedTimestamp> {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
     if (this.#mirrorView?.position.isOn === true) return this.#pinAtMirror(this.#mirrorView, at, partitions);
-    const timestamps = this.#leadsAlone(partitions) ? null : this.#othersNeeded(partitions);
+    const timestamps = this.#leadsAlone(partitions) ? null : this.#timestamps;
     if (at === 0 && timestamps !== null) {
       return this.#unlessFenced(await timestamps.take(partitions), at, partitions);
     }
@@ -113,7 +110,7 @@ export class TimestampPins {
   async untilPast(name: string, timestamp: Revision, partitions: readonly number[]): Promise<void> {
     const latestClock = async (): Promise<Revision> => {
       if (this.#mirrorView?.position.isOn === true) return this.#mirrorView.reach(timestamp);
-      return this.#leadsAlone(partitions) ? this.#host.now() : this.#othersNeeded(partitions).latestClock(partitions);
+      return this.#leadsAlone(partitions) ? this.#host.now() : this.#timestamps.latestClock(partitions);
     };
     let now = await latestClock();
     const aheadMs = revisionToMs(timestamp) - revisionToMs(now);
@@ -134,28 +131,19 @@ export class TimestampPins {
 
   /** The local replica has everything that will ever be below this revision in the partition. */
   completeUpTo(partition: number): Revision {
-    if (this.#timestamps !== null) return this.#timestamps.completeUpTo(partition);
-    const group = this.#host.groups[partition]!;
-    return group.pendingCount === 0 ? Infinity : group.pendingAt(0).entry.revision;
+    return this.#timestamps.completeUpTo(partition);
   }
 
   /**
-   * Serves a read of this key at `now` that met a version that expired at `expiry`. Resolves when
-   * every write of the key from before the expiry is decided and applied here.
+   * Serves a read at `now` that met a version that expired at `expiry`. Resolves when
+   * every write from before the expiry is decided and applied here.
    */
-  async complete(group: Group, key: Key, expiry: Revision, now: Revision): Promise<void> {
-    if (this.#timestamps !== null) await this.#timestamps.complete(group.partition, expiry, now);
-    else if (group.findUnapplied(USER_DATA, key)) await this.#host.whenApplied(group);
+  async complete(partition: number, expiry: Revision, now: Revision): Promise<void> {
+    await this.#timestamps.complete(partition, expiry, now);
   }
 
   #leadsAlone(partitions: readonly number[]): boolean {
     return partitions.every((partition) => this.#host.leadsAlone(this.#host.groups[partition]!));
-  }
-
-  #othersNeeded(partitions: readonly number[]): ReadTimestamps {
-    if (this.#timestamps !== null) return this.#timestamps;
-    // This node is alone, and its first entries are not applied yet.
-    throw this.#host.notServing(this.#host.groups[partitions[0]!]!);
   }
 
   async #closeAlone(revision: Revision): Promise<CompleteIndexes> {

@@ -44,13 +44,11 @@ export interface NodeServiceOptions {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly revisionClock: RevisionClock;
-  /** `openNode` sets this and the next three, also on a single node. */
-  readonly timestamps?: ReadTimestamps;
-  readonly pairReads?: PairReads;
-  readonly parts?: PartReads;
-  readonly runs?: RunReads;
-  /** Without it, the history reaches back to the compaction floor. */
-  readonly historyBegin?: HistoryBegin;
+  readonly timestamps: ReadTimestamps;
+  readonly pairReads: PairReads;
+  readonly parts: PartReads;
+  readonly runs: RunReads;
+  readonly historyBegin: HistoryBegin;
   readonly mirrorView?: MirrorView;
   readonly writer: Writer;
   readonly transactions: Transactions;
@@ -58,7 +56,7 @@ export interface NodeServiceOptions {
   /** Default: none. */
   readonly roundTrips?: RoundTrips;
   /** Returns why the node cannot authorize requests, or null. */
-  readonly accessProblem?: () => CairnError | null;
+  readonly accessProblem: () => CairnError | null;
   readonly status: () => NodeStatus;
 }
 
@@ -94,10 +92,10 @@ export class NodeService implements LocalService {
   readonly #transactions: Transactions;
   readonly #pins: TimestampPins;
   readonly #snapshotReads: SnapshotReads;
-  readonly #historyBegin: HistoryBegin | undefined;
+  readonly #historyBegin: HistoryBegin;
   readonly #mirrorView: MirrorView | undefined;
   readonly #freshness: Freshness<Group>;
-  readonly #pairReads: PairReads | undefined;
+  readonly #pairReads: PairReads;
   readonly #accessProblem: () => CairnError | null;
   readonly #status: () => NodeStatus;
   #draining = false;
@@ -120,15 +118,15 @@ export class NodeService implements LocalService {
       engine: options.engine,
       clock: options.clock,
       timestamps: this.#pins,
-      parts: options.parts ?? null,
-      runs: options.runs ?? null,
+      parts: options.parts,
+      runs: options.runs,
       gate: options.transactions.gate,
     });
     this.#historyBegin = options.historyBegin;
     this.#mirrorView = options.mirrorView;
     this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips);
     this.#pairReads = options.pairReads;
-    this.#accessProblem = options.accessProblem ?? (() => null);
+    this.#accessProblem = options.accessProblem;
     this.#status = options.status;
   }
 
@@ -164,7 +162,7 @@ export class NodeService implements LocalService {
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
     if (options.at !== 0) return this.#past(key, options.at);
     const group = this.#groups[key.partition]!;
-    if (options.consistency === 'stale' || this.#pairReads?.serves(group, key) !== true) {
+    if (options.consistency === 'stale' || !this.#pairReads.serves(group, key)) {
       return this.#latest(key, options, shownVersion);
     }
     return this.#pairReads.get(group, key, this.#freshness.keep(group), this.#getWithRound);
@@ -173,14 +171,14 @@ export class NodeService implements LocalService {
   readonly #getWithRound = (key: Key): Promise<StoredVersion | null> => this.#latest(key, LINEARIZABLE, shownVersion);
 
   async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
-    if (options.before > 1) await this.#historyBegin?.check(options.before);
+    if (options.before > 1) await this.#historyBegin.check(options.before);
     const group = this.#groups[key.partition]!;
     const list = (revision: Revision, readAt: Revision): Promise<VersionsPage> =>
       listVersions(this.#engine, spaceOf(group.replicaId, USER_DATA), key.bytes, { revision, readAt }, options);
     const page = await (this.#mirrorView?.position.isOn === true
       ? this.#latestAtMirror(this.#mirrorView, group).then((timestamp) => list(timestamp, timestamp))
       : this.#latest(key, LINEARIZABLE, (newest, readAt) => list(newest?.revision ?? 0, readAt)));
-    return { ...page, minRevision: Math.max(page.minRevision, this.#historyBegin?.revision ?? 0) };
+    return { ...page, minRevision: Math.max(page.minRevision, this.#historyBegin.revision) };
   }
 
   /** Resolves with a new read timestamp of the source, when the local replica has everything up to it. */
@@ -221,7 +219,7 @@ export class NodeService implements LocalService {
     const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
     if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
       failpoint('server-expiry-met');
-      await this.#pins.complete(group, key, expiry, now);
+      await this.#pins.complete(group.partition, expiry, now);
       // A transaction that has found the value may have locked it just before.
       const passingAgain = passLocks();
       if (passingAgain !== null) await passingAgain;

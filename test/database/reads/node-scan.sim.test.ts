@@ -38,7 +38,6 @@ for (const reverse of [false, true]) {
       indexes: [0, 0],
       scan: { startKey: new Uint8Array(0), endKey: null, reverse, keysOnly: false },
       revision: 10,
-      onClose: () => pin.release(),
     });
     const found: string[] = [];
     for (let page = 0; !scan.done; page++) {
@@ -55,6 +54,7 @@ for (const reverse of [false, true]) {
     const expected = KEYS.map((key) => `${key}@10`);
     assert.deepEqual(found, reverse ? expected.reverse() : expected);
     scan.close();
+    pin.release();
     await engine.close();
   });
 }
@@ -79,7 +79,6 @@ for (const reverse of [false, true]) {
           groups: { from: 0, delimiter: bytesOf('/') },
         },
         revision: 10,
-        onClose: () => undefined,
       });
       return allNames(scan);
     };
@@ -122,7 +121,6 @@ test('Rule reads-are-linearizable: a scan whose data have left, or were replaced
       indexes: [5],
       scan: { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false },
       revision: 10,
-      onClose: () => undefined,
     });
     assert.equal((await collectItems(scan, 7, 1 << 20)).length, 7);
     // The hasty clock's timers fire, so the scan closes its cursor.
@@ -225,7 +223,6 @@ for (const reverse of [false, true]) {
       indexes: [],
       scan: { startKey: new Uint8Array(0), endKey: null, reverse, keysOnly: false },
       revision: 10,
-      onClose: () => undefined,
     });
     let items = 0;
     while (!scan.done) items += (await collectItems(scan, 10, 1 << 20)).length;
@@ -245,7 +242,6 @@ test('a scan that is closed while it passes tombstones ends at once, without an 
     indexes: [],
     scan: { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false },
     revision: 10,
-    onClose: () => undefined,
   });
   const items = collectItems(scan, 10, 1 << 20);
   await new Promise((resolve) => setImmediate(resolve));

@@ -36,7 +36,7 @@ const MAX_MEAN_VALUE_BYTES = 16 << 10;
 const AIMED_FILL = 0.7;
 const MIN_PIECE_PART = 1 / 64;
 
-export interface PooledScanOptions extends Omit<NodeScanOptions, 'onClose'> {
+export interface PooledScanOptions extends NodeScanOptions {
   /** The range may be given as lines (`ScanOptions.lines`). */
   readonly isLines?: boolean;
   /** Another node waits for this read, in the middle of a long scan. */
