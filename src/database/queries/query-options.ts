@@ -6,7 +6,7 @@ import type { Caller, ReadOptions } from '../reads/scan.js';
 
 export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevision' | 'onStaleness'> {
   /** The read timestamp of a request that names none. A mirror chooses it. */
-  readonly instant?: Revision;
+  readonly readTimestamp?: Revision;
   /** The query ends when the caller is gone. */
   readonly caller?: Caller;
   /** The requesting user. A node that executes a step checks the rights again. */

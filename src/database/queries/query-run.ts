@@ -60,7 +60,7 @@ export class QueryRun implements PageReader {
 
   /** The JSON of the answer. */
   answer(): Promise<Uint8Array> {
-    const at = this.#cursor?.revision ?? this.#request.at ?? this.#client.instant ?? 0;
+    const at = this.#cursor?.revision ?? this.#request.at ?? this.#client.readTimestamp ?? 0;
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {

@@ -8,7 +8,7 @@ import type { Revision } from '../../base/times.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 
-export interface Mark {
+export interface Watermark {
   readonly revision: Revision;
   /** By partition: a replica that has applied this log index has all rows up to the revision. */
   readonly indexes: readonly number[];
@@ -18,7 +18,7 @@ export interface MirrorPosition {
   /** This cluster is a mirror now. */
   readonly isOn: boolean;
   /** Null before the first copy has ended. */
-  readonly mark: Mark | null;
+  readonly mark: Watermark | null;
   /** Rows arrive in the order of their keys. */
   readonly isCopying: boolean;
   /** The changes before this revision are not all here. It also holds after a promotion. */
@@ -34,7 +34,7 @@ const ARRIVAL_MS = 50;
 export class MirrorView {
   position = NEVER_A_MIRROR;
   /** Resolves with a read timestamp that the source takes during the call. */
-  askSource: () => Promise<Revision> = () => Promise.reject(noMark());
+  askSource: () => Promise<Revision> = () => Promise.reject(noWatermark());
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #listeners = new Set<(before: MirrorPosition) => void>();
@@ -50,8 +50,8 @@ export class MirrorView {
   }
 
   /** Throws `unavailable` if there is none. */
-  get mark(): Mark {
-    if (this.position.mark === null) throw noMark();
+  get mark(): Watermark {
+    if (this.position.mark === null) throw noWatermark();
     return this.position.mark;
   }
 
@@ -71,7 +71,7 @@ export class MirrorView {
    */
   async latest(): Promise<Revision> {
     const timestamp = await this.askSource();
-    await this.whenMarked(timestamp);
+    await this.whenReached(timestamp);
     return timestamp;
   }
 
@@ -81,13 +81,13 @@ export class MirrorView {
    */
   async reach(revision: Revision): Promise<Revision> {
     if (revision <= this.revision) return revision;
-    const marked = this.whenMarked(revision).then(() => revision);
+    const marked = this.whenReached(revision).then(() => revision);
     if (await succeedsWithin(this.#clock, marked, ARRIVAL_MS)) return revision;
     return Promise.race([marked, this.latest()]);
   }
 
   /** Rejects with `unavailable` after the timeout, or when the cluster is no mirror any more. */
-  whenMarked(revision: Revision, timeoutMs: number = this.#timeoutMs): Promise<void> {
+  whenReached(revision: Revision, timeoutMs: number = this.#timeoutMs): Promise<void> {
     if (revision <= this.revision) return Promise.resolve();
     return new Promise((resolve, reject) => {
       const end = (): void => {
@@ -106,6 +106,6 @@ export class MirrorView {
   }
 }
 
-export function noMark(): CairnError {
+export function noWatermark(): CairnError {
   return new CairnError('unavailable', 'this mirror has no whole copy of its source yet; see `cairn mirror status`');
 }

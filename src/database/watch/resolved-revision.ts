@@ -13,7 +13,7 @@ import type { Group } from '../../replication/groups/group.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import type { RoundTrips } from '../../replication/peers/round-trips.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Mark } from '../reads/mirror-view.js';
+import type { Watermark } from '../reads/mirror-view.js';
 import { allReached, TIMEOUT_MS, type ReachingHost } from '../reads/timestamps/all-reached.js';
 import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
 import type { OpenRecords } from '../transactions/open-records.js';
@@ -95,11 +95,13 @@ export class Resolver {
    * Advances these partitions towards `upTo`. Resolves to true if other nodes have more changes
    * than fit into their responses. On a mirror `upTo` is the revision of `mark`, and no leader is asked.
    */
-  async resolve(part: readonly Followed[], upTo: Revision, mark: Mark | null = null): Promise<boolean> {
+  async resolve(part: readonly Followed[], upTo: Revision, mark: Watermark | null = null): Promise<boolean> {
     const { timestamps, clock } = this.#options;
     if (bugPlanted('watch-unconfirmed')) return this.#resolveHere(part, upTo).then(() => false);
     const partitions = part.map(({ group }) => group.partition);
-    const indexes = await (mark === null ? timestamps.closeTimestamp(upTo, partitions) : this.#awaitMark(part, mark));
+    const indexes = await (mark === null
+      ? timestamps.closeTimestamp(upTo, partitions)
+      : this.#awaitWatermark(part, mark));
     const isHere = ({ group: { partition, appliedIndex } }: Followed): boolean =>
       mark === null ? timestamps.completeUpTo(partition) >= upTo : appliedIndex >= mark.indexes[partition]!;
     await this.#resolveHere(part.filter(isHere), upTo);
@@ -113,7 +115,7 @@ export class Resolver {
   }
 
   /** Waits briefly until the local replicas reach the watermark. Partitions that lag are polled on other nodes. */
-  async #awaitMark(part: readonly Followed[], { indexes }: Mark): Promise<CompleteIndexes> {
+  async #awaitWatermark(part: readonly Followed[], { indexes }: Watermark): Promise<CompleteIndexes> {
     const groups = part.map(({ group }) => group).filter(({ isCurrent }) => isCurrent);
     const needed = groups.map(({ partition }) => indexes[partition]!);
     await allReached(this.#options, groups, needed, LATEST, TIMEOUT_MS)?.catch(errorOrThrow);

@@ -21,7 +21,7 @@ import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { decodeQueryCursor } from '../../database/queries/query-cursor.js';
 import type { QueryOptions } from '../../database/queries/query-options.js';
 import { rangeOf } from '../../database/queries/replica-reads.js';
-import { noMark, type Mark, type MirrorView } from '../../database/reads/mirror-view.js';
+import { noWatermark, type Watermark, type MirrorView } from '../../database/reads/mirror-view.js';
 import { readVersion } from '../../database/reads/read-version.js';
 import { RecordView } from '../../database/reads/record-view.js';
 import type {
@@ -129,7 +129,7 @@ export class MirrorService implements Service {
   }
 
   /** Returns the watermark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
-  #localWatermark({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Mark | null {
+  #localWatermark({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Watermark | null {
     const { engine, staleness, maxStalenessMs } = this.#options;
     const { mark } = this.#role.state;
     if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
@@ -213,9 +213,9 @@ export class MirrorService implements Service {
       () => this.#rangeRefusal([rangeOf(request)]),
       at,
       options,
-      (instant, { stalenessMs }) => {
+      (readTimestamp, { stalenessMs }) => {
         if (stalenessMs !== undefined) options.onStaleness?.(stalenessMs);
-        return this.#routed.query(request, { ...options, instant });
+        return this.#routed.query(request, { ...options, readTimestamp });
       },
     );
   }
@@ -328,7 +328,7 @@ export class MirrorService implements Service {
 
   /** Before its first copy a mirror may not have the source's users either. */
   #noWatermarkRefusal(): CairnError | null {
-    return this.#role.isMirror && this.#role.state.mark === null ? noMark() : null;
+    return this.#role.isMirror && this.#role.state.mark === null ? noWatermark() : null;
   }
 
   #keyRefusal(keys: readonly Uint8Array[]): CairnError | null {

@@ -141,7 +141,7 @@ export class Source {
 
   async #lastHeartbeat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
     const { role, mirrorView, exportSettings } = this.#options;
-    await mirrorView.whenMarked(1);
+    await mirrorView.whenReached(1);
     // A shared read of the settings may be from before the fence.
     const settings = beat.withSettings === true ? await exportSettings(true) : undefined;
     if (!this.#isFencedFor(caller.standby, caller.historyId)) throw roleChanged();

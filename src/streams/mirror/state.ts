@@ -4,7 +4,7 @@
 import { disjoint, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
-import type { Mark } from '../../database/reads/mirror-view.js';
+import type { Watermark } from '../../database/reads/mirror-view.js';
 import type { Fence, FormerSource, Promotion } from './standby/stages.js';
 
 /**
@@ -27,7 +27,7 @@ export interface Ancestor {
   readonly nextRevision: Revision;
 }
 
-export interface StoredWatermark extends Mark {
+export interface StoredWatermark extends Watermark {
   /** By the mirror's wall clock: when the source had nothing above the watermark. Only a restart uses it. */
   readonly currentAtMs: number;
 }
