@@ -63,14 +63,6 @@ export class NumberParts {
     if (order === 0) order = this.digits - other.digits;
     return this.sign === 1 ? order : 0 - order;
   }
-
-  /** The canonical JSON text of this value, laid out as JavaScript prints numbers: `1200`, `1.5e+30`. */
-  toString(): string {
-    if (this.sign === 0) return '0';
-    let digits = '';
-    for (let i = 0; i < this.digits; i++) digits += String(this.digit(i));
-    return (this.sign < 0 ? '-' : '') + layOut(digits, this.magnitude);
-  }
 }
 
 function exponentAt(bytes: Uint8Array, start: number, end: number): number {
@@ -78,14 +70,4 @@ function exponentAt(bytes: Uint8Array, start: number, end: number): number {
   for (let at = bytes[start]! < ZERO ? start + 1 : start; at < end; at++)
     exponent = Math.min(exponent * 10 + (bytes[at]! - ZERO), MAX_EXPONENT);
   return bytes[start] === MINUS ? 0 - exponent : exponent;
-}
-
-function layOut(digits: string, magnitude: number): string {
-  if (magnitude > 21 || magnitude < -5) {
-    const fraction = digits.length > 1 ? `.${digits.slice(1)}` : '';
-    return `${digits[0]!}${fraction}e${magnitude > 0 ? '+' : ''}${magnitude - 1}`;
-  }
-  if (magnitude <= 0) return `0.${'0'.repeat(-magnitude)}${digits}`;
-  if (magnitude >= digits.length) return digits.padEnd(magnitude, '0');
-  return `${digits.slice(0, magnitude)}.${digits.slice(magnitude)}`;
 }

@@ -61,15 +61,3 @@ export function compareValues(
   if (rank === Rank.string) return compareStrings(a, aStart, aEnd, b, bStart, bEnd);
   return rank === Rank.number ? LEFT.read(a, aStart, aEnd).compare(RIGHT.read(b, bStart, bEnd)) : 0;
 }
-
-/**
- * A JSON text that two values share exactly when they are equal: `1`, `1.0` and `10e-1` all give
- * `1`. It is null for an object or array.
- */
-export function identityAt(bytes: Uint8Array, start: number, end: number): string | null {
-  const rank = rankAt(bytes, start);
-  if (rank === Rank.container) return null;
-  if (rank === Rank.number) return LEFT.read(bytes, start, end).toString();
-  const text = textAt(bytes, start, end);
-  return hasEscapes(bytes, start, end) ? JSON.stringify(parseJsonString(text)) : text;
-}

@@ -13,7 +13,7 @@ import {
 import { parseFilter } from '../../../../src/encoding/json/filter/parse-filter.js';
 import { PathReader } from '../../../../src/encoding/json/filter/path-reader.js';
 import { parsePath } from '../../../../src/encoding/json/filter/path.js';
-import { compareValues, identityAt, kindAt, textAt } from '../../../../src/encoding/json/filter/values.js';
+import { compareValues, kindAt, textAt } from '../../../../src/encoding/json/filter/values.js';
 import { JsonText } from '../../../../src/encoding/json/json-text.js';
 import { SimRandom } from '../../../../sim/ports/sim-random.js';
 import {
@@ -79,7 +79,7 @@ test('one reader finds the values and sort keys of all its paths', () => {
   }
 });
 
-test('order keys, comparisons and identities agree with the model for each pair of values', () => {
+test('order keys and comparisons agree with the model for each pair of values', () => {
   const all = ALL_VALUES.map((text) => ({ text, span: stored(text), key: keyOf(text) }));
   for (const [i, a] of all.entries()) {
     for (const b of all.slice(i)) {
@@ -89,7 +89,6 @@ test('order keys, comparisons and identities agree with the model for each pair 
       assert.ok(order === modelCompare(a.text, b.text), pair);
       assert.ok(Math.sign(compareValues(...a.span, ...b.span)) === exact, pair);
       assert.ok(Math.sign(compareValues(...b.span, ...a.span)) === -exact, pair);
-      assert.equal(identityAt(...a.span) === identityAt(...b.span), exact === 0, pair);
       if (order === 0 && exact !== 0) assert.ok(isCut(a.key), pair);
       const common = Math.min(a.key.length, b.key.length);
       if (order !== 0) assert.ok(!a.key.subarray(0, common).equals(b.key.subarray(0, common)), pair);
@@ -97,7 +96,7 @@ test('order keys, comparisons and identities agree with the model for each pair 
   }
 });
 
-test('an order key tells its end and its type, and an identity is JSON of the same value', () => {
+test('an order key tells its end and its type', () => {
   for (const text of ALL_VALUES) {
     const key = keyOf(text);
     assert.equal(orderKeyEnd(Buffer.concat([Buffer.of(0), key, key]), 1), 1 + key.length, text);
@@ -105,6 +104,5 @@ test('an order key tells its end and its type, and an identity is JSON of the sa
     const kind = kindAt(Buffer.from(text), 0);
     assert.equal(key.compare(NUMBER_KEYS.start) >= 0 && key.compare(NUMBER_KEYS.end) < 0, kind === 'number', text);
     assert.equal(key.compare(STRING_KEYS.start) >= 0 && key.compare(STRING_KEYS.end) < 0, kind === 'string', text);
-    assert.ok(modelCompare(identityAt(...stored(text)) ?? '{}', text, Infinity) === 0, text);
   }
 });
