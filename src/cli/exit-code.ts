@@ -52,8 +52,8 @@ export class NotFoundError extends Error {
 }
 
 /** Ends a command that has already printed what went wrong. */
-export class SaidError extends Error {
-  override readonly name = 'SaidError';
+export class ReportedError extends Error {
+  override readonly name = 'ReportedError';
   readonly exitCode: number;
 
   constructor(exitCode: number) {
@@ -83,7 +83,7 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof MirrorError) return error.code === 'not_mirrored' ? EXIT_CODES.usage : EXIT_CODES.conflict;
   if (error instanceof ConflictError || error instanceof LockHeldError) return EXIT_CODES.conflict;
   if (error instanceof AuthError || error instanceof CredentialsError) return EXIT_CODES.auth;
-  if (error instanceof SaidError) return error.exitCode;
+  if (error instanceof ReportedError) return error.exitCode;
   if (error instanceof NotServingError) return EXIT_CODES.unavailable;
   if (mayComeBack(error)) return EXIT_CODES.unavailable;
   if (error instanceof UnavailableError || error instanceof DeadlineError) return EXIT_CODES.unavailable;

@@ -25,7 +25,7 @@ export const INSTEAD: Readonly<Record<string, string>> = {
   'member members nodes': 'node list',
   'move-leader': 'node lead NODE PARTITION',
   elect: 'lock NAME -- COMMAND',
-  'snapshot save bgsave': 'backup start PLACE',
+  'snapshot save bgsave': 'backup start TARGET',
   dump: 'export',
   load: 'import FILE',
   acl: 'role list',

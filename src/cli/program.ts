@@ -8,7 +8,7 @@ import { mayNameOptions } from '../server/config/option-names.js';
 import { AuthError } from '../client/errors.js';
 import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
-import { exitCodeOf, messageOf, SaidError, UsageError } from './exit-code.js';
+import { exitCodeOf, messageOf, ReportedError, UsageError } from './exit-code.js';
 import { commandInsteadOf, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
 import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.js';
 import { repeatedFlagWarnings, trackRepeatedFlags } from './input/repeated-flags.js';
@@ -77,7 +77,7 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'range [prefix]',
-    summary: 'print keys and values in order, as they are at one instant',
+    summary: 'print keys and values in order, as they are at one point in time',
     load: async () => (await import('./commands/data/range-command.js')).defineRange,
   },
   {
@@ -354,8 +354,8 @@ export async function run(commandLine: readonly string[], streams: Terminal): Pr
     return 0;
   } catch (error) {
     // Commander has already printed what is wrong.
-    const isSaid = error instanceof SaidError || (error instanceof Error && error.name === 'CommanderError');
-    if (!isSaid) say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(error)}`);
+    const isReported = error instanceof ReportedError || (error instanceof Error && error.name === 'CommanderError');
+    if (!isReported) say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(error)}`);
     if (error instanceof AuthError && error.code === 'unauthenticated') {
       const login = `${commandName(terminal.environment)} auth login --user NAME`;
       say(

@@ -28,8 +28,8 @@ interface Search {
 }
 
 /** A node of release 0.1.1 does not tell its cluster, and its ports are assumed. */
-type Told = Omit<PortsAnswer, 'clusterId'> & { readonly clusterId: string | null };
-type Found = FoundNode & Pick<Told, 'clusterId' | 'ready'>;
+type ReportedPorts = Omit<PortsAnswer, 'clusterId'> & { readonly clusterId: string | null };
+type Found = FoundNode & Pick<ReportedPorts, 'clusterId' | 'ready'>;
 
 const DEFAULT_PORTS = { http: 8080, management: 8081, client: 9090 } as const;
 const FLAGS = { http: '--http', management: '--management', client: '--endpoints' } as const;
@@ -77,7 +77,7 @@ export async function findNodes(
 }
 
 async function findNode(url: URL, wanted: readonly PortName[], search: Search): Promise<Found> {
-  const told = await ask(url, search).catch((error: unknown) => {
+  const reported = await ask(url, search).catch((error: unknown) => {
     if (error instanceof UsageError) throw error;
     const reason = reasonOf(error, 'the HTTP port or the management port of a node', search.timeoutMs);
     throw new NotServingError(`${url.origin}: ${reason.replace('need --tls-ca', 'need https:// and --tls-ca')}`);
@@ -85,13 +85,14 @@ async function findNode(url: URL, wanted: readonly PortName[], search: Search): 
   const addresses: Partial<Record<PortName, string>> = {};
   // The management port also has all calls of the HTTP port.
   for (const name of wanted) {
-    addresses[name] = name === 'http' || name === told.port ? url.origin : await findPort(url, name, told, search);
+    addresses[name] =
+      name === 'http' || name === reported.port ? url.origin : await findPort(url, name, reported, search);
   }
-  const isMapped = told.ports[told.port] !== portOf(url);
-  return { addresses, isMapped, clusterId: told.clusterId, ready: told.ready };
+  const isMapped = reported.ports[reported.port] !== portOf(url);
+  return { addresses, isMapped, clusterId: reported.clusterId, ready: reported.ready };
 }
 
-async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<Told> {
+async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<ReportedPorts> {
   const timeout = AbortSignal.timeout(timeoutMs);
   try {
     const answer = await fetchNode(new URL('/api/v1/ports', url), { signal: AbortSignal.any([signal, timeout]) }, tls);
@@ -109,7 +110,7 @@ async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<Told> 
  * Release 0.1.1 does not tell its ports, so they are assumed to be as far apart as the default
  * ones. A 404 of its management port lists /readyz.
  */
-function assumed(url: URL, headers: Headers, detail: string): Told {
+function assumed(url: URL, headers: Headers, detail: string): ReportedPorts {
   const port = detail.includes('/readyz') ? 'management' : 'http';
   const shift = portOf(url) - DEFAULT_PORTS[port];
   const ports = Object.fromEntries(Object.entries(DEFAULT_PORTS).map(([name, usual]) => [name, usual + shift]));
@@ -120,23 +121,23 @@ function assumed(url: URL, headers: Headers, detail: string): Told {
  * Tries the port that is mapped as the URL's is (18080 for 8080, so 19090 for 9090), then the
  * node's own number.
  */
-async function findPort(url: URL, name: PortName, told: Told, search: Search): Promise<string> {
-  const own = told.ports[name];
+async function findPort(url: URL, name: PortName, reported: ReportedPorts, search: Search): Promise<string> {
+  const own = reported.ports[name];
   if (own === undefined) throw new NotServingError(`${url.origin}: the node is starting`);
-  const shifted = own + portOf(url) - (told.ports[told.port] ?? 0);
+  const shifted = own + portOf(url) - (reported.ports[reported.port] ?? 0);
   const reasons: string[] = [];
   for (const port of new Set([shifted, own].filter((each) => each > 0 && each <= HIGHEST_PORT))) {
     const address = `${url.hostname}:${port}`;
     try {
       search.signal.throwIfAborted();
-      if (name === 'client') return await checkClientPort(address, told, search);
-      return await checkManagementPort(new URL(`${url.protocol}//${address}`), told, search);
+      if (name === 'client') return await checkClientPort(address, reported, search);
+      return await checkManagementPort(new URL(`${url.protocol}//${address}`), reported, search);
     } catch (error) {
       reasons.push(`${address}: ${reasonOf(error, `a ${name} port`, search.timeoutMs)}`);
     }
   }
   const cause =
-    told.clusterId === null
+    reported.clusterId === null
       ? 'The node runs an earlier release, which does not tell its ports'
       : `The node listens on port ${own}${name === 'management' ? ', on 127.0.0.1 unless it has --management-host' : ''}`;
   const remedy = `${FLAGS[name]} names the address that reaches it, also in \`cairn context set\``;
@@ -145,15 +146,16 @@ async function findPort(url: URL, name: PortName, told: Told, search: Search): P
   );
 }
 
-async function checkManagementPort(url: URL, told: Told, search: Search): Promise<string> {
+async function checkManagementPort(url: URL, reported: ReportedPorts, search: Search): Promise<string> {
   const other = await ask(url, search);
   if (other.port !== 'management') throw new Error('this is an HTTP port');
-  const isSame = told.clusterId === null ? other.nodeId === told.nodeId : other.clusterId === told.clusterId;
+  const isSame =
+    reported.clusterId === null ? other.nodeId === reported.nodeId : other.clusterId === reported.clusterId;
   if (!isSame) throw new Error('this is a node of another cluster');
   return url.origin;
 }
 
-async function checkClientPort(address: string, told: Told, { tls, timeoutMs }: Search): Promise<string> {
+async function checkClientPort(address: string, reported: ReportedPorts, { tls, timeoutMs }: Search): Promise<string> {
   const { AuthError, CairnClient } = await import('../../client/index.js');
   const options = { clientName: 'cairn-cli', connectTimeoutMs: timeoutMs, routing: false };
   const client = new CairnClient({ endpoints: [address], ...clientTls(tls), ...options });
@@ -162,10 +164,11 @@ async function checkClientPort(address: string, told: Told, { tls, timeoutMs }: 
       if (error instanceof AuthError) return { clusterId: error.extra['clusterId'] };
       throw new Error((error as Error).message.replace(`${address} can't be reached: `, ''));
     });
-    if (told.clusterId !== null && clusterId !== told.clusterId) throw new Error('this is a node of another cluster');
+    if (reported.clusterId !== null && clusterId !== reported.clusterId)
+      throw new Error('this is a node of another cluster');
     // Without TLS an assumed port is trusted with a token only where a command without --url would
     // send it too.
-    if (clusterId === undefined && tls.tlsCa === undefined && told.ports.client !== DEFAULT_PORTS.client) {
+    if (clusterId === undefined && tls.tlsCa === undefined && reported.ports.client !== DEFAULT_PORTS.client) {
       throw new Error('a node there wants a token, but does not say whose it is');
     }
     return address;

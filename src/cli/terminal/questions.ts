@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { AuthError } from '../../client/errors.js';
 import { decodeText } from '../../platform/disk/user-text.js';
 import { codeOfSignal } from '../process/child-command.js';
-import { EXIT_CODES, SaidError, UsageError } from '../exit-code.js';
+import { EXIT_CODES, ReportedError, UsageError } from '../exit-code.js';
 import { readAll, sourceName } from '../input/input.js';
 import { say, warn, type Terminal } from './output.js';
 
@@ -30,7 +30,7 @@ export async function confirm(
   requireYesOrTerminal(terminal, options);
   if (options.yes === true || (await agrees(terminal, question))) return;
   say(terminal, refusal);
-  throw new SaidError(EXIT_CODES.error);
+  throw new ReportedError(EXIT_CODES.error);
 }
 
 export interface Password {
@@ -102,7 +102,7 @@ async function askHidden(terminal: Terminal, questions: readonly string[]): Prom
       terminal.stderr.write(`${question}: `);
       const { value, done } = await typed.next();
       say(terminal, '');
-      if (done === true) throw new SaidError(codeOfSignal('SIGINT'));
+      if (done === true) throw new ReportedError(codeOfSignal('SIGINT'));
       answers.push(value);
     }
   } finally {

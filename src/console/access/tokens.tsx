@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { NewToken, Token } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
-import { clusterNow } from '../api/instants.js';
+import { clusterNow } from '../api/cluster-time.js';
 import { isLoginNeeded, send } from '../api/request.js';
 import { listSnippets, replaceKeysSnippets, tokenSnippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';

@@ -1,6 +1,6 @@
 import { query } from '../../client/management/calls.js';
 import { elements, exactText, members } from '../json/text.js';
-import { notePresent } from './instants.js';
+import { noteClusterTime } from './cluster-time.js';
 import { consistency } from './mirror.js';
 import { ApiError, request, requestJson } from './request.js';
 
@@ -113,7 +113,7 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
     headers: { 'Content-Type': isJson ? 'application/json' : contentType, ...condition(ifRevision) },
     body: typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value,
   });
-  notePresent(revision);
+  noteClusterTime(revision);
   // A PUT of raw bytes can't carry a ttl.
   return isJson || ttlSeconds === null ? revision : setExpiry(key, ttlSeconds, revision);
 }
@@ -168,7 +168,7 @@ export async function readRange(options: RangeOptions, signal?: AbortSignal): Pr
   const answer = members(text);
   const cursor = answer.get('cursor');
   const revision = Number(answer.get('revision'));
-  if (options.at === undefined && options.cursor === undefined) notePresent(revision);
+  if (options.at === undefined && options.cursor === undefined) noteClusterTime(revision);
   const items = elements(answer.get('items')!).map(listedKey);
   const prefixes = (JSON.parse(answer.get('prefixes') ?? '[]') as unknown[]).filter((one) => typeof one === 'string');
   const readable = items.filter((item) => item !== null);

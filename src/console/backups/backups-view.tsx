@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Backup } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
-import { clusterNow } from '../api/instants.js';
+import { clusterNow } from '../api/cluster-time.js';
 import { isLoginNeeded, send } from '../api/request.js';
 import { sentenceOf } from '../cluster/backup-state.js';
 import { backupStatusSnippets, startBackupSnippets, stopBackupSnippets } from '../code/admin-snippets.js';

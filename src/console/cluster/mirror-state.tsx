@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
-import { timeOf } from '../api/instants.js';
+import { timeOf } from '../api/cluster-time.js';
 import { currentMirror } from '../api/mirror.js';
 import { TableHead } from '../parts/table-head.js';
 import { clockTime, duration, visible } from '../parts/text.js';

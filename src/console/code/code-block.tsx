@@ -74,8 +74,8 @@ async function copyText(text: string): Promise<boolean> {
 function copySelected(text: string): boolean {
   const field = document.createElement('textarea');
   field.value = text;
-  const place = document.querySelector('dialog[open]') ?? document.body;
-  place.append(field);
+  const container = document.querySelector('dialog[open]') ?? document.body;
+  container.append(field);
   field.select();
   const isCopied = document.execCommand('copy');
   field.remove();

@@ -1,5 +1,5 @@
 import { computed, signal, type ReadonlySignal } from '@preact/signals';
-import { clusterNow, revisionAt, timeOf } from '../api/instants.js';
+import { clusterNow, revisionAt, timeOf } from '../api/cluster-time.js';
 import { historyBegin, type WatchTarget } from '../api/keys.js';
 import { watchKeys, type WatchState } from '../api/watch.js';
 import type { Mark } from './time-steps.js';

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { query } from '../../client/management/calls.js';
-import { clusterNow, timeOf } from '../api/instants.js';
+import { clusterNow, timeOf } from '../api/cluster-time.js';
 import { deleteKey, keyPath, type Stored } from '../api/keys.js';
 import { violationsOf } from '../api/schemas.js';
 import { CopyButton } from '../code/code-block.js';

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
-import { timeOf } from '../api/instants.js';
+import { timeOf } from '../api/cluster-time.js';
 import { readRange, type ListedKey } from '../api/keys.js';
 import { isMirrored } from '../api/mirror.js';
 import { Button } from '../parts/button.js';

@@ -1,5 +1,5 @@
 import { batch, computed, signal } from '@preact/signals';
-import { clusterNow } from '../api/instants.js';
+import { clusterNow } from '../api/cluster-time.js';
 import { deleteKey, readBytes, readKey, writeKey, type Stored } from '../api/keys.js';
 import { ApiError } from '../api/request.js';
 import { keyWord } from '../code/snippets.js';

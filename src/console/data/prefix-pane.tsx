@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { timeOf } from '../api/instants.js';
+import { timeOf } from '../api/cluster-time.js';
 import { countDeletable, countKeys, deletePrefix } from '../api/keys.js';
 import { CodeButton } from '../code/code-button.js';
 import { countSnippets, deletePrefixSnippets, rangeSnippets, watchSnippets } from '../code/snippets.js';

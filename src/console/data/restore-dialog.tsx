@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { clusterNow, timeOf } from '../api/instants.js';
+import { clusterNow, timeOf } from '../api/cluster-time.js';
 import { readKey, readRange } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 import { Confirm } from '../parts/confirm.js';

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { timeOf } from '../api/instants.js';
+import { timeOf } from '../api/cluster-time.js';
 import { watchKeys, type Change, type WatchState } from '../api/watch.js';
 import { Button } from '../parts/button.js';
 import { Empty } from '../parts/states.js';

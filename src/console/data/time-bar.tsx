@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { revisionAt, timeOf } from '../api/instants.js';
+import { revisionAt, timeOf } from '../api/cluster-time.js';
 import { Button } from '../parts/button.js';
 import { ago, clockTime, duration } from '../parts/text.js';
 import { change } from '../state/address.js';

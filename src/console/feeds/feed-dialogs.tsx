@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import * as calls from '../../client/management/calls.js';
 import type { Feed } from '../api/feeds.js';
-import { clusterNow, timeOf } from '../api/instants.js';
+import { clusterNow, timeOf } from '../api/cluster-time.js';
 import { send } from '../api/request.js';
 import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';

@@ -1,7 +1,7 @@
 import { useComputed, type Signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { timeOf } from '../api/instants.js';
+import { timeOf } from '../api/cluster-time.js';
 import { CodeButton } from '../code/code-button.js';
 import { queryActions } from '../code/query-snippets.js';
 import { currentIndexes } from '../indexes/current-indexes.js';

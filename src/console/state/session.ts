@@ -15,11 +15,11 @@ export const session = signal<Session | null>(null);
 /** Rejects if the node can't identify the user. */
 export async function loadSession(): Promise<void> {
   const found = await send(calls.getSession);
-  session.value = found.initialized && !found.required ? { ...found, user: await voluntaryUser() } : found;
+  session.value = found.initialized && !found.required ? { ...found, user: await optionalUser() } : found;
 }
 
 /** Returns the user who has logged in while authentication is off. Only calls about access reveal that user. */
-async function voluntaryUser(): Promise<string | null> {
+async function optionalUser(): Promise<string | null> {
   try {
     return (await send(calls.checkRight({ right: 'admin' }), { isLoginOptional: true })).user;
   } catch (error) {

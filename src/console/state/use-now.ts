@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { clusterNow } from '../api/instants.js';
+import { clusterNow } from '../api/cluster-time.js';
 
 /** The cluster's time, once a second. */
 export function useNow(): number {

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { clusterNow } from '../api/instants.js';
+import { clusterNow } from '../api/cluster-time.js';
 import { ApiError } from '../api/request.js';
 import { Confirm } from '../parts/confirm.js';
 import { Failure } from '../parts/states.js';

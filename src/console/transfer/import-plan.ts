@@ -37,7 +37,7 @@ export async function planImport(
   const plan = { keys: 0, outside: 0, expired: 0, first: [] as ImportPlan['first'][number][] };
   for await (const found of fileEntries(fileText(file, onRead))) {
     signal.throwIfAborted();
-    const entry = placed(found, destination);
+    const entry = withTargetKey(found, destination);
     if (entry === null) plan.outside++;
     else if (hasExpired(entry, nowMs)) plan.expired++;
     else if (plan.keys++ < SHOWN_KEYS) plan.first.push({ key: entry.key, preview: previewOf(entry) });
@@ -46,7 +46,7 @@ export async function planImport(
 }
 
 /** The entry with the key that is written; null if it is left out. Throws a FileError. */
-export function placed(entry: Entry, { prefix, isPrepended }: Destination): Entry | null {
+export function withTargetKey(entry: Entry, { prefix, isPrepended }: Destination): Entry | null {
   const key = isPrepended ? prefix + entry.key : entry.key;
   if (!key.startsWith(prefix)) return null;
   if (key === '' || (key.length > MAX_KEY_BYTES / 3 && UTF_8.encode(key).length > MAX_KEY_BYTES)) {

@@ -1,17 +1,17 @@
-import { clusterNow } from '../api/instants.js';
+import { clusterNow } from '../api/cluster-time.js';
 import { writeKey } from '../api/keys.js';
 import { ApiError, requestJson } from '../api/request.js';
 import type { Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
 import { fileText } from './file-text.js';
-import { fitsBatch, hasExpired, placed, type Destination } from './import-plan.js';
+import { fitsBatch, hasExpired, withTargetKey, type Destination } from './import-plan.js';
 
 const CHUNK_KEYS = 1_000;
 const CHUNK_LENGTH = 1 << 20;
 /** A browser has six connections to a node, and the view needs some for its watches. */
 const CONCURRENT_PUTS = 3;
 /** The node is busy or has no leader. A second write of the same value does no harm. */
-const PASSING_STATUSES = new Set([429, 503, 504]);
+const RETRYABLE_STATUSES = new Set([429, 503, 504]);
 const MAX_ATTEMPTS = 20;
 const RETRY_MS = 1_000;
 
@@ -38,7 +38,7 @@ export class ImportWriter {
     const chunk = new Map<string, Entry>();
     let length = 0;
     for await (const found of fileEntries(fileText(file, () => {}))) {
-      const entry = placed(found, destination);
+      const entry = withTargetKey(found, destination);
       if (entry === null) continue;
       // The keys of a chunk are written in any order. A repeated key starts a new chunk, so that its last line wins.
       if (chunk.has(entry.key) || chunk.size === CHUNK_KEYS || length + entry.value.length > CHUNK_LENGTH) {
@@ -70,7 +70,7 @@ export class ImportWriter {
     if (entries.length === 0) return;
     let left = entries;
     try {
-      await this.#patiently(async () => {
+      await this.#withRetries(async () => {
         const body = `{${left.map(({ key, value }) => `${JSON.stringify(key)}:${value}`).join()}}`;
         const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body });
         const failed = left.filter(({ key }) => results[key]!.error !== undefined);
@@ -90,7 +90,7 @@ export class ImportWriter {
   async #put(entry: Entry): Promise<void> {
     const { key, value, contentType, expiresAtMs } = entry;
     try {
-      await this.#patiently(async () => {
+      await this.#withRetries(async () => {
         const nowMs = clusterNow();
         if (hasExpired(entry, nowMs)) return;
         const ttlSeconds = expiresAtMs === null ? entry.ttlSeconds : (expiresAtMs - nowMs) / 1000;
@@ -102,13 +102,13 @@ export class ImportWriter {
     }
   }
 
-  async #patiently(send: () => Promise<void>): Promise<void> {
+  async #withRetries(send: () => Promise<void>): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       this.#signal.throwIfAborted();
       try {
         return await send();
       } catch (error) {
-        if (!(error instanceof ApiError) || !PASSING_STATUSES.has(error.status) || attempt === MAX_ATTEMPTS)
+        if (!(error instanceof ApiError) || !RETRYABLE_STATUSES.has(error.status) || attempt === MAX_ATTEMPTS)
           throw error;
       }
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));

@@ -19,7 +19,7 @@ import {
   timeoutOption,
   type OutputOptions,
 } from '../../connect/connection-options.js';
-import { CredentialsError, EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { CredentialsError, EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { addTlsOption, tlsOptionsOf, type TlsOptions } from '../../connect/fetch-node.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
@@ -151,7 +151,7 @@ async function canI(terminal: Terminal, right: string, key: string | undefined, 
   const word = allowed ? 'yes' : 'no';
   if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
   else await write(terminal, output === 'raw' || allowed ? `${word}\n` : `${word}: ${reason}\n`);
-  if (!allowed) throw new SaidError(EXIT_CODES.auth);
+  if (!allowed) throw new ReportedError(EXIT_CODES.auth);
 }
 
 async function replaceKeys(terminal: Terminal, options: ManagementOptions & { readonly yes?: true }): Promise<void> {

@@ -109,7 +109,7 @@ export async function feedFindings(call: ManagementPort): Promise<Finding[]> {
 }
 
 export function findingsOf(feeds: readonly FeedJson[]): Finding[] {
-  const warnings = feeds.filter(needsCare).map((feed): Finding => {
+  const warnings = feeds.filter(needsAttention).map((feed): Finding => {
     return { check: `feed ${feed.name}`, status: 'warn', detail: `${troubleText(feed)}${remedyOf(feed)}` };
   });
   if (feeds.length === 0 || warnings.length > 0) return warnings;
@@ -117,7 +117,7 @@ export function findingsOf(feeds: readonly FeedJson[]): Finding[] {
   return [{ check: 'feeds', status: 'ok', detail: `${feeds.length - paused} running, ${paused} paused` }];
 }
 
-function needsCare({ state, error, lagSeconds }: FeedJson): boolean {
+function needsAttention({ state, error, lagSeconds }: FeedJson): boolean {
   if (state === 'lost' || state === 'retrying' || error !== undefined) return true;
   return lagSeconds > (state === 'paused' ? LONG_PAUSE_SECONDS : FAR_BEHIND_SECONDS);
 }

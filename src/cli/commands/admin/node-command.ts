@@ -10,7 +10,7 @@ import { say, writeRows, type Terminal } from '../../terminal/output.js';
 type Options = ManagementOptions & {
   readonly wait?: boolean;
   /** True when `management` is the address of the node that leaves. */
-  readonly asksLeaver?: boolean;
+  readonly callsLeavingNode?: boolean;
 };
 
 const POLL_MS = 500;
@@ -78,7 +78,7 @@ async function lead(terminal: Terminal, options: Options, node: string, partitio
 
 async function remove(terminal: Terminal, given: Options, id: string): Promise<void> {
   const { nodeId } = await callManagement(given, calls.getCluster);
-  const options = { ...given, asksLeaver: nodeId === id };
+  const options = { ...given, callsLeavingNode: nodeId === id };
   let { nodes } = await callManagement(options, calls.removeNode(id));
   if (options.wait !== false) {
     say(terminal, `moving the data of ${id} to other nodes; Ctrl-C does not stop this`);
@@ -104,7 +104,7 @@ async function othersThan(
     const { members } = await callManagement(options, calls.getCluster);
     return members!.nodes;
   } catch (error) {
-    if (!(error instanceof NotServingError) || !options.asksLeaver) throw error;
+    if (!(error instanceof NotServingError) || !options.callsLeavingNode) throw error;
     return before.filter((node) => node.id !== id);
   }
 }

@@ -101,8 +101,8 @@ async function show(
 
 function ruleCells(rule: Rule): string[] {
   if ('cluster' in rule) return [rule.cluster.join(','), 'the cluster'];
-  const place = 'key' in rule ? `key ${rule.key}` : rule.prefix === '' ? 'all keys' : `prefix ${rule.prefix}`;
-  return [rule.rights.join(','), place];
+  const scope = 'key' in rule ? `key ${rule.key}` : rule.prefix === '' ? 'all keys' : `prefix ${rule.prefix}`;
+  return [rule.rights.join(','), scope];
 }
 
 /** Prints the role without its name, so that the output can be edited and set again. */

@@ -7,7 +7,7 @@ import type { Backup } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
 import {
@@ -55,7 +55,7 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
     async (options: ManagementOptions) => {
       const status = await callManagement(options, calls.getBackup);
       await show(terminal, options, status);
-      if (status.address === null || status.trouble !== null) throw new SaidError(EXIT_CODES.error);
+      if (status.address === null || status.trouble !== null) throw new ReportedError(EXIT_CODES.error);
     },
   );
   add('stop', 'copy nothing any more; the files stay').action(async (options: ManagementOptions) => {
@@ -79,7 +79,9 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
   const location = locationForNodes(terminal, address, options);
   const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
   const wanted = { address, keep, baseEvery, key, ...location, addressing, accessKeyId, secretAccessKey };
-  const status = await callManagement(options, calls.startBackup({ ...wanted, ...sseOf(options) })).catch(blameNodes);
+  const status = await callManagement(options, calls.startBackup({ ...wanted, ...sseOf(options) })).catch(
+    explainMissingCredentials,
+  );
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
   const where = targetText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
@@ -87,7 +89,7 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
 }
 
 /** Explains that the nodes lack credentials. The node's own error reads as if it were about the user's shell. */
-function blameNodes(error: unknown): never {
+function explainMissingCredentials(error: unknown): never {
   if (!(error instanceof Error) || !NO_KEYS.test(error.message)) throw error;
   error.message = [
     'the nodes have no keys for S3. They write the backup, and the keys of this shell are not sent to them.',

@@ -28,7 +28,7 @@ import {
   missingIndexes,
   relaxOtherSchemas,
   removeLaterSchemas,
-  schemasOfToday,
+  currentSchemas,
   setOtherSettings,
   setSchemas,
   setUsers,
@@ -143,7 +143,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
       const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;
       // The obstacle may be that today's schemas can't be read.
-      const isSame = hasSchemas && removesAll && obstacle === null && (await schemasOfToday(options)).length === 0;
+      const isSame = hasSchemas && removesAll && obstacle === null && (await currentSchemas(options)).length === 0;
       if (hasSchemas && !isSame) tell(`would ${change}`);
       if (others.length > 0) tell(`would replace the settings ${others.join(', ')}`);
       if (withUsers) tell('would make the users and roles that are missing, and leave authentication as it is');
@@ -160,7 +160,7 @@ async function checkSettings(
   options: RestoreBackupOptions,
 ): Promise<void> {
   if (setsSchemas) await checkSchemaPort(options);
-  const changesSchemas = setsSchemas && (settings.schemas.length > 0 || (await schemasOfToday(options)).length > 0);
+  const changesSchemas = setsSchemas && (settings.schemas.length > 0 || (await currentSchemas(options)).length > 0);
   if (changesSchemas || createsIndexes) {
     await checkSchemaChange(options).catch((error: Error) => {
       error.message += '. Nothing was written; --no-schemas --no-indexes restores only the keys';

@@ -3,7 +3,7 @@ import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { say, timeOf, writeRevision, type Terminal } from '../../terminal/output.js';
-import { isSameValue } from './careful-writes.js';
+import { isSameValue } from './conditional-writes.js';
 
 export type RestoreKeyOptions = PrintedKeyOptions & {
   readonly at: number;

@@ -9,7 +9,7 @@ import { differences, type Difference } from '../../../streams/backup/restore/di
 import type { PastItem } from '../../../streams/backup/restore/past-state.js';
 import { covers, without } from '../../../base/key-ranges.js';
 import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
-import { KeyCount } from './careful-writes.js';
+import { KeyCount } from './conditional-writes.js';
 import { presentKeys, revisionNow, spanOf } from './present-keys.js';
 import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.js';
 import { bytesOf, writeDifferences, type WriteOptions, type Written } from './write-past.js';
@@ -17,7 +17,7 @@ import { commandName } from '../../command-name.js';
 import { withClient } from '../../connect/connection.js';
 import type { SettingsOptions } from './restore-settings.js';
 import { beforeEndBySignal } from '../../process/end-signals.js';
-import { EXIT_CODES, messageOf, missingRight, NotServingError, SaidError } from '../../exit-code.js';
+import { EXIT_CODES, messageOf, missingRight, NotServingError, ReportedError } from '../../exit-code.js';
 import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { agrees } from '../../terminal/questions.js';
@@ -47,7 +47,7 @@ export async function restorePrefix(terminal: Terminal, options: RestorePrefixOp
       sayChanges(terminal, 'will', plan);
       if (terminal.stdin.isTTY === true && options.yes !== true && !(await agrees(terminal, 'Restore them?'))) {
         say(terminal, 'Nothing was changed.');
-        throw new SaidError(EXIT_CODES.error);
+        throw new ReportedError(EXIT_CODES.error);
       }
       say(terminal, `the same command with --at ${restore.beganAt} undoes this`);
       await report(terminal, await restore.write(false), false, at);

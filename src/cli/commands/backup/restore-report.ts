@@ -1,7 +1,7 @@
 import { AuthError } from '../../../client/errors.js';
-import { EXIT_CODES, SaidError } from '../../exit-code.js';
+import { EXIT_CODES, ReportedError } from '../../exit-code.js';
 import { keyCell, printable, say, warn, write, type Terminal } from '../../terminal/output.js';
-import type { KeyCount } from './careful-writes.js';
+import type { KeyCount } from './conditional-writes.js';
 import type { Written } from './write-past.js';
 
 /**
@@ -25,7 +25,7 @@ export async function report(
     warn(terminal, `with your rights the restore would fail, so no write was tested: ${obstacle.message}`);
   } else if (obstacle !== null) throw obstacle;
   if (failed > 0) throw new Error(`${failed} keys ${isDry ? 'would be refused' : 'could not be restored'}`);
-  if (changed.count > 0) throw new SaidError(EXIT_CODES.conflict);
+  if (changed.count > 0) throw new ReportedError(EXIT_CODES.conflict);
 }
 
 export function sayIfNoKeys(

@@ -72,7 +72,7 @@ export async function relaxOtherSchemas(
   options: SettingsOptions,
   say: (text: string) => void,
 ): Promise<void> {
-  for (const { prefix, mode, schema } of await schemasOfToday(options)) {
+  for (const { prefix, mode, schema } of await currentSchemas(options)) {
     const then = schemas.find((each) => each.prefix === prefix);
     const isSame = then?.mode === mode && isDeepStrictEqual(JSON.parse(then.schema), schema);
     if (isSame || mode === 'warn') continue;
@@ -91,14 +91,14 @@ export async function removeLaterSchemas(
   options: SettingsOptions,
   say: (text: string) => void,
 ): Promise<void> {
-  for (const { prefix } of await schemasOfToday(options)) {
+  for (const { prefix } of await currentSchemas(options)) {
     if (schemas.some((then) => then.prefix === prefix)) continue;
     await callHttpPort(options, calls.deleteSchema(prefix));
     say(`removed the schema of ${JSON.stringify(prefix)}, which did not exist then`);
   }
 }
 
-export async function schemasOfToday(options: SettingsOptions): Promise<readonly SchemaEntry[]> {
+export async function currentSchemas(options: SettingsOptions): Promise<readonly SchemaEntry[]> {
   return (await callHttpPort(options, calls.listSchemas)).items;
 }
 

@@ -6,8 +6,8 @@ import type { BatchOperation, BatchResult, CairnClient } from '../../../client/i
 import { schemaJobs } from '../../../encoding/json/schema/jobs.js';
 import { violationError } from '../../../database/schemas/prefix-rule.js';
 import { messageOf } from '../../exit-code.js';
-import type { Put } from './careful-writes.js';
-import { checkSchemaChange, schemasOfToday, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';
+import type { Put } from './conditional-writes.js';
+import { checkSchemaChange, currentSchemas, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';
 
 type PastSchema = PastSettings['schemas'][number];
 type Writer = Pick<CairnClient, 'batch'>;
@@ -74,7 +74,7 @@ export class SchemaGate {
   }
 
   /** Tells a dry run the error that the write would end with. */
-  async foresee(put: Put): Promise<ClientError | null> {
+  async predictError(put: Put): Promise<ClientError | null> {
     const key = Buffer.from(put.put);
     const covers = ({ prefix }: PastSchema): boolean => key.indexOf(prefix) === 0;
     const today = (await (this.#today ??= this.#readToday())).find(covers);
@@ -95,7 +95,7 @@ export class SchemaGate {
     );
     if (near.length === 0 || http === null) return;
     // The restore itself needs no HTTP port.
-    for (const { prefix, mode } of await schemasOfToday(http).catch(() => [])) {
+    for (const { prefix, mode } of await currentSchemas(http).catch(() => [])) {
       if (mode !== 'warn' || !near.some((each) => each.prefix === prefix)) continue;
       say(
         `the schema of ${JSON.stringify(prefix)} only warns, and enforced at that time; \`cairn schema set\` sets it again`,
@@ -171,7 +171,7 @@ export class SchemaGate {
 /** The longest prefix comes first. */
 async function schemasWithText(http: SettingsOptions): Promise<PastSchema[]> {
   const found: PastSchema[] = [];
-  for (const { prefix, mode } of await schemasOfToday(http)) {
+  for (const { prefix, mode } of await currentSchemas(http)) {
     found.push({ prefix, mode, schema: await schemaText(prefix, http) });
   }
   return found.sort((a, b) => b.prefix.length - a.prefix.length);

@@ -6,7 +6,7 @@ import { NotServingError } from '../../exit-code.js';
 import { OperationSender, type Line } from '../transfer/operation-sender.js';
 import { keyCell, printable } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
-import { CarefulWrites, type Put } from './careful-writes.js';
+import { ConditionalWrites, type Put } from './conditional-writes.js';
 import { presentKeys } from './present-keys.js';
 import type { SchemaGate } from './schema-gate.js';
 import type { WriteProbe } from './write-probe.js';
@@ -25,7 +25,7 @@ export interface WriteOptions {
   readonly isSameCluster: boolean;
   readonly isDry: boolean;
   /** The gate is absent if the cluster has no schemas. */
-  readonly gate?: Pick<SchemaGate, 'before' | 'foresee'>;
+  readonly gate?: Pick<SchemaGate, 'before' | 'predictError'>;
   /** Asks the nodes in a dry run. */
   readonly probe?: WriteProbe | undefined;
   readonly progress: Progress;
@@ -36,7 +36,7 @@ export interface Past extends Pick<PastState, 'changed' | 'span' | 'unchanged' |
   readonly rest: () => Promise<Past | null>;
 }
 
-export type Written = Pick<CarefulWrites, 'written' | 'deleted' | 'same' | 'changed'> & { readonly failed: number };
+export type Written = Pick<ConditionalWrites, 'written' | 'deleted' | 'same' | 'changed'> & { readonly failed: number };
 
 /** Writes a past state into a cluster. Rejects with a NotServingError when the cluster is unavailable. */
 export function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
@@ -50,11 +50,11 @@ export async function writeDifferences(
   options: WriteOptions,
 ): Promise<Written> {
   const { beganAt, isSameCluster, isDry, gate, progress } = options;
-  const foresee = (operation: BatchOperation): Promise<ClientError | null> => refusalOf(operation, options);
-  const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry, foresee });
+  const predictError = (operation: BatchOperation): Promise<ClientError | null> => refusalOf(operation, options);
+  const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry, predictError });
   const isPlain = beganAt === null && !isDry;
 
-  const writer = isPlain ? client : careful;
+  const writer = isPlain ? client : writes;
   const sender = new OperationSender(
     gate === undefined || isDry ? writer : gate.before(writer),
     { ...LIMITS, name: inWords, mayRegroup: isPlain },
@@ -64,25 +64,25 @@ export async function writeDifferences(
   for await (const difference of found) {
     progress.update(++number);
     if (isSameCluster && difference.past.revision === difference.nowRevision) {
-      careful.same.add(difference.past.key);
+      writes.same.add(difference.past.key);
       continue;
     }
     const operation = operationOf(difference);
-    if (!isPlain) careful.expect(operation, difference.nowRevision);
+    if (!isPlain) writes.expect(operation, difference.nowRevision);
     await sender.add({ number, operation, bytes: bytesOf(difference) });
     if (sender.isStopped) break;
   }
   await sender.finish();
   if (sender.isStopped) throw new NotServingError('the restore has stopped');
-  if (isPlain) careful.written.count = sender.written;
-  const { written, deleted, same, changed } = careful;
+  if (isPlain) writes.written.count = sender.written;
+  const { written, deleted, same, changed } = writes;
   return { written, deleted, same, changed, failed: sender.failed };
 }
 
 /** The error that an operation would end with. A delete needs the same rights as an empty put. */
 async function refusalOf(operation: BatchOperation, { probe, gate }: WriteOptions): Promise<ClientError | null> {
   if ('delete' in operation) return probe?.refusal({ put: operation.delete, bytes: new Uint8Array(0) }) ?? null;
-  return (await probe?.refusal(operation as Put)) ?? gate?.foresee(operation as Put) ?? null;
+  return (await probe?.refusal(operation as Put)) ?? gate?.predictError(operation as Put) ?? null;
 }
 
 /** The first key that `writePast` would write or delete, or null. It changes nothing. */
@@ -91,14 +91,14 @@ export async function firstToWrite(
   first: Past,
   { beganAt, isSameCluster }: Pick<WriteOptions, 'beganAt' | 'isSameCluster'>,
 ): Promise<Buffer | null> {
-  const careful = new CarefulWrites(client, { beganAt: beganAt ?? Infinity, isDry: true });
+  const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry: true });
   for await (const difference of allDifferences(client, first, beganAt)) {
     if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
     const operation = operationOf(difference);
-    careful.expect(operation, difference.nowRevision);
-    const [result] = await careful.batch([operation]);
+    writes.expect(operation, difference.nowRevision);
+    const [result] = await writes.batch([operation]);
     if (result?.error !== undefined) throw result.error;
-    const key = careful.written.first[0] ?? careful.deleted.first[0];
+    const key = writes.written.first[0] ?? writes.deleted.first[0];
     if (key !== undefined) return key;
   }
   return null;

@@ -3,7 +3,7 @@
 // with a condition that cannot hold. They pass the same checks as the real writes, and change nothing.
 import { ClientError, ConflictError } from '../../../client/errors.js';
 import type { CairnClient } from '../../../client/index.js';
-import type { Put } from './careful-writes.js';
+import type { Put } from './conditional-writes.js';
 
 /** Revisions are timestamps, and this is the last that can exist. */
 const IMPOSSIBLE_REVISION = Number.MAX_SAFE_INTEGER;

@@ -5,7 +5,7 @@ import type { HeldLock } from '../../../client/index.js';
 import { ChildCommand, codeOfSignal, CommandError } from '../../process/child-command.js';
 import { withClient } from '../../connect/connection.js';
 import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.js';
-import { EXIT_CODES, messageOf, SaidError } from '../../exit-code.js';
+import { EXIT_CODES, messageOf, ReportedError } from '../../exit-code.js';
 import { seconds } from '../../input/numbers.js';
 import { colour, say, warn, type Terminal } from '../../terminal/output.js';
 
@@ -71,7 +71,7 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
   const interrupted = new AbortController();
   let command: ChildCommand | null = null;
   const onSignal = (signal: NodeJS.Signals): void => {
-    if (command === null) interrupted.abort(new SaidError(codeOfSignal(signal)));
+    if (command === null) interrupted.abort(new ReportedError(codeOfSignal(signal)));
     else command.forward(signal);
   };
   const work = async ({ signal, token, key }: HeldLock): Promise<number> => {
@@ -108,11 +108,11 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
         work,
       ),
     );
-    if (code !== 0) throw new SaidError(code);
+    if (code !== 0) throw new ReportedError(code);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     say(terminal, `${colour(terminal, 'red', 'error')}: ${error.message}`);
-    throw new SaidError(error.exitCode);
+    throw new ReportedError(error.exitCode);
   } finally {
     for (const signal of FORWARDED) process.off(signal, onSignal);
     process.off('SIGTSTP', suspend);

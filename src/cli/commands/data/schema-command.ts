@@ -4,7 +4,7 @@ import * as calls from '../../../client/management/calls.js';
 import { callHttp } from '../../connect/call-http.js';
 import { addHttpOptions, callHttpPort, fetchAnswer, httpPort, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
-import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { readJson } from '../../input/json-input.js';
 import { cell, say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { schemaTypes, typeName, type Json } from './schema-types.js';
@@ -24,7 +24,7 @@ export function defineSchema(schema: Command, terminal: Terminal): void {
     'after',
     `
 A JSON Schema (2020-12) for a prefix checks every value that is written under it. The longest prefix
-of a key counts. A value that does not fit is refused, and the error names each place.
+of a key counts. A value that does not fit is refused, and the error names each violation.
 
 Examples:
   cairn schema check user: user.schema.json      which stored values would not fit; exit code 1 if some
@@ -78,8 +78,8 @@ async function set(
   await writeRows(terminal, options.output, result, ['PREFIX', 'VERSION', 'MODE'], [[prefix, String(version), mode]]);
 }
 
-function sayUnchecked(terminal: Terminal, places: readonly string[] = []): void {
-  for (const place of places) say(terminal, `not checked: ${place}`);
+function sayUnchecked(terminal: Terminal, pointers: readonly string[] = []): void {
+  for (const pointer of pointers) say(terminal, `not checked: ${pointer}`);
 }
 
 function sayPending(terminal: Terminal, pending: readonly number[] | undefined): void {
@@ -124,7 +124,7 @@ async function remove(terminal: Terminal, prefix: string, options: Options): Pro
   if (options.output === 'json') await write(terminal, `${text}\n`);
   if (deleted) return;
   say(terminal, `there is no schema for ${JSON.stringify(prefix)}`);
-  throw new SaidError(EXIT_CODES.notFound);
+  throw new ReportedError(EXIT_CODES.notFound);
 }
 
 /**
@@ -154,7 +154,7 @@ async function check(terminal: Terminal, prefix: string, file: string | undefine
   const { checked = 0, count = 0 } = last;
   if (checked === 0) say(terminal, `no stored value is under ${JSON.stringify(prefix)}, or longer prefixes count`);
   else say(terminal, `${count} of ${checked} values do not fit`);
-  if (count > 0) throw new SaidError(EXIT_CODES.error);
+  if (count > 0) throw new ReportedError(EXIT_CODES.error);
 }
 
 function invalidValueLines({ key, keyBase64, violations }: InvalidValue): string {

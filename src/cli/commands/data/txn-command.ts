@@ -11,7 +11,7 @@ import {
   type ConnectionOptions,
   type OutputOptions,
 } from '../../connect/connection-options.js';
-import { EXIT_CODES, SaidError, UsageError } from '../../exit-code.js';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { readText, sayIfTyped } from '../../input/input.js';
 import {
   entryMembers,
@@ -68,7 +68,7 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   else await write(terminal, Buffer.concat(answer.results.flatMap((result) => [rawLine(terminal, result), LINE_FEED])));
   if (answer.succeeded) return;
   say(terminal, 'a comparison does not hold, so "failure" was carried out');
-  throw new SaidError(EXIT_CODES.conflict);
+  throw new ReportedError(EXIT_CODES.conflict);
 }
 
 function parse(text: Buffer): Txn {

@@ -107,7 +107,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     () => ended.abort(),
     () => process.exit(EXIT_CODES.error),
   );
-  const standstill = new Standstill(terminal);
+  const stall = new StallNotice(terminal);
   const request: FilteredWatchOptions = {
     ...(key === undefined ? { prefix } : { key: keyOf(key, options) }),
     filter: options.filter === undefined ? undefined : filterArgument(options.filter),
@@ -126,19 +126,19 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
         // The progress of an offline mirror may never pass `until`.
         if (type === 'progress' ? revision >= until : revision > until && type !== 'state') return;
         if (type !== 'progress') {
-          standstill.isPrinting = true;
+          stall.isPrinting = true;
           await write(terminal, lineOf(event, options, terminal));
-          standstill.isPrinting = false;
+          stall.isPrinting = false;
         } else if (revision === reached) continue;
         else reached = revision;
-        standstill.advanced();
+        stall.advanced();
         if (type !== 'progress' && type !== 'live' && ++count >= limit) return;
       }
     });
   } catch (error) {
     if (!ended.signal.aborted) throw error;
   } finally {
-    standstill.close();
+    stall.close();
     forgetSignals();
   }
 }
@@ -198,7 +198,7 @@ function rowOf({ type, keyBytes, revision, entry, previous }: RawFilteredWatchEv
 }
 
 /** Reports on stderr when a watch stalls, and when it continues. */
-class Standstill {
+class StallNotice {
   /** Slow output, as into a pager, is not a stall. */
   isPrinting = false;
   readonly #terminal: Terminal;

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { SaidError } from '../../exit-code.js';
+import { ReportedError } from '../../exit-code.js';
 import type { Terminal } from '../../terminal/output.js';
 
 /** Built from sim/, and published with the command. */
@@ -37,5 +37,5 @@ async function runSim(terminal: Terminal, options: readonly string[]): Promise<v
     err: (text) => void terminal.stderr.write(text),
     nowMs: () => performance.now(),
   });
-  if (exitCode !== 0) throw new SaidError(exitCode);
+  if (exitCode !== 0) throw new ReportedError(exitCode);
 }

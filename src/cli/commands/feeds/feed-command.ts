@@ -12,7 +12,7 @@ import {
   type ManagementOptions,
   type ManagementPort,
 } from '../../connect/call-management.js';
-import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-code.js';
+import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
 import { filterArgument } from '../../input/json-input.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
@@ -188,7 +188,7 @@ async function callFeed<Json>(port: ManagementPort, name: string, call: calls.Ca
 async function show(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
   const answer = await callFeed(options, name, calls.getFeed(name));
   await printFeed(terminal, options.output, answer);
-  if (answer.json.error !== undefined) throw new SaidError(EXIT_CODES.error);
+  if (answer.json.error !== undefined) throw new ReportedError(EXIT_CODES.error);
 }
 
 async function pause(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {

@@ -9,7 +9,7 @@ import {
   UPGRADE_REMEDY,
   type ManagementOptions,
 } from '../../connect/call-management.js';
-import { EXIT_CODES, NotServingError, SaidError, UsageError } from '../../exit-code.js';
+import { EXIT_CODES, NotServingError, ReportedError, UsageError } from '../../exit-code.js';
 import {
   labelled,
   lagText,
@@ -83,8 +83,8 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
   await printStatus(terminal, options.output, found);
   if (found.role === 'source' && found.standbys === undefined)
     say(terminal, 'to see standbys needs the right "metrics"');
-  if (found.state === 'offline') throw new SaidError(EXIT_CODES.unavailable);
-  if (found.state === 'diverged') throw new SaidError(EXIT_CODES.error);
+  if (found.state === 'offline') throw new ReportedError(EXIT_CODES.unavailable);
+  if (found.state === 'diverged') throw new ReportedError(EXIT_CODES.error);
 }
 
 async function promote(terminal: Terminal, options: PromoteOptions): Promise<void> {
@@ -153,7 +153,7 @@ function factsText(status: MirrorStatusJson): string {
     name,
     state,
     error,
-    mark: isMirror ? markText(revision) : undefined,
+    mark: isMirror ? watermarkText(revision) : undefined,
     lag: isMirror ? stalenessText(stalenessMs) : undefined,
     prefixes: prefixes?.map((prefix) => (prefix === '' ? 'all keys' : JSON.stringify(prefix))).join(', '),
     warning: unfencedSource === true ? UNFENCED : undefined,
@@ -164,7 +164,7 @@ function factsText(status: MirrorStatusJson): string {
 
 function standbysText({ standbys = [] }: MirrorStatusJson): string {
   if (standbys.length === 0) return '';
-  const rows = standbys.map(({ name, revision, lagSeconds }) => [name, lagText(lagSeconds), markText(revision)]);
+  const rows = standbys.map(({ name, revision, lagSeconds }) => [name, lagText(lagSeconds), watermarkText(revision)]);
   return `\n${table(['STANDBY', 'LAG', 'MARK'], rows)}`;
 }
 
@@ -179,7 +179,7 @@ function rawText({ prefixes = [], standbys = [], warnings = [], ...members }: Mi
   return tabbed(rows.map((row) => row.map(String)));
 }
 
-function markText(revision: number): string {
+function watermarkText(revision: number): string {
   return revision === 0 ? 'none until the first copy is whole' : `${revision} (${timeOf(revision)})`;
 }
 

@@ -10,7 +10,7 @@ import type {
 } from '../../../plugins/models/model-json.js';
 import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
-import { EXIT_CODES, NotFoundError, SaidError, UsageError } from '../../exit-code.js';
+import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
 import { isTyped, readAll, sourceName } from '../../input/input.js';
 import { checkJson, readJson } from '../../input/json-input.js';
 import { wholeNumber } from '../../input/numbers.js';
@@ -57,7 +57,7 @@ Examples:
   cairn model push rank rank.onnx --input user=embedding --input price=offer.price`;
 
 const PREDICT_HELP = `
-The keys are read at one instant. A key that is absent or does not fit the model gets an error, and
+The keys are read at one point in time. A key that is absent or does not fit the model gets an error, and
 the others get their outputs. The exit code is then 3 if keys are only absent, and otherwise 1.
 
 Examples:
@@ -154,7 +154,7 @@ async function predict(terminal: Terminal, name: string, keys: string[], options
   const count = `no prediction for ${failed.length} of ${answer.results.length}`;
   say(terminal, printable(`${count}; ${JSON.stringify(key)}: ${error?.message}`));
   const areAbsent = failed.every((result) => result.error?.code === 'key_not_found');
-  throw new SaidError(areAbsent ? EXIT_CODES.notFound : EXIT_CODES.error);
+  throw new ReportedError(areAbsent ? EXIT_CODES.notFound : EXIT_CODES.error);
 }
 
 /** Returns the text of a JSON array. */

@@ -45,7 +45,7 @@ export function defineSql(command: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-A table has the columns key, value and revision. All tables show one instant. DuckDB runs the SQL in this
+A table has the columns key, value and revision. All tables show one point in time. DuckDB runs the SQL in this
 process, and changes nothing in Cairn. Of several statements the last one gives the result. It needs the
 package @duckdb/node-api, and says how to install that.
 

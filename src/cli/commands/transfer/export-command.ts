@@ -31,7 +31,7 @@ export function defineExport(command: Command, terminal: Terminal): void {
       'after',
       `
 Each line is one JSON object, as \`cairn range\` prints it. The last line has the count, so that a file
-that was cut off is noticed. The export shows one instant.
+that was cut off is noticed. The export shows one point in time.
 
 With --format csv each member of the values has a column. Text that a spreadsheet would run as a formula, or
 take for a number, gets an apostrophe in front. \`cairn import\` reads the table back, but can't tell if it was cut off.

@@ -26,7 +26,7 @@ export interface SenderOptions {
   /** Names the lines that have failed with the same error. By default by their numbers. */
   readonly name?: (lines: readonly Line[]) => string;
   /** How long to retry while overloaded nodes accept no write. The default is 10 minutes. */
-  readonly patienceMs?: number;
+  readonly overloadTimeoutMs?: number;
 }
 
 /** Errors of nodes that will take the same write later. */
@@ -192,9 +192,9 @@ export class OperationSender {
   /** Returns the lines that overloaded nodes have rejected. */
   async #try(lines: readonly Line[]): Promise<readonly Line[]> {
     const results = await this.#writeFitting(lines);
-    const { name = byNumber, patienceMs = TIMEOUT_MS } = this.#options;
+    const { name = byNumber, overloadTimeoutMs = TIMEOUT_MS } = this.#options;
     if (results.some(({ error }) => error === undefined)) this.#servedMs = performance.now();
-    const mayWait = !this.isStopped && performance.now() - this.#servedMs < patienceMs;
+    const mayWait = !this.isStopped && performance.now() - this.#servedMs < overloadTimeoutMs;
     const failures = new Map<string, Line[]>();
     const left: Line[] = [];
     for (let i = 0; i < results.length; i++) {
@@ -204,7 +204,7 @@ export class OperationSender {
         continue;
       }
       const line = lines[i]!;
-      if (mayWait && mayPass(error)) {
+      if (mayWait && isRetryable(error)) {
         left.push(line);
         continue;
       }
@@ -227,7 +227,7 @@ export class OperationSender {
  * Whether the nodes will take the write later. A call that waited until its deadline names the
  * reason as cause.
  */
-function mayPass({ code, outcome, cause }: ClientError): boolean {
+function isRetryable({ code, outcome, cause }: ClientError): boolean {
   if (outcome !== 'not_executed') return false;
   return RETRYABLE.has(code) || (code === 'unavailable' && cause instanceof ClientError && RETRYABLE.has(cause.code));
 }

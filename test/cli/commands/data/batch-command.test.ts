@@ -272,15 +272,15 @@ test('a node that has too much to do gets the same lines again, and nothing coun
   assert.deepEqual([patient.isStopped, patient.written, patient.failed, asked], [false, 3, 0, [3, 3, 1]]);
   assert.deepEqual(said, ['the nodes take no more writes for now; waiting until they do']);
 
-  // An input that came late has used up none of the patience.
+  // An input that came late has used up none of the timeout.
   asked.length = 0;
-  const idle = new OperationSender(client, { batchSize: 3, parallel: 1, patienceMs: 50 }, () => undefined);
+  const idle = new OperationSender(client, { batchSize: 3, parallel: 1, overloadTimeoutMs: 50 }, () => undefined);
   await new Promise((resolve) => setTimeout(resolve, 60));
   await add(idle);
   assert.ok(asked.length > 1, 'it gave up at the first refusal');
 
   asked.length = 0;
-  const hasty = new OperationSender(client, { batchSize: 3, parallel: 1, patienceMs: 0 }, () => undefined);
+  const hasty = new OperationSender(client, { batchSize: 3, parallel: 1, overloadTimeoutMs: 0 }, () => undefined);
   await add(hasty);
   assert.deepEqual([hasty.isStopped, hasty.written, hasty.failed, asked], [true, 0, 3, [3]]);
 });

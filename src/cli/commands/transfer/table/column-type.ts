@@ -72,7 +72,7 @@ export class ColumnType {
   /** For each notation, the first cell that is no number in it. */
   readonly #misfits: Partial<Record<Notation, CellAt>> = {};
   /** The first cell that is a number with either decimal sign, but has a different value with each. */
-  #twofold: CellAt | undefined;
+  #ambiguous: CellAt | undefined;
 
   constructor(name: string) {
     this.#name = JSON.stringify(name);
@@ -96,7 +96,7 @@ export class ColumnType {
     };
     const [, point, comma] = [read('plain'), read('point'), read('comma')];
     if (point !== null || comma !== null) this.#numbers++;
-    if (point !== null && comma !== null && point !== comma) this.#twofold ??= { line, cell };
+    if (point !== null && comma !== null && point !== comma) this.#ambiguous ??= { line, cell };
   }
 
   /** Call this after the last cell. Throws a UsageError if the notation of the numbers is ambiguous. */
@@ -107,10 +107,10 @@ export class ColumnType {
     if (decimal === undefined && plain !== undefined && (point === undefined || comma === undefined)) {
       throw new UsageError(this.#doubt(plain));
     }
-    if (decimal === undefined && comma === undefined && this.#twofold !== undefined) {
-      if (suspectsComma) throw new UsageError(this.#doubt(this.#twofold));
+    if (decimal === undefined && comma === undefined && this.#ambiguous !== undefined) {
+      if (suspectsComma) throw new UsageError(this.#doubt(this.#ambiguous));
       warn(
-        `${this.#positionOf(this.#twofold)} is read with a decimal point. If it marks thousands, use --decimal comma`,
+        `${this.#positionOf(this.#ambiguous)} is read with a decimal point. If it marks thousands, use --decimal comma`,
       );
     }
     const notation = decimal ?? 'plain';

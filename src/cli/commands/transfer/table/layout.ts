@@ -36,7 +36,7 @@ const MAX_HEADER_ROW = 50;
 const PIECE_BYTES = 1024;
 const DELIMITERS = [',', ';', '\t', '|'];
 const SEP_LINE = /^"?sep=([^\r\n])"?[,;\t]*(?:[\r\n]|$)/i;
-const MAX_TOLD_NAMES = 20;
+const MAX_LISTED_NAMES = 20;
 
 /** The first rows of a table, as one dialect reads them. */
 interface Reading {
@@ -168,6 +168,6 @@ function refusalOfLikeliest(candidates: readonly Layout[], refusal: LayoutOption
 }
 
 export function listOf(names: readonly string[]): string {
-  const told = names.slice(0, MAX_TOLD_NAMES).map((name) => JSON.stringify(name.slice(0, 60)));
-  return `${told.join(', ')}${names.length > told.length ? ', ...' : ''}`;
+  const listed = names.slice(0, MAX_LISTED_NAMES).map((name) => JSON.stringify(name.slice(0, 60)));
+  return `${listed.join(', ')}${names.length > listed.length ? ', ...' : ''}`;
 }

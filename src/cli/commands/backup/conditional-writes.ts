@@ -24,17 +24,17 @@ export class KeyCount {
 type Kind = 'written' | 'deleted' | 'same' | 'changed';
 export type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
 
-export interface CarefulOptions {
+export interface ConditionalOptions {
   /** The revision at which the restore began. A key with a higher revision was written by another client. */
   readonly beganAt: number;
   /** A dry run only counts. */
   readonly isDry: boolean;
   /** Tells a dry run the error that a write would end with. */
-  readonly foresee?: ((operation: BatchOperation) => Promise<ClientError | null>) | undefined;
+  readonly predictError?: ((operation: BatchOperation) => Promise<ClientError | null>) | undefined;
 }
 
 /** Writes what a backup has, unless others have changed the key since the restore began. */
-export class CarefulWrites implements Pick<CairnClient, 'batch'> {
+export class ConditionalWrites implements Pick<CairnClient, 'batch'> {
   readonly written = new KeyCount();
   readonly deleted = new KeyCount();
   /** These keys have the value already. */
@@ -42,10 +42,10 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
   /** Other clients have changed these keys during the restore, so they are left alone. */
   readonly changed = new KeyCount();
   readonly #client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>;
-  readonly #options: CarefulOptions;
+  readonly #options: ConditionalOptions;
   readonly #nowRevisions = new WeakMap<BatchOperation, number>();
 
-  constructor(client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>, options: CarefulOptions) {
+  constructor(client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>, options: ConditionalOptions) {
     this.#client = client;
     this.#options = options;
   }
@@ -77,9 +77,9 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
   }
 
   async #carryOut(operation: BatchOperation, ifRevision: number): Promise<Kind> {
-    const { isDry, foresee } = this.#options;
+    const { isDry, predictError } = this.#options;
     if ('delete' in operation) {
-      const refusal = isDry && (await foresee?.(operation));
+      const refusal = isDry && (await predictError?.(operation));
       if (refusal) throw refusal;
       if (!isDry) await this.#client.delete(operation.delete, { ifRevision });
       return 'deleted';
@@ -88,7 +88,7 @@ export class CarefulWrites implements Pick<CairnClient, 'batch'> {
     if (ifRevision !== 0 && isSameValue(await this.#client.getRaw(put), operation as Put)) return 'same';
     if (isDry) {
       if (ifRevision === 0 && (await this.#hasChanged(put))) return 'changed';
-      const refusal = await foresee?.(operation);
+      const refusal = await predictError?.(operation);
       if (refusal) throw refusal;
       return 'written';
     }

@@ -20,7 +20,7 @@ const aheadMs = signal(0);
  * Estimates the cluster's clock from a current revision. The progress of a watch is not suitable, because it can be
  * half a minute old while the watch replays history.
  */
-export function notePresent(revision: number): void {
+export function noteClusterTime(revision: number): void {
   aheadMs.value = timeOf(revision) - Date.now();
 }
 
