@@ -47,7 +47,7 @@ import { NodePluginProcesses } from './platform/plugins/plugin-process.js';
 import { probeHandles } from './platform/network/plain-sockets.js';
 import { readNodeKeys } from './platform/secrets/read-keys.js';
 import { NodeSinks } from './platform/sinks/node-sinks.js';
-import { Complaints } from './replication/peers/complaints.js';
+import { ThrottledWarnings } from './replication/peers/throttled-warnings.js';
 import { sleep } from './ports/backoff.js';
 import type { NodeService } from './database/service/node-service.js';
 
@@ -161,7 +161,7 @@ export async function startNode(
     const node = await openNode({
       ...options,
       ...ports,
-      network: new NodeNetwork({ ...tls?.ofPeerPort(new Complaints(logger, clock)), descriptors }),
+      network: new NodeNetwork({ ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)), descriptors }),
       executor,
       workers: config.scanWorkers,
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,

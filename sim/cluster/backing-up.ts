@@ -130,7 +130,7 @@ export class BackingUp {
     const target = this.#target;
     while (!this.#isStopped) {
       await scheduler.sleep(prng.unit() * LATEST_BEGIN_MS);
-      const owner = cluster.hosts.find(({ running }) => running?.node.backups?.job.duty)?.running;
+      const owner = cluster.hosts.find(({ running }) => running?.node.backups?.job.assignment)?.running;
       target.cutOff = owner?.machine ?? null;
       await scheduler.sleep(prng.unit() * LONGEST_CUT_OFF_MS);
       target.cutOff = null;
@@ -222,7 +222,7 @@ export class BackingUp {
     while (!this.#isStopped) {
       const { reach } = this;
       for (const { name, running } of cluster.hosts) {
-        this.#owners.see(name, running?.node.backups?.job.duty ?? null);
+        this.#owners.see(name, running?.node.backups?.job.assignment ?? null);
         const untilMs = running?.node.backups?.progress?.restorableUntilMs ?? 0;
         if (untilMs > revisionToMs(reach)) this.#claims.push({ untilMs, reach });
       }

@@ -66,7 +66,7 @@ export class FeedWorld {
     for (const { name, running } of cluster.hosts) {
       const feeds = running?.node.feeds;
       if (!feeds) continue;
-      this.#owners.see(name, feeds.job.duty);
+      this.#owners.see(name, feeds.job.assignment);
       for (const status of feeds.known) {
         this.#feeds.get('url' in status.sink ? status.sink.url : status.sink.address)!.hear(status);
         const problem = findDroppedHistory(running.node, status);

@@ -18,7 +18,7 @@ export class InvisibleRun {
    * too long, returns a key to resume after: no visible row is left up to and including that key.
    */
   stopsBehind(cursor: Cursor, nowMs: number): Uint8Array | null {
-    const reached = cursor.restingKey?.() ?? null;
+    const reached = cursor.yieldedKey?.() ?? null;
     if (reached === null) return null;
     const before = this.#reached;
     this.#reached = reached;

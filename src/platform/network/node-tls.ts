@@ -70,7 +70,7 @@ export class NodeTls {
   }
 
   /** Nodes show each other their certificates. */
-  ofPeerPort(complaints: RareWarnings): Pick<NodeNetworkOptions, 'tls'> {
+  ofPeerPort(warnings: RareWarnings): Pick<NodeNetworkOptions, 'tls'> {
     const { peerTls } = this.#options;
     if (peerTls === 'off') return {};
     const tls: NetworkTls = {
@@ -78,14 +78,10 @@ export class NodeTls {
       isMutual: true,
       isOptional: peerTls === 'optional',
       onRefused: (address, reason) =>
-        complaints.warn(`tls ${address} ${reason}`, { address, reason }, 'no TLS connection with a peer'),
+        warnings.warn(`tls ${address} ${reason}`, { address, reason }, 'no TLS connection with a peer'),
       isClosed: () => !this.#canHavePeers(this.#own.nodes),
       onTurnedAway: (address) =>
-        complaints.warn(
-          'alone',
-          { address, reason: this.#needs(this.#own.nodes) },
-          'another node can not join this one',
-        ),
+        warnings.warn('alone', { address, reason: this.#needs(this.#own.nodes) }, 'another node can not join this one'),
     };
     return { tls };
   }

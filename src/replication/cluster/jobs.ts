@@ -49,8 +49,8 @@ interface JobOwner extends Versioned {
 }
 
 /** This node's work on one plan, during one period of ownership. */
-interface Duty<Run> {
-  readonly tenure: string;
+interface Assignment<Run> {
+  readonly ownershipId: string;
   readonly planEpoch: number;
   run: Run | null;
   failures: number;
@@ -85,7 +85,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
   readonly #context: ClusterContext;
   readonly #owner: Setting<JobOwner>;
   readonly #spec: JobSpec<Plan, Run, Status>;
-  #duty: Duty<Run> | null = null;
+  #assignment: Assignment<Run> | null = null;
   #timers: readonly Timer[] = [];
   /**
    * On the leader: the time of the first call to which the named owner has not responded. Valid only within `term`,
@@ -110,7 +110,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
 
   close(): void {
     for (const timer of this.#timers) timer.cancel();
-    this.#duty?.run?.stop();
+    this.#assignment?.run?.stop();
   }
 
   /** The node that the setting names. Null means the leader of the meta group. */
@@ -118,9 +118,9 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     return this.#owner.current?.nodeId ?? null;
   }
 
-  /** This node's work on the current plan. For up to a tick, `#duty` can still belong to the previous plan. */
-  get duty(): Readonly<Duty<Run>> | null {
-    return this.#duty?.planEpoch === this.#spec.wanted()?.epoch ? this.#duty : null;
+  /** This node's work on the current plan. For up to a tick, `#assignment` can still belong to the previous plan. */
+  get assignment(): Readonly<Assignment<Run>> | null {
+    return this.#assignment?.planEpoch === this.#spec.wanted()?.epoch ? this.#assignment : null;
   }
 
   /** Asks the owner, from any node. It retries until the request timeout. */
@@ -135,7 +135,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     // A named owner whose disk hangs can't read, so it stays silent and loses the job.
     if (this.namedOwner !== null) await this.#owner.latest();
     this.requireOwner(this.#context.nodeId);
-    return this.#spec.status(this.duty?.run ?? null, this.duty?.lastError ?? null);
+    return this.#spec.status(this.assignment?.run ?? null, this.assignment?.lastError ?? null);
   }
 
   /** Throws a retryable error unless this node knows that `nodeId` owns the job. */
@@ -153,27 +153,35 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     const plan = this.#spec.wanted();
     const isOwner = namedOwner === nodeId || (host.meta.isServing && !namedOwner);
     // This id implies one owner: an epoch of the setting names one node, and a term has one leader.
-    const tenure = `${this.#owner.current?.epoch ?? 0}/${namedOwner === null ? host.meta.raft.term : ''}`;
-    if (!isOwner || this.duty?.tenure !== tenure) {
-      this.#duty?.run?.stop();
-      this.#duty = null;
+    const ownershipId = `${this.#owner.current?.epoch ?? 0}/${namedOwner === null ? host.meta.raft.term : ''}`;
+    if (!isOwner || this.assignment?.ownershipId !== ownershipId) {
+      this.#assignment?.run?.stop();
+      this.#assignment = null;
     }
     if (!isOwner || plan === null) return;
-    this.#duty ??= { tenure, planEpoch: plan.epoch, run: null, failures: 0, lastError: null, restartMs: -Infinity };
-    if (this.#duty.run === null && clock.monotonicMs() >= this.#duty.restartMs) void this.#run(this.#duty, plan);
+    this.#assignment ??= {
+      ownershipId,
+      planEpoch: plan.epoch,
+      run: null,
+      failures: 0,
+      lastError: null,
+      restartMs: -Infinity,
+    };
+    if (this.#assignment.run === null && clock.monotonicMs() >= this.#assignment.restartMs)
+      void this.#run(this.#assignment, plan);
   }
 
-  async #run(duty: Duty<Run>, plan: Plan): Promise<void> {
+  async #run(assignment: Assignment<Run>, plan: Plan): Promise<void> {
     const { clock, random, logger } = this.#context;
     try {
-      duty.run = this.#spec.run(plan);
-      await duty.run.done;
+      assignment.run = this.#spec.run(plan);
+      await assignment.run.done;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      if (duty !== this.#duty) return;
-      duty.run = null;
-      duty.lastError = error.message;
-      duty.restartMs = clock.monotonicMs() + backOffMs(random, ...RESTART_PAUSES_MS, ++duty.failures);
+      if (assignment !== this.#assignment) return;
+      assignment.run = null;
+      assignment.lastError = error.message;
+      assignment.restartMs = clock.monotonicMs() + backOffMs(random, ...RESTART_PAUSES_MS, ++assignment.failures);
       logger.error({ reason: error.message, ...this.#spec.logFields?.(plan) }, `the ${this.#spec.name} can not go on`);
     }
   }

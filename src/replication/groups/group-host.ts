@@ -212,7 +212,7 @@ export class GroupHost {
       this.#loop.turns.schedule(group);
     }
     if (hasReads) this.readElsewhere();
-    this.#loop.hearCores();
+    this.#loop.pollCores();
   }
 
   /** Called before the transport sends, so that this turn's Raft messages can share its frames. */

@@ -98,7 +98,7 @@ export class BulkReceiver implements SocketOwner, BulkStream {
       const refusal = refusalOf(error);
       this.#host.counters.refusedConnections++;
       const fields = { peer: this.#peer.nodeId, ...refusal };
-      this.#host.complaints.warn(`bulk ${this.#peer.nodeId} ${refusal.code}`, fields, 'a bulk stream is refused');
+      this.#host.warnings.warn(`bulk ${this.#peer.nodeId} ${refusal.code}`, fields, 'a bulk stream is refused');
       this.#fail(error);
       this.#socket.refuse(refusal);
     }

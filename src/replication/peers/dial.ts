@@ -77,8 +77,8 @@ export class Dial implements SocketOwner {
       if (!frames.next()) return;
       const { hello, refusal } = decodePeerFrame(frames.bytes, frames.start, frames.end);
       if (refusal) {
-        if (isRefusalOfFormat1(refusal)) this.#host.complaints.format1Peer(this.#nodeId, this.#socket!.address);
-        else this.#complain(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
+        if (isRefusalOfFormat1(refusal)) this.#host.warnings.format1Peer(this.#nodeId, this.#socket!.address);
+        else this.#warn(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
         this.#finish({ failure: refusal.text ?? 'refused' });
         if (refusal.code === 'removed') this.#host.listeners.onRemoved?.();
         return;
@@ -95,7 +95,7 @@ export class Dial implements SocketOwner {
     }
     if (fault !== null) {
       this.#host.counters.refusedConnections++;
-      this.#complain(fault.code, fault.text);
+      this.#warn(fault.code, fault.text);
       this.#socket!.refuse(fault);
       return;
     }
@@ -107,10 +107,10 @@ export class Dial implements SocketOwner {
     this.#finish({ failure: reason });
   }
 
-  #complain(code: string, text: string): void {
-    const { complaints } = this.#host;
+  #warn(code: string, text: string): void {
+    const { warnings } = this.#host;
     const fields = { peer: this.#nodeId, address: this.#socket!.address, code, reason: text };
-    complaints.warn(`dial ${this.#nodeId} ${code}`, fields, 'cannot connect to a peer');
+    warnings.warn(`dial ${this.#nodeId} ${code}`, fields, 'cannot connect to a peer');
   }
 
   /** After a process pause, pending input is read before the timeout applies (rule sockets-before-timers). */

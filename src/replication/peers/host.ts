@@ -4,7 +4,7 @@ import type { Message } from '../raft/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Network } from '../../ports/network.js';
 import type { Random } from '../../ports/random.js';
-import type { Complaints } from './complaints.js';
+import type { ThrottledWarnings } from './throttled-warnings.js';
 import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.js';
 import type { PeerLimits } from './limits.js';
 import type { Refusal } from './refusal.js';
@@ -39,7 +39,7 @@ export interface PeerHost {
   readonly random: Random;
   readonly self: PeerSelf;
   readonly limits: PeerLimits;
-  readonly complaints: Complaints;
+  readonly warnings: ThrottledWarnings;
   readonly counters: PeerCounters;
   readonly listeners: LinkListeners;
   /** Where to connect to the node. */

@@ -60,9 +60,9 @@ export class IncomingLink implements SocketOwner, Flushable {
       reason: refusal.text,
     };
     const who = this.#peer?.nodeId ?? this.#socket.address.replace(/:\d+$/, '');
-    const { complaints } = this.#host;
-    if (refusal.format1Node !== undefined) complaints.format1Peer(refusal.format1Node, fields.address);
-    else complaints.warn(`incoming ${who} ${refusal.code}`, fields, 'refused the connection of a peer');
+    const { warnings } = this.#host;
+    if (refusal.format1Node !== undefined) warnings.format1Peer(refusal.format1Node, fields.address);
+    else warnings.warn(`incoming ${who} ${refusal.code}`, fields, 'refused the connection of a peer');
     this.#host.counters.refusedConnections++;
     this.#socket.refuse(refusal);
   }

@@ -33,7 +33,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   readonly address: PeerAddress;
   readonly #host: PeerHost;
   /** The address in its hello when the peer last connected to this node. */
-  #saidAddress: PeerAddress | null = null;
+  #announcedAddress: PeerAddress | null = null;
   /** Failed connection attempts since the peer last connected to this node. */
   #misses = 0;
   #dial: Dial | null = null;
@@ -104,7 +104,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
    * contain a moved peer's new address until other nodes have reached it there.
    */
   get dialAddress(): PeerAddress {
-    const said = this.#saidAddress === null ? [] : [this.#saidAddress];
+    const said = this.#announcedAddress === null ? [] : [this.#announcedAddress];
     const addresses = [...said, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
     return addresses[this.#misses % addresses.length]!;
   }
@@ -124,7 +124,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
    * pending attempt is restarted, because it could wait a second or more for a TCP retransmission.
    */
   peerCalled({ address }: PeerIdentity): void {
-    this.#saidAddress = address.port > 0 ? address : null;
+    this.#announcedAddress = address.port > 0 ? address : null;
     this.#misses = 0;
     if (this.#dial?.isConnecting === true) {
       this.#dial.cancel();
@@ -322,7 +322,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#host.counters.droppedMessages++;
     this.#host.counters.overflowedMessages++;
     const fields = { peer: this.nodeId, queuedBytes: this.#waitingBytes };
-    this.#host.complaints.warn(`overflow ${this.nodeId}`, fields, 'dropped messages to a slow peer');
+    this.#host.warnings.warn(`overflow ${this.nodeId}`, fields, 'dropped messages to a slow peer');
   }
 
   #wakeOrFlush(): void {
@@ -401,13 +401,13 @@ export class OutgoingLink implements SocketOwner, Flushable {
     if (reader.pong === this.#pingId && this.#isPingUnderWay) this.#ponged();
     if (fault !== null) {
       this.#host.counters.refusedConnections++;
-      this.#complain(fault.code, fault.text);
+      this.#warn(fault.code, fault.text);
       socket.refuse(fault);
     } else if (refusal?.code === 'drained') {
       this.#requests.drained(refusal.text ?? '');
       socket.destroy('the peer shuts down');
     } else if (refusal !== null) {
-      this.#complain(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
+      this.#warn(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
       socket.destroy(refusal.text ?? 'refused');
     }
   }
@@ -418,9 +418,9 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#roundTrips.add(this.#host.clock.monotonicMs() - this.#pingSentMs);
   }
 
-  #complain(code: string, text: string): void {
+  #warn(code: string, text: string): void {
     const fields = { peer: this.nodeId, code, reason: text };
-    this.#host.complaints.warn(`outgoing ${this.nodeId} ${code}`, fields, 'the connection to a peer ended');
+    this.#host.warnings.warn(`outgoing ${this.nodeId} ${code}`, fields, 'the connection to a peer ended');
   }
 }
 

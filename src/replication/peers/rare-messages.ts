@@ -42,8 +42,8 @@ function snapshotOf(fields: SnapshotFields): SnapshotMeta {
   const members = (fields.members ?? []).map((member): Member => {
     const incoming = MEMBER_ROLES[member.incoming ?? 0];
     if (incoming === undefined) throw malformed('a role', `${member.incoming}`);
-    const place = { nodeId: member.nodeId ?? '', incarnation: member.incarnation ?? '' };
-    return { id: member.id ?? 0, ...place, incoming, outgoing: member.outgoing ?? false };
+    const directory = { nodeId: member.nodeId ?? '', incarnation: member.incarnation ?? '' };
+    return { id: member.id ?? 0, ...directory, incoming, outgoing: member.outgoing ?? false };
   });
   const joint = fields.joint ?? false;
   if (joint !== members.some(({ outgoing }) => outgoing))

@@ -19,7 +19,7 @@ import type { Random } from '../../ports/random.js';
 import { Bandwidth } from './bandwidth.js';
 import { BulkReceiver, type BulkHandler } from './bulk-receiver.js';
 import { BulkSender } from './bulk-sender.js';
-import { Complaints } from './complaints.js';
+import { ThrottledWarnings } from './throttled-warnings.js';
 import { Dial } from './dial.js';
 import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.js';
 import type { Flushable, LinkListeners } from './host.js';
@@ -95,7 +95,7 @@ export class PeerTransport implements IncomingHost {
   readonly random: Random;
   readonly self: PeerSelf;
   readonly limits: PeerLimits;
-  readonly complaints: Complaints;
+  readonly warnings: ThrottledWarnings;
   readonly counters = newCounters();
   /** Each sweep renews `longestMs`. */
   readonly roundTrips = { toMs: (nodeId: string): number => this.#outgoing.get(nodeId)?.travelMs ?? 0, longestMs: 0 };
@@ -150,7 +150,7 @@ export class PeerTransport implements IncomingHost {
       },
     };
     this.limits = { ...DEFAULT_PEER_LIMITS, ...options.limits };
-    this.complaints = new Complaints(options.logger, options.clock);
+    this.warnings = new ThrottledWarnings(options.logger, options.clock);
     this.#bandwidth = new Bandwidth(options.clock, this.limits.bulkBytesPerSecond);
   }
 

@@ -18,13 +18,13 @@ const OUTGOING = 4;
 const MAX_MEMBERS = 1024;
 
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
-  const places = configuration.members.map(({ nodeId, incarnation }) =>
+  const directories = configuration.members.map(({ nodeId, incarnation }) =>
     [nodeId, incarnation].map((text) => new TextEncoder().encode(text)),
   );
   let length = varintBytes(configuration.members.length) + 2;
   for (const [i, { id }] of configuration.members.entries()) {
     length += varintBytes(id) + 1;
-    for (const text of places[i]!) length += varintBytes(text.length) + text.length;
+    for (const text of directories[i]!) length += varintBytes(text.length) + text.length;
   }
   const bytes = new Uint8Array(length);
   let at = writeVarint(bytes, 0, FORMAT);
@@ -33,7 +33,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   for (const [i, { id, incoming, outgoing }] of configuration.members.entries()) {
     at = writeVarint(bytes, at, id);
     at = writeVarint(bytes, at, ROLES.indexOf(incoming) + (outgoing ? OUTGOING : 0));
-    for (const text of places[i]!) {
+    for (const text of directories[i]!) {
       at = writeVarint(bytes, at, text.length);
       bytes.set(text, at);
       at += text.length;

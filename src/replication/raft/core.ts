@@ -167,9 +167,9 @@ export class Core {
     return this.durability.sequence + (this.#unsaved() ? 1 : 0);
   }
 
-  /** Asks the host to make its clock's durable bound reach `instant`. */
-  requestClockBound(instant: number): void {
-    if (instant > this.#clockBound) this.#clockBound = instant;
+  /** Asks the host to make its clock's durable bound reach `timestamp`. */
+  requestClockBound(timestamp: number): void {
+    if (timestamp > this.#clockBound) this.#clockBound = timestamp;
   }
 
   #unsaved(): boolean {

@@ -25,7 +25,7 @@ export class Leader implements Role {
    * The voter that replied first to the last heartbeat, if it forms a quorum with this leader. ReadIndex rounds contact
    * only this voter, which saves CPU time on the leader and on the other follower.
    */
-  #helper: MemberId = NO_MEMBER;
+  #readPartner: MemberId = NO_MEMBER;
   #heartbeatDue = false;
   #ticksSinceQuorum = 0;
   #uncommittedBytes = 0;
@@ -36,7 +36,7 @@ export class Leader implements Role {
   #transfereeTold = false;
   /** The commit fence: entries above this revision do not commit. Infinity if there is no commit fence. */
   #heldAbove = Infinity;
-  /** The latest timestamp that a read of this term was given. */
+  /** The highest timestamp that a read of this term was given. */
   #readClock = 0;
   /** Stored in a field, so that computing the commit index allocates no closure. */
   readonly #matchOf = (id: MemberId): number => {
@@ -89,7 +89,7 @@ export class Leader implements Role {
         this.replicator.heartbeatAnswered(progress, message.index);
         if (bugPlanted('raft-read-any-ack')) progress.readToken = this.#reads.newest;
         if (message.token > progress.readToken) progress.readToken = message.token;
-        if (this.#helper === NO_MEMBER && this.#isQuorumWith(message.from)) this.#helper = message.from;
+        if (this.#readPartner === NO_MEMBER && this.#isQuorumWith(message.from)) this.#readPartner = message.from;
         if (this.#reads.waiting) this.#serveReads();
         break;
       case 'read':
@@ -160,8 +160,8 @@ export class Leader implements Role {
     return low;
   }
 
-  /** See `Raft.latestInstant`. */
-  get latestInstant(): number {
+  /** See `Raft.latestTimestamp`. */
+  get latestTimestamp(): number {
     return Math.max(this.#core.log.lastRevision, this.electionClock, this.#readClock);
   }
 
@@ -181,8 +181,9 @@ export class Leader implements Role {
   /** A removed leader transfers leadership to the most up-to-date voter. It keeps leading until a voter can. */
   #handOver(): void {
     if (this.#transferee !== NO_MEMBER) return;
-    const heirs = this.#core.configuration.voters.filter((id) => this.#couldDecide(id));
-    if (heirs.length > 0) this.transfer(heirs.reduce((a, b) => (this.#matchOf(b) > this.#matchOf(a) ? b : a)));
+    const successors = this.#core.configuration.voters.filter((id) => this.#couldDecide(id));
+    if (successors.length > 0)
+      this.transfer(successors.reduce((a, b) => (this.#matchOf(b) > this.#matchOf(a) ? b : a)));
   }
 
   /** A committed configuration has removed this leader from the voters. */
@@ -219,7 +220,7 @@ export class Leader implements Role {
     const entry = this.#appendOwn('config', encodeConfiguration(configuration));
     failpoint('raft-configuration-appended');
     this.replicator.configurationChanged();
-    this.#helper = NO_MEMBER;
+    this.#readPartner = NO_MEMBER;
     if (!configuration.voters.includes(this.#transferee)) this.#transferee = NO_MEMBER;
     return entry;
   }
@@ -364,13 +365,13 @@ export class Leader implements Role {
     const progress = this.replicator.member(this.#transferee);
     // `timeout_now` is sent once the target has the whole log, and again on ticks in case it was lost.
     if (progress === undefined || progress.match < this.#core.log.lastIndex) return;
-    if (this.#isRemoved) this.#goAway();
+    if (this.#isRemoved) this.#stepDown();
     else if (again || !this.#transfereeTold) this.#sendTimeoutNow(this.#transferee);
     this.#transfereeTold = true;
   }
 
   /** Steps down without waiting for the next leader, which sends nothing to a removed member. */
-  #goAway(): void {
+  #stepDown(): void {
     // The other members should know what is committed.
     this.flush();
     if (this.#matchOf(this.#transferee) === this.#core.log.lastIndex) this.#sendTimeoutNow(this.#transferee);
@@ -420,7 +421,7 @@ export class Leader implements Role {
 
   #transferTick(): void {
     if (++this.#transferTicks >= this.#core.options.electionTicks && !bugPlanted('raft-transfer-never-ends')) {
-      if (this.#isRemoved) this.#goAway();
+      if (this.#isRemoved) this.#stepDown();
       this.#transferee = NO_MEMBER;
     } else if (this.#heartbeatDue) this.#tellTransferee(true);
   }
@@ -441,13 +442,13 @@ export class Leader implements Role {
   unreachable(id: MemberId): void {
     this.replicator.unreachable(id);
     // Other voters must confirm the rounds that wait for this member.
-    if (id === this.#helper) this.#heartbeatDue = true;
+    if (id === this.#readPartner) this.#heartbeatDue = true;
   }
 
   flush(): void {
     if (this.#heartbeatDue) {
       // A voter that does not answer rounds delays them only until this heartbeat.
-      this.#helper = NO_MEMBER;
+      this.#readPartner = NO_MEMBER;
       this.#sendHeartbeats();
     } else if (this.#reads.newest > this.#reads.sent && this.#reads.waiting) this.#sendRound();
     this.#heartbeatDue = false;
@@ -463,8 +464,8 @@ export class Leader implements Role {
     const token = this.#nextRound();
     // Over slow links the first reply may be that of the farthest voter to an earlier heartbeat.
     const asksAll = this.#core.environment.hasSlowLinks?.() === true && !bugPlanted('latency-round-asks-far-voter');
-    if (this.#helper !== NO_MEMBER && !asksAll) {
-      this.#sendHeartbeat(this.#helper, token);
+    if (this.#readPartner !== NO_MEMBER && !asksAll) {
+      this.#sendHeartbeat(this.#readPartner, token);
       return;
     }
     const { configuration } = this.#core;

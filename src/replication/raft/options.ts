@@ -22,7 +22,7 @@ export interface RaftEnvironment {
   /** The highest timestamp that the clock can't fall below after a restart. */
   durableClock(): number;
   /** Keeps the clock at or above `timestamp` from now on, because a read relies on that timestamp. */
-  raiseClock(instant: number): void;
+  raiseClock(timestamp: number): void;
   /** A revision above `above` and the clock, for an entry that the core itself appends. */
   nextRevision(above: number): number;
   /**

@@ -33,7 +33,7 @@ export class PackedEntries {
   push({ kind, revision, data }: Entry): void {
     if (this.length * NUMBERS === this.#numbers.length) this.#grow();
     const numbers = this.#numbers;
-    const at = this.#placeOf(this.#length++);
+    const at = this.#offsetOf(this.#length++);
     const buffers = this.#buffers;
     const { buffer } = data;
     if (buffers.at(buffers.length - 1) !== buffer) buffers.push(buffer);
@@ -47,7 +47,7 @@ export class PackedEntries {
   /** The entry at `position`, where 0 is the oldest. The caller supplies term and index, which are not stored. */
   at(position: number, term: number, index: number): Entry {
     const numbers = this.#numbers;
-    const at = this.#placeOf(position);
+    const at = this.#offsetOf(position);
     const buffer = this.#buffers.at(this.#bufferNumberAt(at) - this.#firstBuffer)!;
     const kind = KINDS[numbers[at + BUFFER_AND_KIND]! % KINDS.length]!;
     const data = new Uint8Array(buffer, numbers[at + OFFSET], numbers[at + LENGTH]);
@@ -57,7 +57,7 @@ export class PackedEntries {
   /** Drops the oldest entry, and returns its `entryBytes`. */
   shift(): number {
     const bytes = this.#numbers[this.#head + LENGTH]! + ENTRY_OVERHEAD_BYTES;
-    this.#head = this.#placeOf(1);
+    this.#head = this.#offsetOf(1);
     if (--this.#length === 0 || this.#bufferNumberAt(this.#head) > this.#firstBuffer) {
       this.#buffers.shift();
       this.#firstBuffer++;
@@ -69,7 +69,7 @@ export class PackedEntries {
     return Math.floor(this.#numbers[at + BUFFER_AND_KIND]! / KINDS.length);
   }
 
-  #placeOf(position: number): number {
+  #offsetOf(position: number): number {
     return (this.#head + position * NUMBERS) & (this.#numbers.length - 1);
   }
 

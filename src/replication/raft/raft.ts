@@ -87,7 +87,7 @@ export class Raft implements Transitions {
     if (message.group !== core.group || message.to !== core.id || from === core.id) return;
     core.changed = true;
     if (term > core.term) {
-      if (!this.#meetLaterTerm(message)) return;
+      if (!this.#onLaterTerm(message)) return;
     } else if (term < core.term && !(bugPlanted('raft-old-term-accepted') && type !== 'vote')) {
       this.#answerEarlierTerm(message);
       return;
@@ -98,7 +98,7 @@ export class Raft implements Transitions {
       return;
     }
     if (type === 'snapshot') this.#meetSnapshotSender(from);
-    else if (isFromLeader(type)) this.#meetLeader(from);
+    else if (isFromLeader(type)) this.#onLeader(from);
     this.#role.step(message);
   }
 
@@ -137,7 +137,7 @@ export class Raft implements Transitions {
   /**
    * Keeps this leader from committing entries above `revision`, and from giving reads a later timestamp. This commit
    * fence lasts until the next call or the end of the term; Infinity ends it. `revision` must be at least
-   * `latestInstant`, or the revision of the current commit fence. False unless an entry of this term is committed.
+   * `latestTimestamp`, or the revision of the current commit fence. False unless an entry of this term is committed.
    */
   holdCommit(revision: number): boolean {
     const core = this.#core;
@@ -382,8 +382,8 @@ export class Raft implements Transitions {
   /**
    * On a leader: no entry of the log and no read of this group has a later timestamp. 0 otherwise.
    */
-  get latestInstant(): number {
-    return this.#role.name === 'leader' ? this.#role.latestInstant : 0;
+  get latestTimestamp(): number {
+    return this.#role.name === 'leader' ? this.#role.latestTimestamp : 0;
   }
 
   /** On a leader: no entry after this index has a revision at or below `revision`. */
@@ -470,7 +470,7 @@ export class Raft implements Transitions {
   }
 
   /** Returns false if the message must be ignored. */
-  #meetLaterTerm(message: Message): boolean {
+  #onLaterTerm(message: Message): boolean {
     const core = this.#core;
     if (message.type === 'vote') {
       // A member that hears from a leader ignores candidates, unless the leader wants the election.
@@ -511,7 +511,7 @@ export class Raft implements Transitions {
   }
 
   /** A term has one leader, so the sender of a leader's message is that leader. */
-  #meetLeader(from: MemberId): void {
+  #onLeader(from: MemberId): void {
     const core = this.#core;
     if (this.#role.name === 'leader')
       throw new AssertionFailure(`member ${from} sends as leader of term ${core.term}, which this one leads`);
@@ -531,7 +531,7 @@ export class Raft implements Transitions {
   #meetSnapshotSender(from: MemberId): void {
     const core = this.#core;
     const silentTicks = core.leader === from ? core.electionElapsed : core.options.electionTicks;
-    this.#meetLeader(from);
+    this.#onLeader(from);
     core.electionElapsed = silentTicks;
   }
 }

@@ -15,7 +15,7 @@ import { every } from '../../replication/cluster/jobs.js';
 import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import { isOutOfSpace, isPassing } from '../../storage/engine/retry.js';
+import { isOutOfSpace, isTransient } from '../../storage/engine/retry.js';
 import type { LogRelease } from '../../replication/groups/log-release.js';
 import type { Log } from '../../storage/log/log.js';
 import type { Clock, Timer } from '../../ports/clock.js';
@@ -91,7 +91,7 @@ export class KeyRotation {
       await this.#options.engine.keyRewrite.run();
       if (this.#timer !== null && this.#oldKeyBytes === 0) await this.#finish();
     } catch (error) {
-      if (!isOutOfSpace(error) && !isPassing(error)) throw error;
+      if (!isOutOfSpace(error) && !isTransient(error)) throw error;
     }
   }
 

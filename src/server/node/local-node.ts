@@ -288,7 +288,7 @@ function openLog(
       isSpaceNeeded: () => engine.needsSpace,
       onAdmission: () => parts.host?.admissionChanged(),
       onNoSpace: () => shrinkLog(parts, onFatal),
-      onGivenBack: (ranges) => parts.host?.logReleased(ranges),
+      onEntriesReleased: (ranges) => parts.host?.logReleased(ranges),
       onFatal,
       // Small records fill whole blocks of 512 bytes, so segments may be full long before the
       // memtable. A flush releases them.

@@ -75,7 +75,7 @@ export async function listen(
     onPeerUp: (peer) => {
       logger.info({ peer }, 'peer connected');
       directory.connected(peer);
-      known.welcomedBy(peer);
+      known.acceptedBy(peer);
     },
     onPeerDown: (peer) => {
       logger.warn({ peer }, 'peer lost');

@@ -3,7 +3,7 @@
 // up to 16 MiB. Further lines are dropped and counted, and the node goes on serving.
 
 import type { Logger } from '../../base/logger.js';
-import { Complaints } from '../../replication/peers/complaints.js';
+import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.js';
 import type { AppendFile } from '../../ports/append-file.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
@@ -36,7 +36,7 @@ export class AuditLog {
   /** Lines that were not written, as the disk was full or too slow. */
   lostLines = 0;
   readonly #options: AuditLogOptions;
-  readonly #complaints: Complaints;
+  readonly #warnings: ThrottledWarnings;
   #waiting = '';
   #isTimed = false;
   #writing: Promise<void> | null = null;
@@ -46,7 +46,7 @@ export class AuditLog {
 
   constructor(options: AuditLogOptions) {
     this.#options = options;
-    this.#complaints = new Complaints(options.logger, options.clock);
+    this.#warnings = new ThrottledWarnings(options.logger, options.clock);
   }
 
   /** False if the line is lost. */
@@ -112,7 +112,7 @@ export class AuditLog {
         }
         if (written < batch.length) written += await file.write(batch.subarray(written));
       } catch (error) {
-        this.#complaints.warn('write', { err: error }, 'the audit log can not be written; trying again');
+        this.#warnings.warn('write', { err: error }, 'the audit log can not be written; trying again');
         if (this.#isClosing) {
           this.#lost(batch.subarray(written).reduce((lines, byte) => lines + Number(byte === LINE_END), 0));
           return;
@@ -145,6 +145,6 @@ export class AuditLog {
   #lost(lines: number): void {
     this.lostLines += lines;
     const text = 'lines of the audit log are lost: the disk is full or too slow';
-    this.#complaints.warn('lost', { lostLines: this.lostLines }, text);
+    this.#warnings.warn('lost', { lostLines: this.lostLines }, text);
   }
 }

@@ -13,7 +13,7 @@ import type { TreeView, VersionSet } from './tree/version-set.js';
 const SCAN_STEPS_PER_TURN = 512;
 
 /** Pins the current memtables and tables until `release` (rule readers-pin-files). */
-class Moment {
+class PinnedSources {
   readonly #memtables: MemtableSet;
   readonly #versions: VersionSet;
   /** Newest first. */
@@ -63,23 +63,23 @@ class Moment {
  * cursor can also return rows outside the bounds.
  */
 export class EngineCursor extends MergingCursor {
-  readonly #moment: Moment;
+  readonly #pinned: PinnedSources;
 
-  private constructor(children: readonly Cursor[], moment: Moment) {
+  private constructor(children: readonly Cursor[], pinned: PinnedSources) {
     super(children);
-    this.#moment = moment;
+    this.#pinned = pinned;
   }
 
   static open(memtables: MemtableSet, versions: VersionSet, bounds: RowBounds): EngineCursor {
-    const moment = new Moment(memtables, versions);
+    const pinned = new PinnedSources(memtables, versions);
     const children: Cursor[] = [];
-    moment.open(bounds, children);
-    return new EngineCursor(children, moment);
+    pinned.open(bounds, children);
+    return new EngineCursor(children, pinned);
   }
 
   override close(): void {
     super.close();
-    this.#moment.release();
+    this.#pinned.release();
   }
 }
 
@@ -91,19 +91,19 @@ export interface ScanSources {
 
 /** The live keys of some spaces at a revision, in key order. Must be closed. */
 export class ScanCursor extends VisibleCursor {
-  readonly #moment: Moment;
+  readonly #pinned: PinnedSources;
 
   constructor({ memtables, versions, orders }: ScanSources, range: ScanRange, absentRows: AbsentRows | null) {
     const { at, expiryAt = at } = range;
-    const moment = new Moment(memtables, versions);
-    const merge = moment.openRange(range, orders);
+    const pinned = new PinnedSources(memtables, versions);
+    const merge = pinned.openRange(range, orders);
     super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN, absentRows });
-    this.#moment = moment;
+    this.#pinned = pinned;
   }
 
   override close(): void {
     super.close();
-    this.#moment.release();
+    this.#pinned.release();
   }
 }
 

@@ -12,7 +12,7 @@ export function isOutOfSpace(error: unknown): boolean {
 }
 
 /** A worker died, or no file descriptor was left: the same work may succeed later. */
-export function isPassing(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   if (error instanceof DiskError) return error.code === 'EMFILE' || error.code === 'ENFILE';
   return error instanceof CairnError && error.code === 'unavailable';
 }
@@ -95,7 +95,7 @@ export class Retry {
         try {
           return await work();
         } catch (error) {
-          if (!isOutOfSpace(error) && !isPassing(error)) throw error;
+          if (!isOutOfSpace(error) && !isTransient(error)) throw error;
           if (isOutOfSpace(error)) {
             if (!isShort) this.#short++;
             isShort = true;

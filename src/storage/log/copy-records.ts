@@ -43,7 +43,7 @@ export function fitsCopies(records: Uint8Array, from: Segment, to: Segment): boo
  */
 export function copyRecords(
   { directory, keyring, random }: CopyOptions,
-  { unstated, unstatedStart, unstatedTellsLoss }: RecoveredLog,
+  { unconfirmed, unconfirmedStart, unconfirmedDescribesLoss }: RecoveredLog,
   from: Segment,
   to: Segment,
   seed: number,
@@ -51,17 +51,26 @@ export function copyRecords(
   const path = segmentPath(directory, from.number);
   const oldCipher = segmentCipher(keyring, from.number, from.keyId);
   const cipher = bugPlanted('log-copied-in-plain') ? null : segmentCipher(keyring, to.number, to.keyId);
-  const bytes = new Uint8Array(FIRST_RECORD_OFFSET + copiedBytes(unstated, from, to));
-  for (const source of recordStarts(unstated)) {
-    const items = recordItems(unstated, source, oldCipher, path, unstatedStart + source);
-    const itemCount = recordItemCount(unstated, source);
+  const bytes = new Uint8Array(FIRST_RECORD_OFFSET + copiedBytes(unconfirmed, from, to));
+  for (const source of recordStarts(unconfirmed)) {
+    const items = recordItems(unconfirmed, source, oldCipher, path, unconfirmedStart + source);
+    const itemCount = recordItemCount(unconfirmed, source);
     // Skip an empty record, because the new header repeats its clock bound. Keep it directly after damaged records,
     // where it is the only evidence of their contents.
-    if (isEmptyRecord(itemCount, items) && !unstatedTellsLoss) continue;
+    if (isEmptyRecord(itemCount, items) && !unconfirmedDescribesLoss) continue;
     const at = to.end;
     const recordBytes = recordOverheadBytes(to.keyId) + items.length;
     const bodyBytes = recordBytes - RECORD_HEADER_BYTES;
-    writeRecordHeader(bytes, at, RECORD_MAGIC, bodyBytes, itemCount, to.number, at, recordClockBound(unstated, source));
+    writeRecordHeader(
+      bytes,
+      at,
+      RECORD_MAGIC,
+      bodyBytes,
+      itemCount,
+      to.number,
+      at,
+      recordClockBound(unconfirmed, source),
+    );
     if (cipher === null) {
       bytes.set(items, at + RECORD_HEADER_BYTES);
       finishRecord(bytes, at, at, seed);

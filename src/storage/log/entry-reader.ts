@@ -57,7 +57,7 @@ interface Waiting extends EntryRequest {
   readonly done: (entries: readonly LoggedEntry[] | null) => void;
 }
 
-interface Place {
+interface LogPosition {
   readonly segment: number;
   readonly offset: number;
 }
@@ -92,7 +92,7 @@ export class EntryReader {
   /** The requests of the running sweep, by replica. */
   readonly #wanted = new Map<number, Waiting[]>();
   /** For each replica, the position of the record with its next entry, or of an earlier record. */
-  readonly #places = new Map<number, Place & { readonly next: number }>();
+  readonly #positions = new Map<number, LogPosition & { readonly next: number }>();
   #collectedBytes = 0;
   #readBytes = 0;
   #sweeping: Promise<void> | null = null;
@@ -168,31 +168,31 @@ export class EntryReader {
   }
 
   /** Moves the waiting requests into the sweep. Returns the earliest position that any of them needs. */
-  #begin(): Place {
-    let start: Place = { segment: Infinity, offset: 0 };
+  #begin(): LogPosition {
+    let start: LogPosition = { segment: Infinity, offset: 0 };
     for (const waiting of this.#waiting.splice(0)) {
-      const place = this.#placeOf(waiting);
-      if (place === null) {
+      const position = this.#positionOf(waiting);
+      if (position === null) {
         waiting.done(null);
         continue;
       }
       const others = this.#wanted.get(waiting.replicaId);
       if (others === undefined) this.#wanted.set(waiting.replicaId, [waiting]);
       else others.push(waiting);
-      if (place.segment < start.segment || (place.segment === start.segment && place.offset < start.offset)) {
-        start = place;
+      if (position.segment < start.segment || (position.segment === start.segment && position.offset < start.offset)) {
+        start = position;
       }
     }
     return start;
   }
 
   /** Where to begin the search for an entry; null when no segment has it. */
-  #placeOf({ replicaId, from }: EntryRequest): Place | null {
+  #positionOf({ replicaId, from }: EntryRequest): LogPosition | null {
     const segments = this.#segments();
-    const known = this.#places.get(replicaId);
+    const known = this.#positions.get(replicaId);
     if (known !== undefined && segments.some(({ number }) => number === known.segment)) {
       if (known.next === from) return known;
-    } else this.#places.delete(replicaId);
+    } else this.#positions.delete(replicaId);
     const first = segments.find((segment) => segment.lastIndexOf(replicaId) >= from);
     return first === undefined ? null : { segment: first.number, offset: FIRST_RECORD_OFFSET };
   }
@@ -232,23 +232,23 @@ export class EntryReader {
     return new Uint8Array(alignUp(needed));
   }
 
-  #takeRecord(bytes: Uint8Array, count: number, place: Place): void {
+  #takeRecord(bytes: Uint8Array, count: number, position: LogPosition): void {
     let at = 0;
     for (let i = 0; i < count && this.#wanted.size > 0; i++) {
       const wanted = itemType(bytes, at) === ITEM_ENTRY ? this.#wanted.get(itemReplicaId(bytes, at)) : undefined;
-      if (wanted !== undefined) for (const waiting of [...wanted]) this.#takeItem(waiting, bytes, at, place);
+      if (wanted !== undefined) for (const waiting of [...wanted]) this.#takeItem(waiting, bytes, at, position);
       at += ITEM_HEADER_BYTES + itemPayloadBytes(bytes, at);
     }
   }
 
-  #takeItem(waiting: Waiting, bytes: Uint8Array, at: number, place: Place): void {
+  #takeItem(waiting: Waiting, bytes: Uint8Array, at: number, position: LogPosition): void {
     const index = itemIndex(bytes, at);
     const term = itemTerm(bytes, at);
     if (index !== waiting.next || term !== waiting.termAt(index)) return;
     const size = ITEM_HEADER_BYTES + itemPayloadBytes(bytes, at);
     const { entries } = waiting;
     if (entries.length > 0 && waiting.bytes + size > waiting.maxBytes) {
-      this.#finish(waiting, place);
+      this.#finish(waiting, position);
       return;
     }
     const data = bytes.slice(at + ITEM_HEADER_BYTES, at + size);
@@ -256,26 +256,26 @@ export class EntryReader {
     waiting.next++;
     waiting.bytes += size;
     this.#collectedBytes += size;
-    if (waiting.next > waiting.to || waiting.bytes >= waiting.maxBytes) this.#finish(waiting, place);
-    if (this.#collectedBytes >= SWEEP_BYTES) this.#endSweep(place);
+    if (waiting.next > waiting.to || waiting.bytes >= waiting.maxBytes) this.#finish(waiting, position);
+    if (this.#collectedBytes >= SWEEP_BYTES) this.#endSweep(position);
   }
 
   /** Ends the requests that have entries. The others go into the next sweep. */
-  #endSweep(place: Place): void {
+  #endSweep(position: LogPosition): void {
     for (const waiting of [...this.#wanted.values()].flat()) {
-      if (waiting.entries.length > 0) this.#finish(waiting, place);
+      if (waiting.entries.length > 0) this.#finish(waiting, position);
       else this.#waiting.push(waiting);
     }
     this.#wanted.clear();
   }
 
-  /** `place` is where the sweep stopped. Absent if the sweep reached the end of the log or a damaged record. */
-  #finish(waiting: Waiting, place?: Place): void {
+  /** `position` is where the sweep stopped. Absent if the sweep reached the end of the log or a damaged record. */
+  #finish(waiting: Waiting, position?: LogPosition): void {
     const { replicaId, next, entries, done } = waiting;
     const others = this.#wanted.get(replicaId)!.filter((other) => other !== waiting);
     if (others.length > 0) this.#wanted.set(replicaId, others);
     else this.#wanted.delete(replicaId);
-    if (place !== undefined) this.#places.set(replicaId, { ...place, next });
+    if (position !== undefined) this.#positions.set(replicaId, { ...position, next });
     done(entries.length > 0 ? entries : null);
   }
 }

@@ -64,7 +64,7 @@ export interface LogOptions {
   readonly onWrite?: (durationMs: number, bytes: number, records: number) => void;
   readonly onWarning?: (message: string) => void;
   /** Called when a segment with these entries is released. No older one is left. */
-  readonly onGivenBack?: (ranges: Iterable<ReplicaRange>) => void;
+  readonly onEntriesReleased?: (ranges: Iterable<ReplicaRange>) => void;
 }
 
 /** The sizes after defaults, checked against each other. */

@@ -40,7 +40,7 @@ import {
   ControlArea,
   NO_SPARE,
   WORD_STALLED,
-  WORD_TOLD,
+  WORD_NOTIFIED,
   WORD_WRITES,
   WRITE_FIGURES,
 } from './shared-area.js';
@@ -418,12 +418,12 @@ export class Log {
    * mistake later damage for a torn tail. Its clock bound comes from `lastTimestamp`, which is called after the log has
    * stopped accepting items, and can be lower than earlier bounds. Rejects if the disk is full or has failed.
    */
-  close(lastInstant: () => number = () => this.#clockBound): Promise<void> {
-    this.#closed ??= this.#close(lastInstant);
+  close(lastTimestamp: () => number = () => this.#clockBound): Promise<void> {
+    this.#closed ??= this.#close(lastTimestamp);
     return this.#closed;
   }
 
-  async #close(lastInstant: () => number): Promise<void> {
+  async #close(lastTimestamp: () => number): Promise<void> {
     try {
       this.#isEnding = true;
       this.#confirmation?.cancel();
@@ -431,7 +431,7 @@ export class Log {
       if (this.#failure !== null) return;
       // The empty record can confirm the other records only if it is written after they are durable.
       await this.#sealedDurable();
-      if (this.#recordAt < 0 && this.#open(0, true)) this.#clockBound = lastInstant();
+      if (this.#recordAt < 0 && this.#open(0, true)) this.#clockBound = lastTimestamp();
       const last = this.#sealedDurable();
       this.#closing = true;
       await last;
@@ -598,7 +598,7 @@ export class Log {
   #progress(): void {
     if (this.#failure !== null) return;
     const words = this.#control.words;
-    Atomics.store(words, WORD_TOLD, 0);
+    Atomics.store(words, WORD_NOTIFIED, 0);
     const isStalled = Atomics.load(words, WORD_STALLED) !== 0;
     if (isStalled !== this.#isStalled) {
       this.#isStalled = isStalled;

@@ -98,10 +98,10 @@ export interface RecoveredLog {
    * The records from `unconfirmedStart` to the end of the last segment, which no later record confirms as durable.
    * Another sync would not help: after a failed sync, the kernel treats the pages as clean and does not write them.
    */
-  readonly unstated: Uint8Array;
-  readonly unstatedStart: number;
+  readonly unconfirmed: Uint8Array;
+  readonly unconfirmedStart: number;
   /** True if the unconfirmed records directly follow damaged records, and are the only evidence of what was lost. */
-  readonly unstatedTellsLoss: boolean;
+  readonly unconfirmedDescribesLoss: boolean;
   /** Bytes of records that were being written at the crash and are cut off. */
   readonly tornBytes: number;
   /** The total counts of vote changes and of non-empty records, and the summary of the last non-empty record. */
@@ -175,9 +175,9 @@ class Recovery {
   #endedCleanly = false;
   #entryCount = 0;
   #tornBytes = 0;
-  #unstated = new Uint8Array(0);
-  #unstatedStart = 0;
-  #unstatedTellsLoss = false;
+  #unconfirmed = new Uint8Array(0);
+  #unconfirmedStart = 0;
+  #unconfirmedDescribesLoss = false;
   #buffer = new Uint8Array(0);
   /** Changes of a term or vote so far; -1 before the log says how many there were. */
   #voteCount = -1;
@@ -218,9 +218,9 @@ class Recovery {
       clockBound: this.#clockBound,
       endedCleanly: this.#endedCleanly,
       entryCount: this.#entryCount,
-      unstated: this.#unstated,
-      unstatedStart: this.#unstatedStart,
-      unstatedTellsLoss: this.#unstatedTellsLoss,
+      unconfirmed: this.#unconfirmed,
+      unconfirmedStart: this.#unconfirmedStart,
+      unconfirmedDescribesLoss: this.#unconfirmedDescribesLoss,
       tornBytes: this.#tornBytes,
       voteCount: Math.max(0, this.#voteCount),
       recordCount: this.#recordCount,
@@ -259,7 +259,7 @@ class Recovery {
       const segment = new Segment(number, header.keyId, size, FIRST_RECORD_OFFSET);
       let statedDurable = FIRST_RECORD_OFFSET;
       // The offset of the last record that described damaged records before it.
-      let lossToldAt = 0;
+      let lossDescribedAt = 0;
       const end = next === null ? length : next.previousEnd;
       if (next !== null && next.previousSegment !== number) {
         const where = segmentPath(this.#directory, number + 1);
@@ -281,14 +281,14 @@ class Recovery {
         }
         if (bugPlanted('log-bad-tag-is-torn') && next === null && !this.#decrypts(path, bytes, at)) break;
         statedDurable = Math.max(statedDurable, recordDurableOffset(bytes, at));
-        if (this.#damage !== null) lossToldAt = at;
+        if (this.#damage !== null) lossDescribedAt = at;
         this.#takeRecord(path, bytes, at, segment);
         segment.end = alignUp(at + RECORD_HEADER_BYTES + recordBodyBytes(bytes, at));
       }
       if (next === null) {
-        this.#unstatedStart = statedDurable;
-        this.#unstatedTellsLoss = lossToldAt >= statedDurable;
-        this.#unstated = bytes.slice(statedDurable, segment.end);
+        this.#unconfirmedStart = statedDurable;
+        this.#unconfirmedDescribesLoss = lossDescribedAt >= statedDurable;
+        this.#unconfirmed = bytes.slice(statedDurable, segment.end);
       } else if (segment.end !== end) {
         const found = `a record that ends at ${segment.end}`;
         throw new CorruptionError(path, `the last record to end at ${end}, as segment ${number + 1} states`, found);
@@ -390,8 +390,8 @@ class Recovery {
   #takeLost(where: string, { recordCount, voteCount }: Previous, contents: readonly RecordContent[] | null): void {
     const lostRecords = (recordCount - this.#recordCount + RECORD_COUNTS) % RECORD_COUNTS;
     if (lostRecords === 0) return;
-    const isAllTold = lostRecords === 1 && contents !== null;
-    if (!isAllTold) {
+    const isFullyDescribed = lostRecords === 1 && contents !== null;
+    if (!isFullyDescribed) {
       if (voteCount !== this.#voteCount && !bugPlanted('log-lost-vote-ignored')) {
         const found = `${voteCount} before ${where}; a vote is lost (${this.#damage!.message})`;
         throw new CorruptionError(this.#directory, `${this.#voteCount} changes of a term or vote`, found);

@@ -25,7 +25,7 @@ export class Segments {
   /** The segment that was begun on a full disk and takes only urgent items, if there is one. */
   readonly #small: Segment | null;
   /** How many of the oldest segments are being removed or made spares. */
-  #givenBack = 0;
+  #releasingCount = 0;
   /** Set when a record needs the next segment, even though the current segment may be nearly empty. */
   #lacksSpare = false;
 
@@ -79,7 +79,7 @@ export class Segments {
 
   /** The segments that are not released, oldest first. */
   get kept(): readonly Segment[] {
-    return this.#all.slice(this.#givenBack);
+    return this.#all.slice(this.#releasingCount);
   }
 
   // --- Space.
@@ -161,7 +161,7 @@ export class Segments {
 
   /** The oldest segments whose entries are all flushed. */
   flushed(flushedIndexOf: FlushedIndexOf): readonly Segment[] {
-    const first = this.#givenBack;
+    const first = this.#releasingCount;
     let end = first;
     const isFree = (segment: Segment): boolean =>
       bugPlanted('log-released-early') || pinning(segment, flushedIndexOf).length === 0;
@@ -172,9 +172,9 @@ export class Segments {
 
   /** Removes the segments that `flushed` returned, or recycles them as spares. */
   giveBack(segments: readonly Segment[]): void {
-    this.#givenBack += segments.length;
+    this.#releasingCount += segments.length;
     for (const segment of segments) {
-      this.#options.onGivenBack?.(segment.ranges);
+      this.#options.onEntriesReleased?.(segment.ranges);
       this.spares.release(segment);
     }
   }
@@ -186,7 +186,7 @@ export class Segments {
 
   /** The replicas that pin the oldest segment. Empty if only the newest segment is left. */
   pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
-    const oldest = this.#all[this.#givenBack]!;
+    const oldest = this.#all[this.#releasingCount]!;
     return oldest === this.current ? [] : pinning(oldest, flushedIndexOf);
   }
 
@@ -198,7 +198,7 @@ export class Segments {
   #released(segment: Segment): void {
     assert(this.#all[0] === segment, 'log segments are released oldest first');
     this.#all.shift();
-    this.#givenBack--;
+    this.#releasingCount--;
   }
 }
 

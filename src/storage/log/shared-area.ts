@@ -15,7 +15,7 @@ export const WORD_STOP = 2;
 /** 1 while a write waits for the disk to have space. Written by the writer. */
 export const WORD_STALLED = 3;
 /** Set by the writer when it notifies the main thread. Cleared by the main thread before it polls. */
-export const WORD_TOLD = 4;
+export const WORD_NOTIFIED = 4;
 /** How many writes were completed, modulo 2^32. */
 export const WORD_WRITES = 5;
 /** Counts wake-ups from the main thread, modulo 2^32. The writer's thread sleeps on this word. */

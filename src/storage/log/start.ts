@@ -17,7 +17,10 @@ import { makeZerosSync } from './spares.js';
 const MIN_SEGMENT_BYTES = 32 * 1024;
 const PAGE_BYTES = 4096;
 
-export interface StartedLog extends Omit<RecoveredLog, 'unstated' | 'unstatedStart' | 'unstatedTellsLoss'> {
+export interface StartedLog extends Omit<
+  RecoveredLog,
+  'unconfirmed' | 'unconfirmedStart' | 'unconfirmedDescribesLoss'
+> {
   readonly logId: Uint8Array;
   /** The recovered segments and a new last one. */
   readonly segments: Segment[];
@@ -143,9 +146,9 @@ function beginSegment(options: StartOptions, path: string, recovered: RecoveredL
   const number = previous === null ? 1 : previous.number + 1;
   const segment = new Segment(number, writingId, fileSize(disk, path), FIRST_RECORD_OFFSET);
   let bytes = new Uint8Array(FIRST_RECORD_OFFSET);
-  if (previous !== null && fitsCopies(recovered.unstated, previous, segment)) {
+  if (previous !== null && fitsCopies(recovered.unconfirmed, previous, segment)) {
     bytes = copyRecords(options, recovered, previous, segment, checksumSeed(logId));
-    previous.end = recovered.unstatedStart;
+    previous.end = recovered.unconfirmedStart;
   }
   const header = {
     logId,

@@ -24,7 +24,7 @@ import {
   WORD_DURABLE,
   WORD_PUBLISHED,
   WORD_STALLED,
-  WORD_TOLD,
+  WORD_NOTIFIED,
   WORD_WRITES,
 } from './shared-area.js';
 
@@ -51,7 +51,7 @@ export class WriteLoop {
   readonly #keyring: Keyring;
   readonly #random: Random;
   readonly #nowMs: () => number;
-  readonly #tell: () => void;
+  readonly #notify: () => void;
   #file: SyncFile | null = null;
   #segment = 0;
   /** Null in a plain segment. */
@@ -63,7 +63,7 @@ export class WriteLoop {
   #durable = 0;
 
   /** `notify` signals progress, and is not called again until the main thread has polled. `random` is for nonces. */
-  constructor(job: LogWriterJob, disk: SyncDisk, random: Random, nowMs: () => number, tell: () => void) {
+  constructor(job: LogWriterJob, disk: SyncDisk, random: Random, nowMs: () => number, notify: () => void) {
     this.#directory = job.directory;
     this.#ring = new Uint8Array(job.ring);
     this.#control = new ControlArea(job.control);
@@ -72,7 +72,7 @@ export class WriteLoop {
     this.#keyring = new Keyring(job.keys);
     this.#random = random;
     this.#nowMs = nowMs;
-    this.#tell = tell;
+    this.#notify = notify;
   }
 
   step(): WriteStep {
@@ -99,7 +99,7 @@ export class WriteLoop {
   }
 
   #tellOnce(): void {
-    if (Atomics.exchange(this.#control.words, WORD_TOLD, 1) === 0) this.#tell();
+    if (Atomics.exchange(this.#control.words, WORD_NOTIFIED, 1) === 0) this.#notify();
   }
 
   /**

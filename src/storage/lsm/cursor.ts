@@ -36,7 +36,7 @@ export interface Cursor {
    * Implemented by `VisibleCursor`. After a move has yielded, returns a copy of the row key that the move has reached.
    * All rows that it skipped are invisible. Null if the move returned false because a block is missing.
    */
-  restingKey?(): Uint8Array | null;
+  yieldedKey?(): Uint8Array | null;
   /** Releases pinned files and blocks. */
   close(): void;
 

@@ -146,7 +146,7 @@ export class Backups {
 
   /** The progress of this node's run. It is null if another node owns the job. */
   get progress(): BackupProgress | null {
-    return this.job.duty?.run?.backup.progress ?? null;
+    return this.job.assignment?.run?.backup.progress ?? null;
   }
 
   /** Resolves when the target was reached and the plan is stored. `address` '' ends the backup. */

@@ -192,7 +192,7 @@ export class Feeds {
 
   /** All feeds, as far as this node knows without asking. */
   get known(): FeedStatus[] {
-    const runs = this.job.duty?.run;
+    const runs = this.job.assignment?.run;
     const owner = runs ? this.#report(runs) : null;
     return this.#all.map((feed) => this.#statusOf(feed, owner));
   }
@@ -212,7 +212,7 @@ export class Feeds {
 
   async #handle(request: FeedsRequest): Promise<FeedsResponse> {
     if (request.kind !== 'skip') return (await this.job.handle(request)) ?? this.#report(null);
-    const runs = this.job.duty?.run;
+    const runs = this.job.assignment?.run;
     if (!runs) throw noOwner();
     await runs.skip(request);
     return this.#report(runs);
@@ -229,7 +229,7 @@ export class Feeds {
       this.#phase = 'with job';
       this.job.start();
     }
-    this.job.duty?.run?.reconcile();
+    this.job.assignment?.run?.reconcile();
   }
 
   /** The retention hold follows the stored checkpoint, because the next owner resumes there. */

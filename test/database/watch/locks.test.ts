@@ -34,7 +34,7 @@ async function watchLockedKeys(seed: number): Promise<Told> {
   const whole = await world.run(StagedWatch.open(node, { ranges: keyRanges(homeKey, first, second) }));
 
   const { host } = home.running!.node;
-  host.fenceCommits(host.groups[0]!, host.groups[0]!.raft.latestInstant);
+  host.fenceCommits(host.groups[0]!, host.groups[0]!.raft.latestTimestamp);
   const txn = world.txn(home, { put: { [homeKey]: 'new', [first]: 'new', [second]: 'new' } });
   const { records } = node.running!.node.transactions;
   const locks = (): number[] =>

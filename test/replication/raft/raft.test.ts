@@ -389,7 +389,7 @@ test('a leader that is removed while many write hands over at once, and nothing 
 test('Rule scans-hold-later-commits: a read that comes while a leader holds is judged no later than what is held', () => {
   const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
   const { raft } = elect(hosts);
-  const held = raft.latestInstant + 10;
+  const held = raft.latestTimestamp + 10;
   assert.ok(raft.holdCommit(held));
   hosts[0]!.clock = held + 500;
   const clocks: number[] = [];
@@ -400,7 +400,7 @@ test('Rule scans-hold-later-commits: a read that comes while a leader holds is j
   raft.readIndex(2);
   settle(hosts);
   assert.deepEqual(clocks, [held, held + 500]);
-  assert.equal(raft.latestInstant, held + 500);
+  assert.equal(raft.latestTimestamp, held + 500);
 });
 
 test('Rule scans-hold-later-commits: what lies at or below an instant is found in any log', () => {

@@ -351,7 +351,7 @@ export class RandomCluster {
       this.#count('hold ended');
       return;
     }
-    const least = held?.term === raft.term ? held.revision : raft.latestInstant;
+    const least = held?.term === raft.term ? held.revision : raft.latestTimestamp;
     const revision = least + this.#prng.pick([0, 0, 3]);
     if (!raft.holdCommit(revision)) return;
     this.#holds.set(id, { term: raft.term, revision });

@@ -179,7 +179,7 @@ test('a plain run writes nothing after a stop, nor after a start with a key', as
   const backups = backupsOf(leader);
   await run(backups.set(PLAN));
   await putAndCopy('a');
-  const { lease } = backups.job.duty!.run!;
+  const { lease } = backups.job.assignment!.run!;
   const name = changesName(1, 2);
   await run(backups.set({ ...PLAN, address: '' }));
   await assert.rejects(run(lease.write(name, Buffer.from('plain'))), { message: /was stopped/ });

@@ -53,7 +53,7 @@ class PickyJob {
   }
 
   check(): void {
-    for (const [{ name }, { duty }] of this.onNode) this.#owners.see(name, duty);
+    for (const [{ name }, { assignment }] of this.onNode) this.#owners.see(name, assignment);
   }
 
   async #openOn(host: Host, number: number): Promise<void> {

@@ -116,7 +116,7 @@ test('Rule scans-hold-later-commits: while a scan holds an instant, reads still 
   const [group] = node.host.groups;
   const key = hashKey(Buffer.from('key'), 1);
   await scheduler.run(put(service, 'key', '1', { ttlSeconds: 0.05 }), LIMIT_MS);
-  node.host.fenceCommits(group!, group!.raft.latestInstant);
+  node.host.fenceCommits(group!, group!.raft.latestTimestamp);
   await scheduler.runFor(100);
   const held = await scheduler.run(service.get(key, { at: 0 }), LIMIT_MS);
   assert.notEqual(held, null);

@@ -133,7 +133,7 @@ class World {
     let rested: string | null = null;
     /** A query asks where it rests, and often stops there. */
     const stopsAtRest = (): boolean => {
-      const key = cursor.restingKey!();
+      const key = cursor.yieldedKey!();
       if (key === null) return false;
       const name = Buffer.from(key).toString();
       const way = [rested ?? name, name, expected[0] === undefined ? name : nameOf(expected[0].index)];

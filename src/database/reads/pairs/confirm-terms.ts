@@ -20,7 +20,7 @@ export function confirmTerms(host: GroupHost, questions: readonly TermQuestion[]
     const group = host.groups[question.partition];
     if (group === undefined || !takesPart) return NOT_CONFIRMED;
     leadsAny ||= group.isServing;
-    clock = Math.max(clock, group.raft.latestInstant);
+    clock = Math.max(clock, group.raft.latestTimestamp);
     return indexOf(group, question);
   });
   if (leadsAny) host.readElsewhere();

@@ -150,7 +150,7 @@ export class PairRounds<Read> {
         listener.unconfirmed(reads);
         return;
       }
-      const timestamp = Math.max(latest, group.lastRevision, raft.latestInstant);
+      const timestamp = Math.max(latest, group.lastRevision, raft.latestTimestamp);
       const applying = bugPlanted('pair-read-before-applied') ? null : host.whenReached(group, ownIndex ?? index);
       if (applying === null) listener.confirmed(group, reads, timestamp);
       else {

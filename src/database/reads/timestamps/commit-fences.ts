@@ -127,7 +127,8 @@ export class CommitFences {
     // have expired.
     let lowest = revision < this.#host.now() - BEHIND ? this.#host.now() : revision;
     if (!bugPlanted('cluster-instant-below-writes')) {
-      for (const { raft, partition } of groups) lowest = Math.max(lowest, raft.latestInstant, this.#shown[partition]!);
+      for (const { raft, partition } of groups)
+        lowest = Math.max(lowest, raft.latestTimestamp, this.#shown[partition]!);
     }
     const fence: Fence = {
       id: ++this.#lastId,

@@ -21,8 +21,8 @@ export function initialReplicas(
   const { members, partitions, replicationFactor } = identity;
   if (members.length === 0) return groupIds(partitions).map(() => members);
   const ring = members.map((nodeId) => ({ nodeId, weight: 1 }));
-  const places = placePartitions(ring, partitions, replicationFactor);
-  return [members, ...places.map(({ replicas }) => members.filter((nodeId) => replicas.includes(nodeId)))];
+  const placements = placePartitions(ring, partitions, replicationFactor);
+  return [members, ...placements.map(({ replicas }) => members.filter((nodeId) => replicas.includes(nodeId)))];
 }
 
 /**

@@ -129,7 +129,7 @@ export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | nu
   }
   const reason = nonMemberReason(map, node);
   if (reason !== null) throw refusal(reason);
-  if (!isNews(map, node)) return null;
+  if (!changesMap(map, node)) return null;
   const { host, port, clientPort } = node;
   const { zone: _, ...kept } = known;
   // The map may still list another node at this address, because machines can swap addresses. That node will announce
@@ -139,7 +139,7 @@ export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | nu
 }
 
 /** Whether a member's announcement differs from its entry in the map. */
-export function isNews(map: ClusterMap, node: NodeDescriptor): boolean {
+export function changesMap(map: ClusterMap, node: NodeDescriptor): boolean {
   const { host, port, clientPort, zone } = mustKnow(map, node.nodeId);
   return host !== node.host || port !== node.port || clientPort !== node.clientPort || zone !== zoneAfter(map, node);
 }

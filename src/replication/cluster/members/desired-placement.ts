@@ -50,12 +50,12 @@ export function desiredPlacementsOf(map: ClusterMap, partitions: number, replica
       leader: null,
       ...chosen(isSpread ? idsOf(chooseVoters(active, META_VOTERS, leaderZone)) : undefined),
     },
-    partitions: placePartitions(members, partitions, replicationFactor, leaderZone).map((place) => ({
-      nodes: place.replicas,
-      candidates: place.replicas,
+    partitions: placePartitions(members, partitions, replicationFactor, leaderZone).map((placement) => ({
+      nodes: placement.replicas,
+      candidates: placement.replicas,
       maxVoters: replicationFactor,
-      leader: place.preferredLeader,
-      ...chosen(place.voters),
+      leader: placement.preferredLeader,
+      ...chosen(placement.voters),
     })),
     leaders: idsOf(leaders),
   };

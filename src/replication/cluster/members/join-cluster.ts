@@ -105,7 +105,7 @@ async function askUntilAnswered(
   }
 }
 
-function refuseOther(flag: string, wished: number, found: number): void {
-  if (wished === 0 || wished === found) return;
-  throw new CairnError('configuration', `--${flag} ${wished}: the cluster has ${found}; leave the option out`);
+function refuseOther(flag: string, configured: number, found: number): void {
+  if (configured === 0 || configured === found) return;
+  throw new CairnError('configuration', `--${flag} ${configured}: the cluster has ${found}; leave the option out`);
 }

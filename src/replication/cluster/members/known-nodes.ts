@@ -82,10 +82,10 @@ export class KnownNodes {
   }
 
   /** Called when the peer has accepted this node's connection. */
-  welcomedBy(nodeId: string): void {
+  acceptedBy(nodeId: string): void {
     const { logger } = this.#options;
     try {
-      if (this.#bindings.welcomed(nodeId)) logger.info({}, 'every member has met this data directory: it takes part');
+      if (this.#bindings.accepted(nodeId)) logger.info({}, 'every member has met this data directory: it takes part');
     } catch (error) {
       if (!isOutOfSpace(error)) throw error;
       // The result still holds for this process. After a restart, the node must contact all members again.

@@ -7,7 +7,7 @@ const ASK_EVERY_MS = 1000;
 const ASK_AGAIN_MS = 20;
 const ANSWER_MS = 1000;
 /** A cached leader expires after this long without a report. Until then, a former leader can name its successor. */
-const BELIEVED_MS = 3500;
+const LEADER_TTL_MS = 3500;
 
 /** A partition as its leader reported it. */
 export interface HeardReport extends LedPartition {
@@ -73,7 +73,7 @@ export class LeaderCache {
   /** Null when nobody is known to lead the partition. */
   leaderOf(partition: number): string | null {
     const known = this.#known.get(partition);
-    return known !== undefined && this.#clock.monotonicMs() - known.ledMs < BELIEVED_MS ? known.leader : null;
+    return known !== undefined && this.#clock.monotonicMs() - known.ledMs < LEADER_TTL_MS ? known.leader : null;
   }
 
   /** The leader of the latest known term. `leader` is the leader that the local replica knows in `term`. */

@@ -25,7 +25,7 @@ export interface MembershipControllerOptions {
 }
 
 /** The message to log about a node after a change of the map. */
-type News = readonly [nodeId: string, what: string];
+type NodeEvent = readonly [nodeId: string, what: string];
 
 /**
  * The leader of the meta group runs this control loop over the cluster map: it makes the first map,
@@ -52,8 +52,8 @@ export class MembershipController {
       return;
     }
     const seen = map.current;
-    const { next, news } = this.#lostAndBack(seen);
-    if (news.length > 0) return this.#change(seen, next, news);
+    const { next, events } = this.#lostAndBack(seen);
+    if (events.length > 0) return this.#change(seen, next, events);
     // This comes last, as it can fail while a partition has no quorum.
     const leaving = seen.nodes.filter(({ state }) => state === 'leaving');
     const holders = leaving.length === 0 ? null : await this.#holders();
@@ -67,22 +67,22 @@ export class MembershipController {
    * The nodes of a zone fail and return together, so with zones one map change covers them all. Otherwise the first
    * node to return would start copying all replicas of its zone.
    */
-  #lostAndBack(seen: ClusterMap): { readonly next: ClusterMap; readonly news: readonly News[] } {
+  #lostAndBack(seen: ClusterMap): { readonly next: ClusterMap; readonly events: readonly NodeEvent[] } {
     let next = seen;
-    const news: News[] = [];
+    const events: NodeEvent[] = [];
     for (const { nodeId, state } of seen.nodes) {
-      if (news.length > 0 && !zonesCount(seen)) break;
+      if (events.length > 0 && !zonesCount(seen)) break;
       if (state === 'lost' && this.#isBack(nodeId)) {
         next = withState(next, nodeId, 'active')!;
-        news.push([nodeId, 'is back']);
+        events.push([nodeId, 'is back']);
       }
       // Mark the node even if others are leaving or lost, because their replicas may be waiting to move to it.
       if (state === 'active' && this.#isSilent(nodeId) && this.#hasRoomWithout(next, nodeId)) {
         next = withState(next, nodeId, 'lost')!;
-        news.push([nodeId, 'has been silent for too long: its replicas move to other nodes']);
+        events.push([nodeId, 'has been silent for too long: its replicas move to other nodes']);
       }
     }
-    return { next, news };
+    return { next, events };
   }
 
   /** Whether the node has not responded for `deadAfterMs` during this leader's term. */
@@ -136,13 +136,13 @@ export class MembershipController {
   }
 
   /** Changes nothing if the map has changed since `seen`, so that an operator's change is never overwritten. */
-  async #change(seen: ClusterMap, next: ClusterMap, news: readonly News[]): Promise<void> {
+  async #change(seen: ClusterMap, next: ClusterMap, events: readonly NodeEvent[]): Promise<void> {
     const { map, logger } = this.#options;
     let isChanged = false;
     await map.change((current) => {
       isChanged = current === seen;
       return isChanged ? next : null;
     });
-    if (isChanged) for (const [nodeId, what] of news) logger.warn({ node: nodeId }, `node ${nodeId} ${what}`);
+    if (isChanged) for (const [nodeId, what] of events) logger.warn({ node: nodeId }, `node ${nodeId} ${what}`);
   }
 }

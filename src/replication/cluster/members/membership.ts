@@ -15,10 +15,10 @@ import { everyOnMetaLeader } from '../jobs.js';
 import { RpcEndpoint } from '../leader-rpc.js';
 import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.js';
 import type { LeaderCache } from './leader-cache.js';
-import { placeOf } from './node-report.js';
+import { placementOf } from './node-report.js';
 import { MembershipController } from './membership-controller.js';
 import {
-  isNews,
+  changesMap,
   mustKnow,
   nodeOf,
   withLeaderZone,
@@ -127,12 +127,12 @@ export class Membership {
   /** What still has to move in the whole cluster, as far as this node knows. Null without a map. */
   get moves(): Moves | null {
     const { directory } = this.#options;
-    return this.#movesOf((group) => (group.isPresent ? placeOf(group.raft) : directory.report(group.partition)));
+    return this.#movesOf((group) => (group.isPresent ? placementOf(group.raft) : directory.report(group.partition)));
   }
 
   /** Like `moves`, for the partitions that this node leads. The sum over all nodes is the cluster's total. */
   get ledMoves(): Moves | null {
-    return this.#movesOf((group) => (group.isServing ? placeOf(group.raft) : null));
+    return this.#movesOf((group) => (group.isServing ? placementOf(group.raft) : null));
   }
 
   /** The zones, and which of them may fail. Null while no node has one. */
@@ -140,9 +140,9 @@ export class Membership {
     return nodeZones(this.#options, this.map);
   }
 
-  #movesOf(place: (group: Group) => Placement | null): Moves | null {
+  #movesOf(placement: (group: Group) => Placement | null): Moves | null {
     const { goals } = this.#rebalancer;
-    return goals === null ? null : movesOf(goals.partitions, this.#options.host.groups.map(place));
+    return goals === null ? null : movesOf(goals.partitions, this.#options.host.groups.map(placement));
   }
 
   // --- Requests.
@@ -296,7 +296,7 @@ export class Membership {
     const descriptor = this.#options.descriptor();
     const { map } = this;
     if (map === null || nodeOf(map, descriptor.nodeId)?.incarnation !== descriptor.incarnation) return;
-    if (!isNews(map, descriptor)) return;
+    if (!changesMap(map, descriptor)) return;
     const other = host.leaderOf(host.meta) === null ? map.nodes.find(({ nodeId }) => isUp(nodeId)) : undefined;
     await this.#endpoint.callLeader({ kind: 'join', ...descriptor }, host.meta, other?.nodeId);
   }

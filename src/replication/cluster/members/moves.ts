@@ -18,7 +18,7 @@ export interface Moves {
 }
 
 /** Counts the moves of partitions whose current placement is known. Both arrays are indexed by partition. */
-export function movesOf(goals: readonly DesiredPlacement[], places: readonly (Placement | null)[]): Moves {
+export function movesOf(goals: readonly DesiredPlacement[], placements: readonly (Placement | null)[]): Moves {
   let waiting = 0;
   let moving = 0;
   const nodes = new Map<string, NodeMoves>();
@@ -27,9 +27,9 @@ export function movesOf(goals: readonly DesiredPlacement[], places: readonly (Pl
     nodes.set(nodeId, { toCome: toCome + come, toGo: toGo + go });
   };
   for (const [partition, goal] of goals.entries()) {
-    const place = places[partition] ?? null;
-    if (place === null) continue;
-    const { stage, coming, going } = moveOf(goal, place);
+    const placement = placements[partition] ?? null;
+    if (placement === null) continue;
+    const { stage, coming, going } = moveOf(goal, placement);
     if (stage === 'waiting') waiting++;
     if (stage === 'moving') moving++;
     for (const nodeId of coming) add(nodeId, 1, 0);

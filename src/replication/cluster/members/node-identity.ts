@@ -86,10 +86,10 @@ export const DEFAULT_REPLICATION_FACTOR = 3;
 /**
  * Null if the directory holds no identity yet. Throws if its format, node or fixed settings differ.
  */
-export function readIdentity(disk: SyncDisk, directory: string, wishes: IdentityOptions): NodeIdentity | null {
+export function readIdentity(disk: SyncDisk, directory: string, options: IdentityOptions): NodeIdentity | null {
   const identity = readCheckedJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
   if (identity === null) return null;
-  const { highestVersion = HIGHEST_VERSION } = wishes;
+  const { highestVersion = HIGHEST_VERSION } = options;
   if (identity.format > DATA_FORMAT && (versionOfFormat(identity.format) ?? Infinity) > highestVersion) {
     throw new CairnError(
       'configuration',
@@ -97,49 +97,49 @@ export function readIdentity(disk: SyncDisk, directory: string, wishes: Identity
         'Start it with the newer version that wrote it.',
     );
   }
-  if (identity.nodeId !== wishes.nodeId) {
+  if (identity.nodeId !== options.nodeId) {
     throw new CairnError(
       'configuration',
-      `${directory} belongs to node "${identity.nodeId}", not "${wishes.nodeId}": set --node-id or another --data-dir`,
+      `${directory} belongs to node "${identity.nodeId}", not "${options.nodeId}": set --node-id or another --data-dir`,
     );
   }
-  if (wishes.members !== undefined && wishes.members.join() !== identity.members.join()) {
+  if (options.members !== undefined && options.members.join() !== identity.members.join()) {
     throw new CairnError(
       'configuration',
-      `--cluster: ${directory} belongs to a cluster of ${identity.members.join(', ')}, found ${wishes.members.join(', ')}`,
+      `--cluster: ${directory} belongs to a cluster of ${identity.members.join(', ')}, found ${options.members.join(', ')}`,
     );
   }
   // The directory has joined no cluster yet. That cluster will decide the settings below.
   if (identity.clusterId === '') return identity;
-  refuseChange('partitions', identity.partitions, wishes.partitions, directory);
-  refuseChange('replication-factor', identity.replicationFactor, wishes.replicationFactor, directory);
+  refuseChange('partitions', identity.partitions, options.partitions, directory);
+  refuseChange('replication-factor', identity.replicationFactor, options.replicationFactor, directory);
   return identity;
 }
 
-function refuseChange(flag: string, stored: number, wished: number, directory: string): void {
-  if (wished === 0 || wished === stored) return;
+function refuseChange(flag: string, stored: number, configured: number, directory: string): void {
+  if (configured === 0 || configured === stored) return;
   throw new CairnError(
     'configuration',
-    `--${flag} ${wished}: ${directory} was made with ${stored}, which can't be changed afterwards`,
+    `--${flag} ${configured}: ${directory} was made with ${stored}, which can't be changed afterwards`,
   );
 }
 
 /** A new directory starts at the highest version, and adopts its cluster's version before it stores any data. */
-export function createIdentity(wishes: IdentityOptions, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
+export function createIdentity(options: IdentityOptions, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
   const identity = {
     format: DATA_FORMAT,
-    nodeId: wishes.nodeId,
-    clusterId: wishes.clusterId ?? randomHex(random, 16),
+    nodeId: options.nodeId,
+    clusterId: options.clusterId ?? randomHex(random, 16),
     incarnation: randomHex(random, 16),
     createdAt: revisionAtMs(clock.wallMs()),
-    partitions: wishes.partitions === 0 ? DEFAULT_PARTITIONS : wishes.partitions,
-    replicationFactor: wishes.replicationFactor === 0 ? DEFAULT_REPLICATION_FACTOR : wishes.replicationFactor,
-    members: wishes.members ?? [wishes.nodeId],
-    contacts: wishes.contacts ?? [],
+    partitions: options.partitions === 0 ? DEFAULT_PARTITIONS : options.partitions,
+    replicationFactor: options.replicationFactor === 0 ? DEFAULT_REPLICATION_FACTOR : options.replicationFactor,
+    members: options.members ?? [options.nodeId],
+    contacts: options.contacts ?? [],
     logId: '',
-    ...(wishes.mirror && { mirror: wishes.mirror }),
+    ...(options.mirror && { mirror: options.mirror }),
   };
-  return atVersion(identity, wishes.highestVersion ?? HIGHEST_VERSION);
+  return atVersion(identity, options.highestVersion ?? HIGHEST_VERSION);
 }
 
 /** The identity of a directory without data, in a cluster of this version. */

@@ -25,11 +25,16 @@ export function nodeReport(groups: readonly Group[], withOutgoing = false): Node
 
 /** Describes a group that this node leads. */
 function ledPartition({ partition, raft }: Group, withOutgoing: boolean): LedPartition {
-  return { partition, term: raft.term, configurationIndex: raft.configurationIndex, ...placeOf(raft, withOutgoing) };
+  return {
+    partition,
+    term: raft.term,
+    configurationIndex: raft.configurationIndex,
+    ...placementOf(raft, withOutgoing),
+  };
 }
 
 /** The members of a group with a replica here. Only its leader knows which have caught up. */
-export function placeOf(raft: Group['raft'], withOutgoing = false): Pick<LedPartition, 'members' | 'isChanging'> {
+export function placementOf(raft: Group['raft'], withOutgoing = false): Pick<LedPartition, 'members' | 'isChanging'> {
   const { configuration, configurationIndex, commitIndex, progress, id: self } = raft;
   const caughtUp = new Set(progress.filter((member) => member.caughtUp).map(({ id }) => id));
   return {

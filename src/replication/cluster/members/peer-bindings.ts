@@ -27,7 +27,7 @@ export class PeerBindings {
   readonly #others: readonly string[];
   #incarnations: ReadonlyMap<string, string>;
   #isKnown: boolean;
-  readonly #welcomedBy = new Set<string>();
+  readonly #acceptedBy = new Set<string>();
 
   /** `others`: the members of the cluster without this node. */
   constructor(disk: SyncDisk, directory: string, others: readonly string[]) {
@@ -46,7 +46,7 @@ export class PeerBindings {
 
   /** The members that have not bound it, as far as this node knows. */
   get missing(): readonly string[] {
-    return this.#isKnown ? NOBODY : this.#others.filter((nodeId) => !this.#welcomedBy.has(nodeId));
+    return this.#isKnown ? NOBODY : this.#others.filter((nodeId) => !this.#acceptedBy.has(nodeId));
   }
 
   /** The data directory of a node that was met, or undefined. */
@@ -74,9 +74,9 @@ export class PeerBindings {
    * A member has accepted this node's connection, so it has bound this directory. Returns whether
    * this was the last missing member.
    */
-  welcomed(nodeId: string): boolean {
+  accepted(nodeId: string): boolean {
     if (this.#isKnown) return false;
-    this.#welcomedBy.add(nodeId);
+    this.#acceptedBy.add(nodeId);
     if (this.missing.length > 0) return false;
     this.#write(this.#incarnations, true);
     this.#isKnown = true;

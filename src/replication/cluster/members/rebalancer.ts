@@ -69,8 +69,8 @@ export class Rebalancer {
     if (current !== this.#goalsFor && current !== null) {
       this.#goals = desiredPlacementsOf(current, partitions, replicationFactor);
       this.#goalsFor = current;
-      const { partitions: places, leaders } = this.#goals;
-      host.leadership.want(places, { leaders, distant: inOtherZones(current, host.nodeId) });
+      const { partitions: placements, leaders } = this.#goals;
+      host.leadership.want(placements, { leaders, distant: inOtherZones(current, host.nodeId) });
     }
     return this.#goals;
   }
@@ -84,7 +84,7 @@ export class Rebalancer {
     if (change === null) return 'none';
     // This node is to be removed from the group, so it hands over first. If it led until its
     // removal is committed, the others might notice late that it is gone.
-    if (change.remove?.includes(raft.id) === true && host.leadership.giveAway(group)) return 'changed';
+    if (change.remove?.includes(raft.id) === true && host.leadership.transferBeforeRemoval(group)) return 'changed';
     const added = change.addLearners ?? [];
     const areUp = added.every(({ nodeId }) => isUp(nodeId) || nodeId === host.nodeId);
     // The meta group adds a node even if it is down. Only members can be detected as lost, and no learner is promoted

@@ -106,7 +106,7 @@ export class Upgrade {
 
   /** The answers of all nodes of the map. */
   async #askAll({ nodes }: ClusterMap, request: UpgradeRequest): Promise<number[]> {
-    const answers = await Promise.all(nodes.map(({ nodeId }) => this.#askPatiently(nodeId, request).catch(expected)));
+    const answers = await Promise.all(nodes.map(({ nodeId }) => this.#askWithRetries(nodeId, request).catch(expected)));
     const versions = answers.filter((answer) => typeof answer === 'number');
     if (versions.length === nodes.length || bugPlanted('version-silent-node-skipped')) return versions;
     const failures = nodes.flatMap(({ nodeId }, i) => {
@@ -125,7 +125,7 @@ export class Upgrade {
     );
   }
 
-  #askPatiently(nodeId: string, request: UpgradeRequest): Promise<number | CairnError> {
+  #askWithRetries(nodeId: string, request: UpgradeRequest): Promise<number | CairnError> {
     const backoff = new Backoff(this.#options.clock, ANSWER_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
     const attempt = (): Promise<number> => this.#ask(nodeId, request, Math.max(1, Math.ceil(backoff.leftMs)));
     return retry(backoff, attempt, ({ code }) => code !== 'upgrade_refused');

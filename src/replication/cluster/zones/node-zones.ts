@@ -1,7 +1,7 @@
 import type { ZoneStatus } from '../../../base/cluster-json.js';
 import type { ClusterMap, MapNode } from '../members/cluster-map.js';
 import type { LeaderCache } from '../members/leader-cache.js';
-import { placeOf } from '../members/node-report.js';
+import { placementOf } from '../members/node-report.js';
 import type { VoterSets } from './zone-loss.js';
 import { zoneStatus, type ZoneNode } from './zone-status.js';
 import type { ReportedMember } from '../../../encoding/codec/report-protocol.js';
@@ -47,7 +47,7 @@ function zoneOf({ nodeId: self, zone = '', features, peers }: NodeZonesOptions, 
 }
 
 function ownVoters({ isPresent, raft }: Group): VoterSets | null {
-  return isPresent ? voterSetsOf(placeOf(raft, true).members) : null;
+  return isPresent ? voterSetsOf(placementOf(raft, true).members) : null;
 }
 
 /** Prefers the leader's last report if the local replica is missing or behind. */

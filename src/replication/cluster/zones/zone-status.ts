@@ -4,7 +4,7 @@
 import type { Loss, ZoneEntry, ZoneFacts, ZoneRoundTrip, ZoneStatus } from '../../../base/cluster-json.js';
 import { groupBy } from '../../../base/group-by.js';
 import { isHarmless, lossWithout, type ActualVoters } from './zone-loss.js';
-import { summaryOf, warningsOf } from './zone-words.js';
+import { summaryOf, warningsOf } from './zone-messages.js';
 
 /** A member of the cluster as this node sees it. */
 export interface ZoneNode {

@@ -46,7 +46,7 @@ export class Leadership {
   /** Hand-overs in progress. */
   #offered: { readonly group: Group; readonly nodeId: string; readonly term: number }[] = [];
   /** For each node whose last transfer failed, the tick until which it is offered no group. */
-  readonly #unwilling = new Map<string, number>();
+  readonly #backoffUntilTick = new Map<string, number>();
   /** The groups that this node was told to lead, and until when it keeps them. */
   readonly #kept = new Map<Group, number>();
   /** The goals by partition. There are none before the first cluster map. */
@@ -66,7 +66,8 @@ export class Leadership {
   /** Sets the desired leaders that follow from the cluster map. */
   want(goals: readonly LeaderGoal[], zones: LeaderZones = NO_ZONES): void {
     // A node that refused a group while it restarted must not hold up a new leader zone.
-    for (const nodeId of zones.leaders) if (!this.#zones.leaders.includes(nodeId)) this.#unwilling.delete(nodeId);
+    for (const nodeId of zones.leaders)
+      if (!this.#zones.leaders.includes(nodeId)) this.#backoffUntilTick.delete(nodeId);
     this.#goals = goals;
     this.#zones = zones;
   }
@@ -87,10 +88,10 @@ export class Leadership {
       if (this.#offered.length >= MOVES_AT_A_TIME || this.#keeps(group)) continue;
       if (!group.isServing || raft.configuration.joint || raft.transferee !== NO_MEMBER) continue;
       const preferred = this.#preferredVoter(group, origin);
-      const heir =
+      const successor =
         raft.progress.find((member) => member.id === preferred && this.#canTake(group, member)) ??
-        this.#heirInLeaderZone(group);
-      if (heir !== undefined) this.#offer(group, heir);
+        this.#successorInLeaderZone(group);
+      if (successor !== undefined) this.#offer(group, successor);
     }
   }
 
@@ -126,8 +127,8 @@ export class Leadership {
     if (raft.transferee !== NO_MEMBER) {
       throw new CairnError('not_ready', `partition ${partition} is being handed over; retry`);
     }
-    const heir = raft.progress.find(({ id }) => id === voter.id);
-    if (heir === undefined || !isHeir(heir) || raft.transferLeadership(voter.id) !== null) {
+    const successor = raft.progress.find(({ id }) => id === voter.id);
+    if (successor === undefined || !canLeadSoon(successor) || raft.transferLeadership(voter.id) !== null) {
       throw refusal(`node "${nodeId}" is away or has not caught up with partition ${partition}: try again when it has`);
     }
     this.#kept.delete(group);
@@ -138,21 +139,21 @@ export class Leadership {
    * Transfers leadership to a remaining member before this member is removed. After the removal, the others would
    * ignore this node, so it could not resend a lost message. False if there is no such member or no goal.
    */
-  giveAway(group: Group): boolean {
+  transferBeforeRemoval(group: Group): boolean {
     const { raft } = group;
     if (raft.transferee !== NO_MEMBER) return true;
     this.#noteRefusals();
     const goal = this.#goals[group.partition];
-    const heirs = raft.progress.filter((member) => {
+    const successors = raft.progress.filter((member) => {
       const stays = goal?.nodes.includes(member.nodeId) === true && raft.configuration.voters.includes(member.id);
       return stays && this.#canTake(group, member);
     });
-    const heir =
-      heirs.find(({ nodeId }) => nodeId === goal?.leader) ??
-      heirs.find(({ nodeId }) => this.#zones.leaders.includes(nodeId)) ??
-      heirs[group.partition % heirs.length];
-    if (heir === undefined) return false;
-    this.#offer(group, heir);
+    const successor =
+      successors.find(({ nodeId }) => nodeId === goal?.leader) ??
+      successors.find(({ nodeId }) => this.#zones.leaders.includes(nodeId)) ??
+      successors[group.partition % successors.length];
+    if (successor === undefined) return false;
+    this.#offer(group, successor);
     return true;
   }
 
@@ -163,7 +164,7 @@ export class Leadership {
   peerDown(nodeId: string): void {
     if (!this.#zones.leaders.includes(nodeId)) return;
     this.#offered = this.#offered.filter((offer) => offer.nodeId !== nodeId);
-    this.#unwilling.delete(nodeId);
+    this.#backoffUntilTick.delete(nodeId);
   }
 
   #noteRefusals(): void {
@@ -172,7 +173,7 @@ export class Leadership {
       if (raft.transferee !== NO_MEMBER) return true;
       // The core has given up the transfer.
       const ticks = this.#zones.leaders.includes(nodeId) ? TICKS_PER_REFUSAL_IN_LEADER_ZONE : TICKS_PER_REFUSAL;
-      this.#unwilling.set(nodeId, this.#tick + ticks);
+      this.#backoffUntilTick.set(nodeId, this.#tick + ticks);
       return false;
     });
   }
@@ -181,10 +182,10 @@ export class Leadership {
    * A nearby node must have all committed entries, except deferred entries. A node in another zone always lags under
    * load, because nearer nodes commit first. It catches up during the first round trip of the transfer.
    */
-  #canTake({ raft }: Group, heir: MemberProgress): boolean {
-    const isDistant = this.#zones.distant.includes(heir.nodeId);
-    const keepsUp = isDistant || heir.match + heir.deferredEntries >= raft.commitIndex;
-    return isHeir(heir) && keepsUp && (this.#unwilling.get(heir.nodeId) ?? 0) <= this.#tick;
+  #canTake({ raft }: Group, successor: MemberProgress): boolean {
+    const isDistant = this.#zones.distant.includes(successor.nodeId);
+    const keepsUp = isDistant || successor.match + successor.deferredEntries >= raft.commitIndex;
+    return canLeadSoon(successor) && keepsUp && (this.#backoffUntilTick.get(successor.nodeId) ?? 0) <= this.#tick;
   }
 
   #offer(group: Group, { id, nodeId }: MemberProgress): void {
@@ -215,7 +216,7 @@ export class Leadership {
    * If this node is outside the leader zone, returns any voter inside that can lead. This fallback is needed because
    * the meta group has no preferred leader, and a partition's preferred leader may be down.
    */
-  #heirInLeaderZone(group: Group): MemberProgress | undefined {
+  #successorInLeaderZone(group: Group): MemberProgress | undefined {
     const { raft, partition } = group;
     const { configuration } = raft;
     const self = configuration.member(raft.id);
@@ -238,19 +239,19 @@ export class Leadership {
   }
 
   /** Begins to hand over every group that another member can lead. Returns their number. */
-  offerAll(isWanted: (raft: Raft, heir: MemberProgress) => boolean = () => true): number {
+  offerAll(isWanted: (raft: Raft, successor: MemberProgress) => boolean = () => true): number {
     let led = 0;
     for (const group of this.#groups) {
       const { raft } = group;
       if (raft.role !== 'leader') continue;
       const { configuration } = raft;
-      const heirs = raft.progress.filter(
-        (member) => isHeir(member) && configuration.voters.includes(member.id) && isWanted(raft, member),
+      const successors = raft.progress.filter(
+        (member) => canLeadSoon(member) && configuration.voters.includes(member.id) && isWanted(raft, member),
       );
-      if (heirs.length === 0) continue;
+      if (successors.length === 0) continue;
       led++;
-      const heir = heirs.reduce((best, other) => (other.match > best.match ? other : best));
-      raft.transferLeadership(heir.id);
+      const successor = successors.reduce((best, other) => (other.match > best.match ? other : best));
+      raft.transferLeadership(successor.id);
       this.#turns.schedule(group);
     }
     return led;
@@ -269,6 +270,6 @@ function refusal(message: string): CairnError {
 }
 
 /** Whether the member could lead soon. A member that is repairing its log cannot campaign. */
-function isHeir({ caughtUp, repairing }: MemberProgress): boolean {
+function canLeadSoon({ caughtUp, repairing }: MemberProgress): boolean {
   return caughtUp && !repairing;
 }

@@ -52,7 +52,7 @@ export class TurnLoop {
     const turns = new TurnSchedule(engine, clock, () => this.endTurn());
     const nodes = new MemberNodes(groups, options.directory);
     const bounds = new ClockBounds(revisionClock, log, clock, turns);
-    const persisting = new Persisting(log, bounds, turns, () => this.hearCores());
+    const persisting = new Persisting(log, bounds, turns, () => this.pollCores());
     const applying = new Applying(groups, engine, clock);
     this.#transport = transport;
     this.turns = turns;
@@ -108,7 +108,7 @@ export class TurnLoop {
    * Called as soon as a write is durable or messages have arrived, because entries may have committed. The resulting
    * responses and entries can then share the frames at the end of this turn.
    */
-  hearCores(): void {
+  pollCores(): void {
     this.#collect();
     this.applying.run();
   }

@@ -46,10 +46,15 @@ export class GroupRecovery implements LogRecoverySink {
   readonly #byReplica = new Map<number, Recovering>();
 
   /** `initialReplicas` lists the founding nodes of each group, in the order of `states`. */
-  constructor(engine: Engine, nodeId: string, births: readonly (readonly string[])[], states: readonly GroupState[]) {
+  constructor(
+    engine: Engine,
+    nodeId: string,
+    initialReplicas: readonly (readonly string[])[],
+    states: readonly GroupState[],
+  ) {
     this.#engine = engine;
     for (const [i, state] of states.entries()) {
-      this.#byReplica.set(state.replicaId, new Recovering(engine, nodeId, births[i]!, state));
+      this.#byReplica.set(state.replicaId, new Recovering(engine, nodeId, initialReplicas[i]!, state));
     }
   }
 
@@ -190,8 +195,8 @@ class Recovering {
         ? bootstrapConfiguration(nodeId, bornOn)
         : decodeConfiguration(state.configuration);
     // Before the first flush, use the member id of the initial configuration, even if the log later removes it.
-    const born = this.#newest.members.find((member) => member.nodeId === nodeId)?.id ?? NO_MEMBER;
-    this.#memberId = state.memberId === NO_MEMBER ? born : state.memberId;
+    const initialId = this.#newest.members.find((member) => member.nodeId === nodeId)?.id ?? NO_MEMBER;
+    this.#memberId = state.memberId === NO_MEMBER ? initialId : state.memberId;
     this.#applied = { index: state.configIndex, configuration: this.#newest };
     this.#base = { index: state.appliedIndex, term: state.appliedTerm };
     this.#released = { ...this.#base, revision: state.revision };
@@ -408,7 +413,7 @@ class Recovering {
       }
       this.#noteApplied(index, term, revision);
     }
-    this.#letGo();
+    this.#trimMemory();
   }
 
   #noteApplied(index: number, term: number, revision: Revision): void {
@@ -422,7 +427,7 @@ class Recovering {
    * Keeps the newest applied entries in memory, for slow followers. Older ones can be read from the
    * log.
    */
-  #letGo(): void {
+  #trimMemory(): void {
     if (this.#keptBytes <= 2 * KEPT_BYTES) return;
     let drop = 0;
     while (this.#keptBytes > KEPT_BYTES && this.#released.index < this.appliedIndex) {

@@ -29,7 +29,7 @@ import {
   SLOT_BYTES,
   WORD_READ_MICROS,
   WORD_REQUESTS,
-  WORD_TOLD,
+  WORD_NOTIFIED,
 } from './shared-slots.js';
 
 const MAX_OPEN_FILES = 256;
@@ -53,7 +53,7 @@ export class ReadLoop {
   readonly #disk: SyncDisk;
   readonly #keyring: Keyring;
   readonly #nowMs: () => number;
-  readonly #tell: () => void;
+  readonly #notify: () => void;
   /** Oldest first. */
   readonly #files = new Map<number, TableHandle>();
   /** The stored block of a request. A decoded block may be a view of it, valid for one step. */
@@ -64,13 +64,13 @@ export class ReadLoop {
   #readMicros = 0;
 
   /** `notify` signals results to the main thread. It is not called again until the main thread has polled. */
-  constructor(job: ReadLoopJob, disk: SyncDisk, nowMs: () => number, tell: () => void) {
+  constructor(job: ReadLoopJob, disk: SyncDisk, nowMs: () => number, notify: () => void) {
     this.#slots = new SharedSlots(job.slots);
     this.#directory = job.tablesDirectory;
     this.#disk = disk;
     this.#keyring = new Keyring(job.keys);
     this.#nowMs = nowMs;
-    this.#tell = tell;
+    this.#notify = notify;
   }
 
   /** Answers one request; false when there is none. */
@@ -81,7 +81,7 @@ export class ReadLoop {
     this.#next = (this.#next + 1) | 0;
     words[this.#slots.at(slot) + AT_ANSWER] = this.#answer(slot);
     this.#slots.publishAnswer(slot);
-    if (Atomics.exchange(words, WORD_TOLD, 1) === 0) this.#tell();
+    if (Atomics.exchange(words, WORD_NOTIFIED, 1) === 0) this.#notify();
     return true;
   }
 

@@ -17,7 +17,7 @@ export const WORD_ANSWERS = 1;
 /** 1 while the reader sleeps, or is about to. */
 export const WORD_ASLEEP = 2;
 /** 1 from the reader's notification until the main thread has polled and found no more results. */
-export const WORD_TOLD = 3;
+export const WORD_NOTIFIED = 3;
 export const WORD_STOP = 4;
 /** Microseconds that a read waits for the disk, a moving average; written by the reader. */
 export const WORD_READ_MICROS = 5;
@@ -80,27 +80,27 @@ export class SharedSlots {
 
   publishRequest(slot: number): void {
     const count = Atomics.load(this.words, WORD_REQUESTS);
-    this.words[REQUESTS_START + place(count)] = slot;
+    this.words[REQUESTS_START + queueIndex(count)] = slot;
     Atomics.store(this.words, WORD_REQUESTS, count + 1);
   }
 
   /** The slot of the request with this number; it must be published. */
   request(number: number): number {
-    return this.words[REQUESTS_START + place(number)]!;
+    return this.words[REQUESTS_START + queueIndex(number)]!;
   }
 
   publishAnswer(slot: number): void {
     const count = Atomics.load(this.words, WORD_ANSWERS);
-    this.words[ANSWERS_START + place(count)] = slot;
+    this.words[ANSWERS_START + queueIndex(count)] = slot;
     Atomics.store(this.words, WORD_ANSWERS, count + 1);
   }
 
   answer(number: number): number {
-    return this.words[ANSWERS_START + place(number)]!;
+    return this.words[ANSWERS_START + queueIndex(number)]!;
   }
 }
 
 /** SLOT_COUNT is a power of two, so the wrap of the 32-bit counters does no harm. */
-function place(count: number): number {
+function queueIndex(count: number): number {
   return count & (SLOT_COUNT - 1);
 }

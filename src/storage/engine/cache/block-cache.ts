@@ -160,8 +160,8 @@ export class BlockCache {
 }
 
 /** A slot takes 4 bytes, so this is 1 MiB. */
-const MAX_PLACES = 1 << 18;
-const FEWEST_PLACES = 64;
+const MAX_SLOTS = 1 << 18;
+const MIN_SLOTS = 64;
 
 /**
  * Remembers blocks that were missed a short time ago, as a table of hashes. A new hash replaces the
@@ -173,9 +173,9 @@ export class RecentMisses {
 
   /** `window`: about how many misses are remembered. */
   constructor(window: number) {
-    let places = FEWEST_PLACES;
-    while (places < window && places < MAX_PLACES) places *= 2;
-    this.#fingerprints = new Int32Array(places);
+    let slots = MIN_SLOTS;
+    while (slots < window && slots < MAX_SLOTS) slots *= 2;
+    this.#fingerprints = new Int32Array(slots);
   }
 
   /** Remembers a miss. True when the block was missed a short time ago. */
@@ -185,9 +185,9 @@ export class RecentMisses {
     hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
     hash ^= hash >>> 13;
     const fingerprints = this.#fingerprints;
-    const place = hash & (fingerprints.length - 1);
-    if (fingerprints[place] === hash) return true;
-    fingerprints[place] = hash;
+    const slot = hash & (fingerprints.length - 1);
+    if (fingerprints[slot] === hash) return true;
+    fingerprints[slot] = hash;
     return false;
   }
 }

@@ -72,7 +72,7 @@ export function encodeRecord(
   const bytes = new Uint8Array(recordBytes(length));
   const body = bytes.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length);
   if (encryption === null) body.set(edit);
-  else encryption.cipher.encrypt(edit, placeOf(manifestNumber, offset, length), encryption.random, body);
+  else encryption.cipher.encrypt(edit, locationOf(manifestNumber, offset, length), encryption.random, body);
   writeUint32(bytes, 0, length);
   writeUint32(bytes, 4, recordChecksum(manifestNumber, offset, body));
   return bytes;
@@ -105,20 +105,20 @@ export function decryptEdit(
   cipher: FileCipher,
   where: string,
 ): Uint8Array {
-  return cipher.decrypt(body, placeOf(manifestNumber, offset, body.length), where);
+  return cipher.decrypt(body, locationOf(manifestNumber, offset, body.length), where);
 }
 
 function recordChecksum(manifestNumber: number, offset: number, body: Uint8Array): number {
-  return crc32c(body, crc32c(placeOf(manifestNumber, offset, body.length)));
+  return crc32c(body, crc32c(locationOf(manifestNumber, offset, body.length)));
 }
 
 /** Checksum and tag also cover these bytes, so a record is valid only at its original location. */
-function placeOf(manifestNumber: number, offset: number, bodyLength: number): Uint8Array {
-  const place = new Uint8Array(20);
-  writeUint53(place, 0, manifestNumber);
-  writeUint53(place, 8, offset);
-  writeUint32(place, 16, bodyLength);
-  return place;
+function locationOf(manifestNumber: number, offset: number, bodyLength: number): Uint8Array {
+  const location = new Uint8Array(20);
+  writeUint53(location, 0, manifestNumber);
+  writeUint53(location, 8, offset);
+  writeUint32(location, 16, bodyLength);
+  return location;
 }
 
 export function manifestName(manifestNumber: number): string {

@@ -8,7 +8,7 @@ import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
 import type { Disk, DiskFile } from '../../../ports/disk.js';
 import { readExactly, writeFully, writeNewFile } from '../../../ports/file-io.js';
-import { isOutOfSpace, isPassing } from '../retry.js';
+import { isOutOfSpace, isTransient } from '../retry.js';
 import {
   CURRENT_NAME,
   CURRENT_TEMPORARY_NAME,
@@ -89,7 +89,7 @@ export class Manifest {
     // The rename of CURRENT may not be durable, if its process was killed.
     await disk.syncDirectory(directory);
     await removeOthers(disk, directory, names, number);
-    const { version, slot: found, end, unstated, encryption } = await replay(disk, directory, number, keys);
+    const { version, slot: found, end, unconfirmed, encryption } = await replay(disk, directory, number, keys);
     const file = await disk.open(`${directory}/${manifestName(number)}`, 'write');
     const slot = { ...found, sequence: found.sequence + 1, durableEnd: end };
     const manifest = new Manifest(disk, directory, keys, { number, file, encryption, slot });
@@ -99,7 +99,7 @@ export class Manifest {
       // Edits after the slot's durable end may exist only in the page cache, if the process was killed or a sync
       // failed. Another sync would prove nothing, so they are rewritten before anything relies on them. This matters
       // most for the removal of orphaned tables.
-      await writeFully(file, unstated, found.durableEnd);
+      await writeFully(file, unconfirmed, found.durableEnd);
       await file.sync();
       await writeFully(file, encodeSlot(number, slot), (slot.sequence % 2) * SLOT_STRIDE_BYTES);
       await file.sync();
@@ -153,7 +153,7 @@ export class Manifest {
     try {
       await this.#rewrite(version);
     } catch (error) {
-      if (!isOutOfSpace(error) && !isPassing(error)) throw error;
+      if (!isOutOfSpace(error) && !isTransient(error)) throw error;
       this.#rewriteAt = Math.max(REWRITE_BYTES, this.sizeBytes * 2);
       // Remove the partial manifest, whose space the log may need at startup. On failure, the next attempt retries.
       await this.#removeOthers().catch(() => undefined);
@@ -200,7 +200,7 @@ interface Replayed {
   /** Where the records end. */
   readonly end: number;
   /** The records between the slot's durable end and `end`. */
-  readonly unstated: Uint8Array;
+  readonly unconfirmed: Uint8Array;
   readonly encryption: RecordEncryption | null;
 }
 
@@ -232,7 +232,7 @@ async function replay(disk: Disk, directory: string, number: number, keys: Manif
   if (at < newest.durableEnd) {
     throw new CorruptionError(`${path} offset ${at}`, 'a valid record before the durable end', 'a damaged one');
   }
-  return { version, slot: newest, end: at, unstated: bytes.subarray(newest.durableEnd, at), encryption };
+  return { version, slot: newest, end: at, unconfirmed: bytes.subarray(newest.durableEnd, at), encryption };
 }
 
 function applyRead(version: Version, edit: VersionEdit, where: string): Version {

@@ -101,8 +101,8 @@ export class MemtableSet {
   removeOldest(held: HeldMemtable): void {
     assert(this.#frozen[0] === held, 'memtables are flushed in the order in which they were filled');
     this.#frozen.shift();
-    const hasPlace = this.#frozen.length === 0 && this.#spares.length + this.#preparing < MAX_SPARE_ARENAS;
-    if (this.#isFlushedWanted && hasPlace && held.memtable.sizeBytes === this.#sizeBytes) this.#flushed = held;
+    const canRetain = this.#frozen.length === 0 && this.#spares.length + this.#preparing < MAX_SPARE_ARENAS;
+    if (this.#isFlushedWanted && canRetain && held.memtable.sizeBytes === this.#sizeBytes) this.#flushed = held;
     else this.unpin(held);
     this.#isFlushedWanted = false;
   }

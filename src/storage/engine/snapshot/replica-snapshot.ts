@@ -108,8 +108,8 @@ export class ReplicaSnapshot {
     } finally {
       this.#running = false;
       // Closed meanwhile, or complete.
-      if (this.#closed || this.#done) this.#giveUpCursor();
-      else this.#idle = this.#context.clock.setTimer(IDLE_MS, () => this.#giveUpCursor());
+      if (this.#closed || this.#done) this.#closeCursor();
+      else this.#idle = this.#context.clock.setTimer(IDLE_MS, () => this.#closeCursor());
     }
   }
 
@@ -119,7 +119,7 @@ export class ReplicaSnapshot {
     this.#closed = true;
     this.#idle?.cancel();
     this.#pin.release();
-    if (!this.#running) this.#giveUpCursor();
+    if (!this.#running) this.#closeCursor();
     this.#onClose(this);
   }
 
@@ -208,7 +208,7 @@ export class ReplicaSnapshot {
   async #restWhenDue(): Promise<void> {
     if (!this.#isSliceOver()) return;
     await this.#rest();
-    if (this.#sliceStartMs - this.#openedMs > OLDEST_CURSOR_MS) this.#giveUpCursor();
+    if (this.#sliceStartMs - this.#openedMs > OLDEST_CURSOR_MS) this.#closeCursor();
   }
 
   async #rest(): Promise<void> {
@@ -234,7 +234,7 @@ export class ReplicaSnapshot {
     return cursor.valid && equalRanges(cursor.key, cursor.keyStart, this.#lower, 0, REPLICA_ID_BYTES);
   }
 
-  #giveUpCursor(): void {
+  #closeCursor(): void {
     this.#cursor?.close();
     this.#cursor = null;
   }

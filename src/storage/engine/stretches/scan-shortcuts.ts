@@ -43,7 +43,7 @@ export class ScanShortcuts implements AbsentRows {
     this.#survey = Survey.begin(this.#context, this.#range, this.#origin, isForward);
     this.#origin = null;
     this.#work = 0;
-    if (this.#survey !== null) return 'rest';
+    if (this.#survey !== null) return 'yield';
     return known === null ? 'step' : farEnd(known, isForward);
   }
 
@@ -66,7 +66,7 @@ export class ScanShortcuts implements AbsentRows {
   }
 
   #follow({ end }: Survey, key: Uint8Array, length: number, isForward: boolean): Shortcut {
-    if (end === null) return 'rest';
+    if (end === null) return 'yield';
     this.#survey = null;
     if (isBeyond(end, key, length, isForward)) return end;
     this.#surveyRows *= 2;

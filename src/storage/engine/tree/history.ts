@@ -93,15 +93,15 @@ export class History {
     this.#announced = Math.max(this.#announced, floor);
     const below = (): RevisionPin[] => [...this.#pins].filter(({ revision }) => revision < floor);
     if (below().length === 0) return;
-    let isPatient = true;
-    const patience = this.#clock.setTimer(READER_TIMEOUT_MS, () => {
-      isPatient = bugPlanted('engine-slow-reader-waited-for');
+    let mayWait = true;
+    const timeout = this.#clock.setTimer(READER_TIMEOUT_MS, () => {
+      mayWait = bugPlanted('engine-slow-reader-waited-for');
       this.#wakeWaiters();
     });
-    while (isPatient && below().length > 0) {
+    while (mayWait && below().length > 0) {
       await new Promise<void>((resolve) => void this.#waiters.push(resolve));
     }
-    patience.cancel();
+    timeout.cancel();
     for (const pin of below()) pin.release();
   }
 

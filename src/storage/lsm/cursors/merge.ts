@@ -112,14 +112,15 @@ export abstract class Merge implements Cursor {
     // Restore the position from before an unfinished seek.
     if (this.#scattered && !this.#seekAll('seek', this.key, this.revision)) return false;
     if ((this.#direction !== direction || this.#turning !== null) && !this.#turn(direction)) return false;
-    for (let twin = this.#twin(); twin > 0; twin = this.#twin()) if (!this.#move(twin)) return false;
+    for (let duplicate = this.#duplicate(); duplicate > 0; duplicate = this.#duplicate())
+      if (!this.#move(duplicate)) return false;
     if (!this.#move(0)) return false;
     this.#settle();
     return true;
   }
 
   /** The heap index of another child with the same entry as the first one; 0 when there is none. */
-  #twin(): number {
+  #duplicate(): number {
     const heap = this.#heap;
     for (let i = 1; i <= 2 && i < heap.length; i++) if (this.#compareEntries(heap[i]!, heap[0]!) === 0) return i;
     return 0;

@@ -28,7 +28,7 @@ export interface VisibleOptions {
  * How a move continues after an absent row. `step`: go to the next row. `yield`: return false first, then step. `stop`:
  * end as if no rows were left. A row key: seek to that row, because all rows in between are absent.
  */
-export type Shortcut = 'step' | 'rest' | 'stop' | Uint8Array;
+export type Shortcut = 'step' | 'yield' | 'stop' | Uint8Array;
 
 /** Is notified of each deleted or expired row that the cursor skips. */
 export interface AbsentRows {
@@ -111,7 +111,7 @@ export class VisibleCursor implements Cursor {
   #absentCount = 0;
   #stepsLeft: number;
   /** True if the last move returned false to yield, and not because a block is missing. */
-  #isTired = false;
+  #hasYielded = false;
 
   /**
    * The row of the current entry, and the row that the running call looks at. They swap when it
@@ -206,14 +206,14 @@ export class VisibleCursor implements Cursor {
   }
 
   load(): Promise<void> {
-    if (!this.#isTired) return this.#child.load();
-    this.#isTired = false;
+    if (!this.#hasYielded) return this.#child.load();
+    this.#hasYielded = false;
     this.#stepsLeft = this.#stepsPerTurn;
     return Promise.resolve();
   }
 
-  restingKey(): Uint8Array | null {
-    if (!this.#isTired) return null;
+  yieldedKey(): Uint8Array | null {
+    if (!this.#hasYielded) return null;
     const isForward = this.#operation === 'next' || this.#operation === 'seek' || this.#operation === 'seekToFirst';
     const key = this.#reachedKey(isForward);
     return this.#absentCount === 0 ? key : (this.#absentRows?.furthest?.(key, isForward) ?? key);
@@ -257,14 +257,14 @@ export class VisibleCursor implements Cursor {
   }
 
   /** Checked before each move except the first of a call, so that every call makes progress. */
-  #mustRest(): boolean {
+  #mustYield(): boolean {
     if (this.#stepsLeft-- > 0) return false;
-    this.#isTired = true;
+    this.#hasYielded = true;
     return true;
   }
 
-  #rest(): boolean {
-    this.#isTired = true;
+  #yield(): boolean {
+    this.#hasYielded = true;
     return false;
   }
 
@@ -300,9 +300,9 @@ export class VisibleCursor implements Cursor {
 
   #forward(): boolean {
     const child = this.#child;
-    this.#isTired = false;
+    this.#hasYielded = false;
     for (let isFirst = true; ; isFirst = false) {
-      if (!isFirst && this.#mustRest()) return false;
+      if (!isFirst && this.#mustYield()) return false;
       if (!this.#moveChild('next')) return false;
       if (!child.valid) return this.#leave();
       if (this.#passing !== undefined) {
@@ -330,7 +330,7 @@ export class VisibleCursor implements Cursor {
         this.#steps = 0;
         this.#move = 'step';
         const shortcut = isAbsent ? this.#shortcut(child.value, child.valueStart, child.revision, true) : 'step';
-        if (shortcut === 'rest') return this.#rest();
+        if (shortcut === 'yield') return this.#yield();
         if (shortcut === 'stop') return this.#leave();
         if (shortcut !== 'step') this.#seekChild('seek', shortcut, LATEST);
         continue;
@@ -343,9 +343,9 @@ export class VisibleCursor implements Cursor {
 
   #backward(): boolean {
     const child = this.#child;
-    this.#isTired = false;
+    this.#hasYielded = false;
     for (let isFirst = true; ; isFirst = false) {
-      if (!isFirst && this.#mustRest()) return false;
+      if (!isFirst && this.#mustYield()) return false;
       if (!this.#moveChild('previous')) return false;
       if (this.#inRow) {
         if (child.valid && this.#looking.equals(child)) {
@@ -360,7 +360,7 @@ export class VisibleCursor implements Cursor {
         const shortcut = this.#found
           ? this.#shortcut(this.#foundValue, this.#foundStart, this.#foundRevision, false)
           : 'step';
-        if (shortcut === 'rest') return this.#rest();
+        if (shortcut === 'yield') return this.#yield();
         if (shortcut === 'stop') return this.#leave();
         if (shortcut !== 'step') {
           // To the oldest version of that row.

@@ -57,8 +57,8 @@ export class KeyOrderCursor implements Cursor {
   seek(key: Uint8Array, revision: Revision): boolean {
     if (compareBytes(key, this.#startKey) < 0) return this.seekToFirst();
     this.#order.find(key);
-    this.#takePlace();
-    this.#showAtPlace();
+    this.#takePosition();
+    this.#showAtPosition();
     return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? this.next() : true;
   }
 
@@ -66,8 +66,8 @@ export class KeyOrderCursor implements Cursor {
     if (this.#endKey !== null && compareBytes(key, this.#endKey) >= 0) return this.seekToLast();
     if (compareBytes(key, this.#startKey) < 0) return this.#leave();
     this.#order.find(key);
-    this.#takePlace();
-    this.#showAtPlace();
+    this.#takePosition();
+    this.#showAtPosition();
     return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? true : this.#showBeforePlace();
   }
 
@@ -82,7 +82,7 @@ export class KeyOrderCursor implements Cursor {
       order.leaf = order.leaves.length;
       order.slot = 0;
     }
-    this.#takePlace();
+    this.#takePosition();
     return this.#showBeforePlace();
   }
 
@@ -90,7 +90,7 @@ export class KeyOrderCursor implements Cursor {
     this.#refresh();
     if (++this.#slot < this.#checkedEnd) this.#show();
     else {
-      this.#showAtPlace();
+      this.#showAtPosition();
       if (this.valid) this.#lookAhead();
     }
     return true;
@@ -109,7 +109,7 @@ export class KeyOrderCursor implements Cursor {
     this.#leave();
   }
 
-  #takePlace(): void {
+  #takePosition(): void {
     const order = this.#order;
     this.#leaf = order.leaf;
     this.#slot = order.slot;
@@ -141,10 +141,10 @@ export class KeyOrderCursor implements Cursor {
     assert(this.valid, 'moving a cursor without an entry');
     if (this.#rowCount === this.#order.rowCount) return;
     this.#order.findRow(this.#row);
-    this.#takePlace();
+    this.#takePosition();
   }
 
-  #showAtPlace(): boolean {
+  #showAtPosition(): boolean {
     const { leaves } = this.#order;
     if (leaves.length === 0) return this.#leave();
     if (this.#slot === leaves[this.#leaf]!.length) {

@@ -55,7 +55,7 @@ export class KeyOrder {
         version += ROW_HEADER_WORDS + wordsFor(words[row + 1]!);
         this.#rowsSeen++;
         if (this.#spaces.has(readSpace(bytes, (row + ROW_HEADER_WORDS) * WORD_BYTES))) {
-          this.#place(row);
+          this.#insert(row);
           work++;
         }
       }
@@ -103,7 +103,7 @@ export class KeyOrder {
     this.slot = low;
   }
 
-  #place(row: number): void {
+  #insert(row: number): void {
     this.findRow(row);
     const rows = (this.leaves[this.leaf] ??= []);
     for (let i = rows.push(row) - 1; i > this.slot; i--) rows[i] = rows[i - 1]!;

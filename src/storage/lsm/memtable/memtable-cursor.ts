@@ -65,7 +65,7 @@ export class MemtableCursor implements Cursor {
     this.#checkGeneration();
     const leaf = this.#tree.firstLeaf;
     if (leaf === 0) return this.#end();
-    this.#place(leaf, 0);
+    this.#moveTo(leaf, 0);
     return this.#show(this.#words[this.#row]!);
   }
 
@@ -73,7 +73,7 @@ export class MemtableCursor implements Cursor {
     this.#checkGeneration();
     const leaf = this.#tree.lastLeaf;
     if (leaf === 0) return this.#end();
-    this.#place(leaf, this.#tree.count(leaf) - 1);
+    this.#moveTo(leaf, this.#tree.count(leaf) - 1);
     return this.#show(this.#chains.oldest(this.#row));
   }
 
@@ -112,11 +112,11 @@ export class MemtableCursor implements Cursor {
       this.#row = 0;
       return false;
     }
-    this.#place(this.#tree.leaf, this.#tree.slot);
+    this.#moveTo(this.#tree.leaf, this.#tree.slot);
     return search.equals(this.#words, this.#row);
   }
 
-  #place(leaf: number, slot: number): void {
+  #moveTo(leaf: number, slot: number): void {
     this.#leaf = leaf;
     this.#slot = slot;
     this.#row = this.#tree.rowAt(leaf, slot);
@@ -127,17 +127,17 @@ export class MemtableCursor implements Cursor {
     if (this.#slot < this.#tree.count(this.#leaf) && this.#tree.rowAt(this.#leaf, this.#slot) === this.#row) return;
     this.#arena.search.loadRow(this.#words, this.#row);
     this.#tree.seek();
-    this.#place(this.#tree.leaf, this.#tree.slot);
+    this.#moveTo(this.#tree.leaf, this.#tree.slot);
   }
 
   #showNextRow(): boolean {
     this.#refresh();
     if (this.#slot + 1 < this.#tree.count(this.#leaf)) {
-      this.#place(this.#leaf, this.#slot + 1);
+      this.#moveTo(this.#leaf, this.#slot + 1);
     } else {
       const next = this.#tree.nextLeaf(this.#leaf);
       if (next === 0) return this.#end();
-      this.#place(next, 0);
+      this.#moveTo(next, 0);
     }
     return this.#show(this.#words[this.#row]!);
   }
@@ -145,11 +145,11 @@ export class MemtableCursor implements Cursor {
   #showPreviousRow(): boolean {
     this.#refresh();
     if (this.#slot > 0) {
-      this.#place(this.#leaf, this.#slot - 1);
+      this.#moveTo(this.#leaf, this.#slot - 1);
     } else {
       const previous = this.#tree.previousLeaf(this.#leaf);
       if (previous === 0) return this.#end();
-      this.#place(previous, this.#tree.count(previous) - 1);
+      this.#moveTo(previous, this.#tree.count(previous) - 1);
     }
     return this.#show(this.#chains.oldest(this.#row));
   }

@@ -34,7 +34,7 @@ export interface TableIdentity {
   readonly cipher: FileCipher | null;
 }
 
-const place = new Uint8Array(16);
+const location = new Uint8Array(16);
 const associated = new Uint8Array(9);
 
 /** `keyId` comes from the table's footer. Throws `configuration` when the keyring lacks that key. */
@@ -43,10 +43,10 @@ export function tableIdentity(keyring: Keyring, fileNumber: number, keyId: KeyId
 }
 
 /** The checksum also covers file number and offset, which detects misdirected writes and reads. */
-export function placedChecksum(fileNumber: number, offset: number, bytes: Uint8Array): number {
-  writeUint53(place, 0, fileNumber);
-  writeUint53(place, 8, offset);
-  return crc32c(bytes, crc32c(place));
+export function locationChecksum(fileNumber: number, offset: number, bytes: Uint8Array): number {
+  writeUint53(location, 0, fileNumber);
+  writeUint53(location, 8, offset);
+  return crc32c(bytes, crc32c(location));
 }
 
 /** Encodes the blocks of one new table. */
@@ -100,7 +100,7 @@ export class BlockEncoder {
       cipher.encrypt(payload, associatedData(offset, encoding), random, stored);
     }
     stored[trailerAt] = encoding;
-    writeUint32(stored, trailerAt + 1, placedChecksum(this.#fileNumber, offset, stored.subarray(0, trailerAt + 1)));
+    writeUint32(stored, trailerAt + 1, locationChecksum(this.#fileNumber, offset, stored.subarray(0, trailerAt + 1)));
     return stored;
   }
 }
@@ -117,7 +117,7 @@ export function decodeBlock({ fileNumber, cipher }: TableIdentity, offset: numbe
     throw new CorruptionError(where, `more than ${BLOCK_TRAILER_BYTES} bytes`, `${bytes.length}`);
   }
   const expected = readUint32(bytes, trailerAt + 1);
-  const found = placedChecksum(fileNumber, offset, bytes.subarray(0, trailerAt + 1));
+  const found = locationChecksum(fileNumber, offset, bytes.subarray(0, trailerAt + 1));
   if (found !== expected) {
     throw new CorruptionError(where, `CRC32C ${expected.toString(16)}`, found.toString(16));
   }

@@ -31,15 +31,15 @@ export function directoryOf(block: Block): BlockDirectory {
   for (let i = 0; i < commonWords; i++) words[HEADER_WORDS + i] = keyHead(bytes, firstKey + 4 * i, firstKey + common);
   // Bytes that an entry shares with the one before stay as they are.
   const head = new Uint8Array(4);
-  let place = HEADER_WORDS + commonWords;
-  for (let at = 0; at < entriesEnd; at = entry.end, place += 2) {
+  let position = HEADER_WORDS + commonWords;
+  for (let at = 0; at < entriesEnd; at = entry.end, position += 2) {
     entry.read(block, at);
     const length = entry.shared + entry.unshared - common;
     for (let i = Math.max(0, entry.shared - common); i < 4; i++) {
       head[i] = i < length ? bytes[entry.keyAt + common + i - entry.shared]! : 0;
     }
-    words[place] = keyHead(head, 0, 4);
-    words[place + 1] = at;
+    words[position] = keyHead(head, 0, 4);
+    words[position + 1] = at;
   }
   return words;
 }

@@ -2,7 +2,7 @@ import { compareRanges, readUint32, readUint53, writeUint32, writeUint53 } from 
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import { keyName, PLAIN, readKeyId, writeKeyId, type KeyId } from '../../../base/key-id.js';
 import { formatsText, readsFormat } from '../../../base/versions.js';
-import { placedChecksum } from './block-codec.js';
+import { locationChecksum } from './block-codec.js';
 import {
   ENCRYPTED_TABLE_VERSION,
   FOOTER_BYTES,
@@ -36,7 +36,7 @@ export function encodeFooter(fileNumber: number, offset: number, footer: Footer)
   writeUint53(bytes, FOOTER_FILE_NUMBER_AT, fileNumber);
   writeKeyId(bytes, FOOTER_KEY_ID_AT, footer.keyId);
   writeUint32(bytes, FOOTER_VERSION_AT, versionOf(footer.keyId));
-  writeUint32(bytes, FOOTER_CHECKSUM_AT, placedChecksum(fileNumber, offset, bytes.subarray(0, FOOTER_CHECKSUM_AT)));
+  writeUint32(bytes, FOOTER_CHECKSUM_AT, locationChecksum(fileNumber, offset, bytes.subarray(0, FOOTER_CHECKSUM_AT)));
   bytes.set(TABLE_MAGIC, FOOTER_MAGIC_AT);
   return bytes;
 }
@@ -53,7 +53,7 @@ export function parseFooter(fileNumber: number, sizeBytes: number, bytes: Uint8A
   }
   const offset = sizeBytes - FOOTER_BYTES;
   const expected = readUint32(bytes, FOOTER_CHECKSUM_AT);
-  const found = placedChecksum(fileNumber, offset, bytes.subarray(0, FOOTER_CHECKSUM_AT));
+  const found = locationChecksum(fileNumber, offset, bytes.subarray(0, FOOTER_CHECKSUM_AT));
   if (found !== expected) {
     const writtenAs = readUint53(bytes, FOOTER_FILE_NUMBER_AT);
     const what = `${found.toString(16)} (the footer names table ${writtenAs})`;

@@ -36,7 +36,7 @@ class FakeGroup {
     return this;
   }
 
-  get latestInstant(): number {
+  get latestTimestamp(): number {
     return Math.max(this.latestRead, ...this.log);
   }
 

@@ -48,7 +48,7 @@ class World {
     const [leader] = this.hosts as [MemoryHost];
     for (let i = 0; i < 20; i++) leader.raft.tick();
     this.settle();
-    this.start = leader.raft.latestInstant;
+    this.start = leader.raft.latestTimestamp;
     leader.clock = this.start + 500;
     this.group = { partition: 0, raft: leader.raft, isServing: true } as unknown as Group;
     this.fences = new CommitFences(

@@ -30,8 +30,8 @@ test('Rule new-directory-new-member: a new directory is known when each other me
   let machine = SimMachine.first(new Prng(2));
   let bindings = open(machine);
   assert.deepEqual(bindings.missing, ['n2', 'n3']);
-  assert.equal(bindings.welcomed('n3'), false);
-  assert.equal(bindings.welcomed('n3'), false);
+  assert.equal(bindings.accepted('n3'), false);
+  assert.equal(bindings.accepted('n3'), false);
   // Who has only called has bound nothing.
   assert.equal(bindings.bind('n2', 'aa'), null);
   assert.equal(bindings.isKnown, false);
@@ -40,10 +40,10 @@ test('Rule new-directory-new-member: a new directory is known when each other me
   machine = machine.crash(new Prng(1));
   bindings = open(machine);
   assert.deepEqual(bindings.missing, ['n2', 'n3']);
-  assert.equal(bindings.welcomed('n3'), false);
-  assert.equal(bindings.welcomed('n2'), true);
+  assert.equal(bindings.accepted('n3'), false);
+  assert.equal(bindings.accepted('n2'), true);
   assert.equal(bindings.isKnown, true);
-  assert.equal(bindings.welcomed('n2'), false);
+  assert.equal(bindings.accepted('n2'), false);
   for (let crash = 0; crash < 10; crash++) {
     machine = machine.crash(new Prng(crash));
     const after = open(machine);

@@ -170,9 +170,9 @@ test('a leader that is to be removed gives its group to a member that stays', ()
   const { hosts, leadership, group } = cluster();
   const { raft } = hosts[0]!;
   leadership.want([]);
-  assert.equal(leadership.giveAway(group), false, 'nobody knows who stays');
+  assert.equal(leadership.transferBeforeRemoval(group), false, 'nobody knows who stays');
   leadership.want([group, group].map(() => ({ nodes: ['n3', 'n4', 'n5'], leader: 'n4' })));
-  assert.equal(leadership.giveAway(group), true);
+  assert.equal(leadership.transferBeforeRemoval(group), true);
   assert.equal(raft.transferee, 3);
   settle(hosts);
   assert.equal(hosts[2]!.raft.role, 'leader');

@@ -44,7 +44,7 @@ export class StagedFeeds extends StagedCluster {
 
   /** The node that runs the feeds. */
   get owner(): Host {
-    return this.cluster.hosts.find(({ running }) => running?.node.feeds?.job.duty)!;
+    return this.cluster.hosts.find(({ running }) => running?.node.feeds?.job.assignment)!;
   }
 
   /** A webhook of all keys unless told, in which each revision is a batch. */

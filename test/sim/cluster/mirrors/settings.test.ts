@@ -300,7 +300,7 @@ test('the backup and the feeds of a fenced source stop, and go on after its prom
     await world.put('a/before', 1);
     await world.until('both run', () => delivered.includes('a/before') && backup!.progress?.state === 'following');
     await world.promote();
-    await world.until('both stop', () => backup!.job.duty === null && feeds!.job.duty === null);
+    await world.until('both stop', () => backup!.job.assignment === null && feeds!.job.assignment === null);
     await world.put('a/between', 2);
     await world.catchUp();
     assert.match((await world.run(backup!.status()))!.progress!.trouble!, /is a mirror/);

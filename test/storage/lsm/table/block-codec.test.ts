@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { writeUint32 } from '../../../../src/base/bytes.js';
 import { CorruptionError } from '../../../../src/base/errors.js';
-import { BlockEncoder, decodeBlock, placedChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
+import { BlockEncoder, decodeBlock, locationChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
 import { COMPRESSION_LZ4, COMPRESSION_NONE } from '../../../../src/storage/lsm/table/format.js';
 import { RUNS } from '../table-fixtures.js';
 
@@ -16,7 +16,7 @@ function compressionOf(stored: Uint8Array): number {
 
 function seal(stored: Uint8Array, fileNumber: number, offset: number): Uint8Array {
   const end = stored.length - 4;
-  writeUint32(stored, end, placedChecksum(fileNumber, offset, stored.subarray(0, end)));
+  writeUint32(stored, end, locationChecksum(fileNumber, offset, stored.subarray(0, end)));
   return stored;
 }
 

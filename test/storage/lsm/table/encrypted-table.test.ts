@@ -11,7 +11,7 @@ import { makeRowKey } from '../../../../src/storage/lsm/row-key.js';
 import {
   BlockEncoder,
   decodeBlock,
-  placedChecksum,
+  locationChecksum,
   tableIdentity,
 } from '../../../../src/storage/lsm/table/block-codec.js';
 import { parseFooter } from '../../../../src/storage/lsm/table/footer.js';
@@ -63,7 +63,7 @@ function scan(table: TableReader): Entry[] {
 /** Gives a changed block a valid checksum again. */
 function seal(stored: Uint8Array, offset: number, fileNumber = 7): Uint8Array {
   const end = stored.length - 4;
-  writeUint32(stored, end, placedChecksum(fileNumber, offset, stored.subarray(0, end)));
+  writeUint32(stored, end, locationChecksum(fileNumber, offset, stored.subarray(0, end)));
   return stored;
 }
 

@@ -5,7 +5,7 @@ import { compareBytes } from '../../../../src/base/bytes.js';
 import { CairnError, CorruptionError } from '../../../../src/base/errors.js';
 import { Keyring } from '../../../../src/encoding/codec/keyring.js';
 import { LATEST, makeRowKey, readRevisionTrailer } from '../../../../src/storage/lsm/row-key.js';
-import { placedChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
+import { locationChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
 import {
   FOOTER_BYTES,
   FOOTER_CHECKSUM_AT,
@@ -335,7 +335,7 @@ test('an unknown format version is refused by name', () => {
   const { bytes } = sweepTable();
   const footer = bytes.subarray(bytes.length - FOOTER_BYTES);
   footer[FOOTER_VERSION_AT] = 3;
-  const checksum = placedChecksum(7, bytes.length - FOOTER_BYTES, footer.subarray(0, FOOTER_CHECKSUM_AT));
+  const checksum = locationChecksum(7, bytes.length - FOOTER_BYTES, footer.subarray(0, FOOTER_CHECKSUM_AT));
   new DataView(footer.buffer, footer.byteOffset).setUint32(FOOTER_CHECKSUM_AT, checksum, true);
   assert.throws(
     () => parseTableMeta(new Keyring(), 7, bytes.length, (offset, length) => bytes.subarray(offset, offset + length)),

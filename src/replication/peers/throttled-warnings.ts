@@ -9,7 +9,7 @@ const MAX_KINDS = 256;
  * Rate-limits warnings that a faulty peer could cause repeatedly. Each kind is logged at most once a minute, with the
  * number of suppressed warnings (`heldBack`).
  */
-export class Complaints {
+export class ThrottledWarnings {
   readonly #logger: Logger;
   readonly #clock: Clock;
   readonly #kinds = new Map<string, { loggedMs: number; heldBack: number }>();
