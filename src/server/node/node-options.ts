@@ -11,7 +11,7 @@ import type { RaftTransport } from '../../replication/groups/host/raft-transport
 import type { PeerLimits } from '../../replication/peers/limits.js';
 import type { BackupsOptions } from '../../streams/backup/backups.js';
 import type { BackupTuning } from '../../streams/backup/write/tuning.js';
-import type { FeedsOptions } from '../../streams/feeds/feeds.js';
+import type { FeedsOptions } from '../../streams/feeds/context.js';
 import type { FeedTuning } from '../../streams/feeds/tuning.js';
 import type { MirrorFrom } from '../../streams/mirror/link.js';
 import type { BootstrapOptions } from './claim-identity.js';

@@ -1,5 +1,4 @@
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
-import type { Clock } from '../../ports/clock.js';
 import { Slice } from '../../ports/slice.js';
 import type { Change } from '../../database/watch/change.js';
 import type { Watch } from '../../database/watch/watch.js';
@@ -7,14 +6,7 @@ import type { WatchOptions } from '../../database/watch/watches.js';
 import { Batches, type Batch } from './batches.js';
 import type { Position } from './checkpoints.js';
 import { rangeOf, type Feed } from './definition.js';
-import type { FeedTuning } from './tuning.js';
-
-export interface BatchReaderOptions {
-  /** Opens a watch as the feed's user. */
-  readonly openWatch: (feed: Feed, options: WatchOptions) => Promise<Watch>;
-  readonly clock: Clock;
-  readonly tuning: FeedTuning;
-}
+import type { FeedsContext } from './context.js';
 
 /** The initial state is read in steps of this size. */
 const STATE_ITEMS = 1000;
@@ -29,7 +21,7 @@ const MAX_WAITING_BYTES = 256 << 10;
  * queue of a slow sink.
  */
 export class BatchReader {
-  readonly #options: BatchReaderOptions;
+  readonly #context: FeedsContext;
   readonly #feed: Feed;
   readonly #batches: Batches;
   readonly #slice: Slice;
@@ -45,19 +37,19 @@ export class BatchReader {
   #wakeReader: (() => void) | null = null;
 
   /** `onFull` receives the body of each full batch as soon as it is built, so that the sink can prepare the request. */
-  constructor(options: BatchReaderOptions, feed: Feed, position: Position, onFull: (body: Uint8Array) => void) {
+  constructor(context: FeedsContext, feed: Feed, position: Position, onFull: (body: Uint8Array) => void) {
     this.#onFull = onFull;
     this.#maxWaiting = Math.min(MAX_WAITING, Math.ceil(MAX_WAITING_BYTES / feed.maxBytes));
-    this.#options = options;
+    this.#context = context;
     this.#feed = feed;
-    this.#batches = new Batches(feed, position, options.tuning.maxRevisionBytes);
-    this.#slice = new Slice(options.clock);
+    this.#batches = new Batches(feed, position, context.tuning.maxRevisionBytes);
+    this.#slice = new Slice(context.clock);
     void this.#read(position);
   }
 
   /** Resolves with null after `close`. Rejects with the error of the watch. */
   async next(): Promise<Batch | null> {
-    const { clock, tuning } = this.#options;
+    const { clock, tuning } = this.#context;
     while (!this.#isClosed) {
       const batch = this.#batches.take(this.#error !== null || clock.monotonicMs() >= this.#shortMs);
       if (batch !== null) {
@@ -82,7 +74,7 @@ export class BatchReader {
 
   async #read(position: Position): Promise<void> {
     try {
-      const watch = (this.#watch = await this.#options.openWatch(this.#feed, watchOptions(this.#feed, position)));
+      const watch = (this.#watch = await openWatch(this.#context, this.#feed, position));
       if (position.stateFrom !== null) await this.#readState(watch);
       await this.#readChanges(watch);
     } catch (error) {
@@ -137,9 +129,11 @@ export class BatchReader {
   }
 }
 
-function watchOptions(feed: Feed, { revision, stateFrom }: Position): WatchOptions {
+/** Opens a watch with the rights of the feed's user. */
+function openWatch({ access, service, watches }: FeedsContext, feed: Feed, position: Position): Promise<Watch> {
+  const { revision, stateFrom } = position;
   const isResumed = stateFrom !== null && stateFrom !== '';
-  return {
+  const options: WatchOptions = {
     ranges: [rangeOf(feed)],
     since: revision,
     withState: stateFrom !== null,
@@ -149,4 +143,6 @@ function watchOptions(feed: Feed, { revision, stateFrom }: Position): WatchOptio
     ...(isResumed && { stateFrom: Buffer.from(stateFrom, 'hex') }),
     ...(feed.filter !== null && { filter: feed.filter }),
   };
+  if (feed.user === null) return watches.open(options);
+  return access.known.ofUser(feed.user).over(service).openWatch(options);
 }

@@ -9,14 +9,10 @@ import type { Identity } from '../../database/access/identity.js';
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Setting } from '../../replication/cluster/settings.js';
 import { randomHex } from '../../ports/random.js';
-import type { Sinks, SinkSpec } from '../../ports/sink.js';
-import type { HistoryBegin } from '../../database/reads/history-begin.js';
+import type { SinkSpec } from '../../ports/sink.js';
 import { TimestampPins } from '../../database/reads/timestamp-pins.js';
-import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
-import { positionOf, type FeedCheckpoints, type Position } from './checkpoints.js';
+import { positionOf, type Position } from './checkpoints.js';
 import {
   DEFAULT_BATCH_BYTES,
   feedNamed,
@@ -35,21 +31,13 @@ import { parseSink } from './sinks/sink-spec.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
+import type { FeedsContext } from './context.js';
 
-export interface FeedEditsOptions extends ClusterContext {
-  readonly clusterId: string;
-  readonly sinks: Sinks;
-  readonly definitions: Setting<FeedDefinitions>;
-  readonly checkpoints: Setting<FeedCheckpoints>;
-  readonly known: Authenticator;
-  readonly timestamps: ReadTimestamps;
-  readonly historyBegin: HistoryBegin;
-}
-
-/** What a PUT has done. `secret` is one that Cairn has made, and is never shown again. */
+/** The result of a PUT. */
 export interface Stored {
   readonly feed: Feed;
   readonly isNew: boolean;
+  /** The secret of a webhook, if this PUT generated it. No later response shows the secret. */
   readonly secret: string | null;
 }
 
@@ -62,12 +50,14 @@ const MAX_ATTEMPTS = 8;
 const MAX_DEFINITIONS_BYTES = 512 << 10;
 
 export class FeedEdits {
-  readonly #options: FeedEditsOptions;
+  readonly #context: FeedsContext;
+  readonly #known: Authenticator;
   readonly #pins: TimestampPins;
 
-  constructor(options: FeedEditsOptions) {
-    this.#options = options;
-    this.#pins = new TimestampPins(options);
+  constructor(context: FeedsContext) {
+    this.#context = context;
+    this.#known = context.access.known;
+    this.#pins = new TimestampPins(context);
   }
 
   async put(by: Identity | null, name: string, request: FeedRequest): Promise<Stored> {
@@ -91,7 +81,7 @@ export class FeedEdits {
    * check before each batch misses a user who had only such roles, or whose name is reused at once.
    */
   async pauseOfDeletedUser(user: string): Promise<void> {
-    const { definitions, logger } = this.#options;
+    const { definitions, logger } = this.#context;
     const paused = { state: 'paused', error: `its user "${user}" was deleted` } as const;
     const feeds = (await definitions.read())?.feeds ?? [];
     for (const { name } of feeds.filter((feed) => userOf(feed) === user)) {
@@ -110,8 +100,8 @@ export class FeedEdits {
     const { since, initial = false } = start;
     const { feed } = await this.#edit(name, async (found, pin) => {
       const before = controlled(by, name, found);
-      const resumed = { ...before, version: this.#newId(), ...userAfter(this.#options.known, by, before), halt: null };
-      const refusal = readRefusal(this.#options.known, resumed);
+      const resumed = { ...before, version: this.#newId(), ...userAfter(this.#known, by, before), halt: null };
+      const refusal = readRefusal(this.#known, resumed);
       if (refusal !== null && isDenial(refusal)) {
         const { revision, stateFrom } = this.#positionOf(before);
         const begin = stateFrom === null ? `since ${revision}` : 'initial';
@@ -140,10 +130,7 @@ export class FeedEdits {
     const { prefix, filter = null, prev = false, keysOnly = false, since, initial = false } = request;
     if (prefix === undefined || request.sink === undefined) {
       const missing = prefix === undefined ? 'prefix (an empty one is all keys)' : 'sink';
-      throw new CairnError(
-        'invalid_request',
-        `expected prefix and sink for the new feed "${name}", found no ${missing}`,
-      );
+      throw invalid(`expected prefix and sink for the new feed "${name}", found no ${missing}`);
     }
     const refusal = by && prefixRefusal(by, { prefix });
     if (refusal !== null) throw refusal;
@@ -153,7 +140,7 @@ export class FeedEdits {
     const id = this.#newId();
     const feed: Feed = {
       ...{ name, id, version: id, prefix, filter, prev, keysOnly, maxBytes, sink },
-      ...userAfter(this.#options.known, by, { user: null }),
+      ...userAfter(this.#known, by, { user: null }),
       asked: { since: since ?? null, initial },
       run: 1,
       from: await pin(since),
@@ -168,7 +155,7 @@ export class FeedEdits {
     mustControl(by, before);
     checkUnchanged(before, request);
     const { maxBytes = before.maxBytes } = request;
-    const kept = { ...before, version: this.#newId(), ...userAfter(this.#options.known, by, before), maxBytes };
+    const kept = { ...before, version: this.#newId(), ...userAfter(this.#known, by, before), maxBytes };
     if (request.sink === undefined) return { feed: kept, isNew: false, secret: null };
     const { spec: sink, newSecret: secret } = this.#parseSink(request.sink, before.sink);
     const feed = { ...kept, sink };
@@ -178,13 +165,13 @@ export class FeedEdits {
   }
 
   #parseSink(json: unknown, before: SinkSpec | null): ReturnType<typeof parseSink> {
-    const { random, host } = this.#options;
+    const { random, host } = this.#context;
     return parseSink(json, { before, random, nowMs: host.clusterClocks.wallMs });
   }
 
   /** This must be the last step before a feed is stored, because it creates a marker file in a file sink. */
   async #admit(feed: Feed): Promise<void> {
-    const { sinks, clusterId, definitions, features } = this.#options;
+    const { sinks, clusterId, definitions, features } = this.#context;
     const { name, sink } = feed;
     if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
     if (sink.type === 'files' && sink.sse) requireFeature(features, 's3-encryption', 'server-side encryption');
@@ -197,7 +184,7 @@ export class FeedEdits {
     name: string,
     prepare: (before: Feed | null, pin: Pin) => Promise<T>,
   ): Promise<T> {
-    const { features, definitions } = this.#options;
+    const { features, definitions } = this.#context;
     requireFeature(features, 'feeds', 'a feed');
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const pinned: { release(): void }[] = [];
@@ -219,7 +206,7 @@ export class FeedEdits {
   /** Resolves with false if somebody else has changed the feed. */
   async #replace(name: string, before: Feed | null, after: Feed | null): Promise<boolean> {
     let isStored = false;
-    await this.#options.definitions.update((current) => {
+    await this.#context.definitions.update((current) => {
       const found = feedNamed(current, name);
       const isDone = after === null ? found?.id !== before?.id : found?.version === after.version;
       const isSame = found?.version === before?.version && found?.halt?.state === before?.halt?.state;
@@ -231,7 +218,7 @@ export class FeedEdits {
 
   /** Rejects with `history_gone`, or with `invalid_request` for a revision in the future. */
   async #pin(since: Revision | undefined): ReturnType<TimestampPins['pin']> {
-    const { host, historyBegin } = this.#options;
+    const { host, historyBegin } = this.#context;
     const partitions = host.groups.map(({ partition }) => partition);
     if (since === undefined) return this.#pins.pin(0, partitions);
     // Revision 1 means the empty store. As a checkpoint it would be a lag of years.
@@ -241,11 +228,11 @@ export class FeedEdits {
   }
 
   #positionOf(feed: Feed): Position {
-    return positionOf(feed, this.#options.checkpoints.current?.feeds);
+    return positionOf(feed, this.#context.checkpoints.current?.feeds);
   }
 
   #newId(): string {
-    return randomHex(this.#options.random, ID_BYTES);
+    return randomHex(this.#context.random, ID_BYTES);
   }
 }
 

@@ -5,23 +5,22 @@
 // its own watch, connection and pauses, so a sink that is slow or dead delays only its own feed.
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
 import type { FailedBatchJson } from '../../base/feed-json.js';
-import type { Logger } from '../../base/logger.js';
 import type { Revision } from '../../base/times.js';
-import type { JobHold } from '../../replication/cluster/mirror-role.js';
 import { crc32c } from '../../encoding/codec/crc32c.js';
 import { backOffMs, succeedsWithin } from '../../ports/backoff.js';
-import type { Random } from '../../ports/random.js';
 import { SinkError, type MessageSink } from '../../ports/sink.js';
-import { BatchReader, type BatchReaderOptions } from './batch-reader.js';
+import { BatchReader } from './batch-reader.js';
 import type { Batch } from './batches.js';
 import { positionOf, type Checkpoint, type Position } from './checkpoints.js';
 import type { Feed, Halt } from './definition.js';
-import { isDenial } from './rights.js';
+import { isDenial, readRefusal } from './rights.js';
 import type { FeedCounters } from './status.js';
 import { ConsumerRun, type BatchSource } from '../../database/watch/consumer-run.js';
+import type { FeedsContext } from './context.js';
+import { FileSender } from './sinks/file-sender.js';
 
 /** A sink of any type. */
-export interface Sender extends Pick<MessageSink, 'prepare'> {
+interface Sender extends Pick<MessageSink, 'prepare'> {
   /** One attempt. The body has the changes above `from` up to `to`. Rejects with a SinkError. */
   send(body: Uint8Array, from: Revision, to: Revision, revisions: readonly Revision[]): Promise<void>;
   /** The feed has no change above `from` up to `to`. Rejects with a SinkError if the sink has one. */
@@ -30,14 +29,8 @@ export interface Sender extends Pick<MessageSink, 'prepare'> {
   close(): void;
 }
 
-export interface FeedRunOptions extends BatchReaderOptions {
-  readonly openSender: (feed: Feed) => Sender;
-  /** Why the feed's user may not read now, or null. */
-  readonly refusal: (feed: Feed) => CairnError | null;
-  readonly jobHold: JobHold;
+export interface FeedRunOptions extends FeedsContext {
   readonly countersOf: (feed: Feed) => FeedCounters;
-  readonly random: Random;
-  readonly logger: Logger;
 }
 
 /** The watch is closed after this many consecutive failures, or before a delay as long as this many first retries. */
@@ -66,7 +59,7 @@ export class FeedRun {
   constructor(options: FeedRunOptions, feed: Feed, stored: readonly Checkpoint[] | undefined, before?: FeedRun) {
     this.#options = options;
     this.feed = feed;
-    this.#sender = options.openSender(feed);
+    this.#sender = openSender(options, feed);
     this.#counters = options.countersOf(feed);
     this.#position = positionOf(feed, stored, before && [before.checkpoint]);
     this.#loop = new ConsumerRun(options.clock, {
@@ -110,9 +103,16 @@ export class FeedRun {
       void succeedsWithin(this.#options.clock, this.ended, graceMs).then(() => this.#sender.close());
   }
 
-  /** Ends a run whose user has lost the right to read, also amid a long pause. */
+  /** Returns why the feed may not deliver now, or null. */
+  refusal(): CairnError | null {
+    const { settings, access } = this.#options;
+    // After a fence the job stops only at its next tick.
+    return settings.role.changeRefusal('a feed') ?? readRefusal(access.known, this.feed);
+  }
+
+  /** Ends the run if its user has lost the right to read, even during a long retry delay. */
   checkRights(): void {
-    const refusal = this.#loop.isStopped ? null : this.#options.refusal(this.feed);
+    const refusal = this.#loop.isStopped ? null : this.refusal();
     if (refusal !== null && isDenial(refusal)) this.end(refusal);
   }
 
@@ -140,13 +140,13 @@ export class FeedRun {
   }
 
   async #deliver(batch: Batch): Promise<void> {
-    const { jobHold } = this.#options;
+    const { jobHold } = this.#options.settings.role;
     const { body, position, revisions } = batch;
     if (body === null) return this.#confirmed(batch);
     this.isIdle = false;
     if (jobHold.isPossible) await jobHold.pass(this.#failures > 0);
     if (this.#loop.isStopped || this.#loop.pending !== batch) return;
-    const refusal = this.#options.refusal(this.feed);
+    const refusal = this.refusal();
     if (refusal !== null) throw refusal;
     await this.#sender.send(body, this.#position.batchRevision, position.batchRevision, revisions);
     this.#counters.batches++;
@@ -201,6 +201,11 @@ export class FeedRun {
     const { id, firstRevision, lastRevision, changes } = this.#failedBatch ?? {};
     return { feed: this.feed.name, batch: id, firstRevision, lastRevision, changes };
   }
+}
+
+function openSender({ sinks, clusterId }: FeedsContext, feed: Feed): Sender {
+  const { name, sink } = feed;
+  return sink.type === 'files' ? new FileSender(sinks, sink, { clusterId, feed: name }, feed) : sinks.open(sink);
 }
 
 /** The id follows from the body, so it stays valid if another owner builds the same batch. */

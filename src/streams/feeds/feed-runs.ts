@@ -3,34 +3,25 @@
 //
 // All feeds share one singleton job, whose plan never changes. So a change of one feed restarts
 // only that feed's run, and one entry a second has the checkpoints of all.
-import type { Access } from '../../database/access/access.js';
 import { CairnError } from '../../base/errors.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
 import { everyWhenIdle, type JobRun } from '../../replication/cluster/jobs.js';
-import type { Setting } from '../../replication/cluster/settings.js';
 import type { Timer } from '../../ports/clock.js';
 import { checkpointOf, isAhead, lagMs, positionOf, withReports, type FeedCheckpoints } from './checkpoints.js';
-import { feedNamed, withFeed, type Feed, type FeedDefinitions, type Halt } from './definition.js';
+import { feedNamed, withFeed, type Feed, type Halt } from './definition.js';
 import { FeedRun, lostAt, type FeedRunOptions } from './feed-run.js';
 import type { FeedReport, SkipRequest } from './requests.js';
 import { isDenial } from './rights.js';
 
-export interface FeedRunsOptions extends FeedRunOptions, Pick<ClusterContext, 'host' | 'engine' | 'others'> {
-  readonly definitions: Setting<FeedDefinitions>;
-  readonly checkpoints: Setting<FeedCheckpoints>;
-  readonly access: Pick<Access, 'latest'>;
-}
-
 export class FeedRuns implements JobRun {
   readonly done: Promise<void>;
-  readonly #options: FeedRunsOptions;
+  readonly #options: FeedRunOptions;
   /** By the id of the feed. The run of a paused feed stays, as it knows the last position. */
   readonly #runs = new Map<string, FeedRun>();
   readonly #timer: Timer;
   #end!: () => void;
   #isStopped = false;
 
-  constructor(options: FeedRunsOptions) {
+  constructor(options: FeedRunOptions) {
     this.#options = options;
     this.done = new Promise((resolve) => (this.#end = resolve));
     this.#timer = everyWhenIdle(options, options.tuning.checkpointMs, () => this.#store());
@@ -115,12 +106,12 @@ export class FeedRuns implements JobRun {
    * Halts the feed of a failed run. Restarts the run instead if stale rights or a stale checkpoint caused the failure.
    */
   async #settle(run: FeedRun): Promise<void> {
-    const { definitions, checkpoints, access, refusal } = this.#options;
+    const { definitions, checkpoints, access } = this.#options;
     const { feed, fatal, checkpoint } = run;
     const [stored] = await Promise.all([checkpoints.latest(), access.latest()]);
     // Another owner has advanced the checkpoint, and the retention holds have moved with the checkpoint.
     const isOvertaken = isAhead(positionOf(feed, stored?.feeds), checkpoint.position);
-    const isVoid = isDenial(fatal) ? !isDenial(refusal(feed)) : isOvertaken;
+    const isVoid = isDenial(fatal) ? !isDenial(run.refusal()) : isOvertaken;
     if (!isVoid) return this.#halt(feed, run.halt!);
     const current = feedNamed(definitions.current, feed.name);
     if (!this.#isStopped && current?.version === feed.version && current.halt === null) this.#start(current);

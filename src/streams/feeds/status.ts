@@ -1,29 +1,17 @@
 import type { Identity } from '../../database/access/identity.js';
-import type { FailedBatchJson } from '../../base/feed-json.js';
+import type { FeedJson } from '../../base/feed-json.js';
 import type { Revision } from '../../base/times.js';
 import { checkpointOf, lagMs, positionOf, type Checkpoint } from './checkpoints.js';
 import type { Feed } from './definition.js';
 import type { FeedsResponse } from './requests.js';
 import { prefixRefusal, userOf } from './rights.js';
-import { showSink } from './sinks/sink-spec.js';
-
-export type FeedState = 'running' | 'retrying' | 'paused' | 'lost';
+import { showSink, type ShownSink } from './sinks/sink-spec.js';
 
 /** A feed as users see it. It has no secrets. */
-export interface FeedStatus extends Pick<Feed, 'name' | 'run' | 'prefix' | 'prev' | 'keysOnly' | 'maxBytes'> {
-  readonly state: FeedState;
-  /** The sink has confirmed everything up to this revision. 0 until it has the whole initial state. */
-  readonly revision: Revision;
-  /** An upper bound on the age of the oldest change that the sink has not confirmed. */
-  readonly lagSeconds: number;
-  readonly error?: string;
-  readonly failedBatch?: FailedBatchJson;
-  readonly sink: ReturnType<typeof showSink>;
+export interface FeedStatus extends Omit<FeedJson, 'sink' | 'filter'> {
+  readonly sink: ShownSink;
   /** JSON text. */
   readonly filter?: string;
-  readonly user: string | null;
-  /** The owner of the job. Null if it was not asked, or did not answer. */
-  readonly node: string | null;
 }
 
 /** What one node has done for a feed since it started. */

@@ -4,7 +4,7 @@ import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import type { FeedRequest } from '../../../src/streams/feeds/definition.js';
 import type { Feeds } from '../../../src/streams/feeds/feeds.js';
-import type { FeedState, FeedStatus } from '../../../src/streams/feeds/status.js';
+import type { FeedStatus } from '../../../src/streams/feeds/status.js';
 import type { FeedTuning } from '../../../src/streams/feeds/tuning.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { sleep } from '../../../src/ports/backoff.js';
@@ -12,6 +12,7 @@ import { SinkError, type FileSink, type MessageSink, type Sinks, type SinkSpec }
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import type { SimMachine } from '../../../sim/sim-machine.js';
 import { put } from '../../../sim/writing.js';
+import type { FeedState } from '../../../src/base/feed-json.js';
 
 export interface SentChange {
   readonly type: string;
