@@ -21,7 +21,7 @@ import { Feeds } from '../../streams/feeds/feeds.js';
 import { Indexes } from '../../database/indexes/indexes.js';
 import type { MirrorService } from '../../streams/mirror/mirror-service.js';
 import { Mirror } from '../../streams/mirror/mirror.js';
-import { Role, shownRole } from '../../streams/mirror/role.js';
+import { Role } from '../../streams/mirror/role.js';
 import { StandbyList } from '../../streams/mirror/standby/standby-list.js';
 import type { PeerTransport } from '../../replication/peers/transport.js';
 import { IndexPlanner } from '../../database/queries/planner/index-planner.js';
@@ -176,7 +176,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const { isJoining } = known;
   const access = await Access.open({ ...context, isJoining });
   const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
-  context.settings.role = shownRole(role, context.engine);
+  context.settings.role = role;
   const reads = openReads(context, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
   const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };

@@ -5,18 +5,11 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
 import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import { nextTurn } from '../../ports/slice.js';
 import type { Follower } from './follower.js';
-import type { Staleness } from './staleness.js';
-
-export interface ContactOptions extends ClusterContext {
-  readonly staleness: Staleness;
-  /** The follower on this node, or why there is none. */
-  readonly follower: () => Follower | string;
-}
+import type { MirrorContext } from './context.js';
 
 type ContactRequest = { readonly kind: 'instant' } | { readonly kind: 'news' };
 
@@ -39,15 +32,18 @@ const NEWS_MS = 2000;
 export class Contact {
   /** Why the source was out of reach when this node last asked, or null. */
   error: string | null = 'this node has not heard of its source since it started';
-  readonly #options: ContactOptions;
+  readonly #context: MirrorContext;
+  /** Returns the follower on this node, or the reason why there is none. */
+  readonly #follower: () => Follower | string;
   readonly #endpoint: RpcEndpoint<ContactRequest, ContactResponse>;
   readonly #questions = new Semaphore(MAX_QUESTIONS);
   /** The question that has not been sent yet. */
   #next: Promise<Revision> | null = null;
 
-  constructor(options: ContactOptions) {
-    this.#options = options;
-    this.#endpoint = new RpcEndpoint(options, MIRROR_CONTACT, options.requestTimeoutMs, (request) =>
+  constructor(context: MirrorContext, follower: () => Follower | string) {
+    this.#context = context;
+    this.#follower = follower;
+    this.#endpoint = new RpcEndpoint(context, MIRROR_CONTACT, context.requestTimeoutMs, (request) =>
       this.#handle(request),
     );
   }
@@ -59,7 +55,7 @@ export class Contact {
 
   /** Learns the newest read timestamp, and whether the source answers. It never rejects. */
   async refresh(): Promise<void> {
-    const { host } = this.#options;
+    const { host } = this.#context;
     try {
       const leader = host.leaderOf(host.meta);
       if (leader === null) throw new CairnError('unavailable', 'the nodes of this mirror have no leader');
@@ -70,7 +66,7 @@ export class Contact {
   }
 
   async #askSoon(): Promise<Revision> {
-    await nextTurn(this.#options.clock);
+    await nextTurn(this.#context.clock);
     if (!this.#questions.tryAcquire()) await this.#questions.acquire();
     this.#next = null;
     const asking = this.#ask(() => this.#endpoint.callLeader({ kind: 'instant' })).catch((error: unknown) => ({
@@ -83,7 +79,7 @@ export class Contact {
   }
 
   async #ask(call: () => Promise<ContactResponse>): Promise<ContactResponse> {
-    const { clock, staleness } = this.#options;
+    const { clock, staleness } = this.#context;
     const sentMs = clock.monotonicMs();
     const response = await call();
     const { error, instant } = response;
@@ -93,9 +89,9 @@ export class Contact {
   }
 
   async #handle({ kind }: ContactRequest): Promise<ContactResponse> {
-    const { host, clock, staleness } = this.#options;
+    const { host, clock, staleness } = this.#context;
     if (!host.meta.isServing) throw host.notServing(host.meta);
-    const follower = this.#options.follower();
+    const follower = this.#follower();
     if (typeof follower === 'string') return { error: follower, instant: null };
     if (kind === 'instant' && follower.error === null) {
       return { error: null, instant: { revision: await follower.instant(), ageMs: 0 } };

@@ -20,7 +20,6 @@ import {
 } from '../../database/schemas/copied-schemas.js';
 import { SCHEMA_SET, type SchemaSet } from '../../database/schemas/schema-set.js';
 import type { Schemas } from '../../database/schemas/schemas.js';
-import type { ExportedSettings } from './source.js';
 
 export interface CopiedSettingsOptions {
   readonly access: Pick<Access, 'latest' | 'newKey'>;
@@ -36,6 +35,13 @@ interface Copy {
   readonly schemas: CopiedSchemas;
   /** The exporting node encrypts its data directory. */
   readonly isEncrypted?: true;
+}
+
+/** The users and schemas of the source, as a mirror may have them. */
+export interface ExportedSettings {
+  /** It changes whenever the content does. */
+  readonly tag: string;
+  readonly json: () => string;
 }
 
 interface CachedExport extends ExportedSettings {

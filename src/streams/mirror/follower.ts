@@ -5,29 +5,17 @@
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Position } from '../../replication/cluster/timelines.js';
 import { backOffMs, sleep } from '../../ports/backoff.js';
 import { followingProblem } from './link-errors.js';
 import type { SourceConnection, SourceLink } from './link.js';
 import type { PageQueue } from './page-queue.js';
 import { PageStore } from './page-store.js';
-import type { Partitions } from './partitions.js';
 import { isBlankEdge, takePrefixes } from './prefix-change.js';
-import type { Role } from './role.js';
-import type { Staleness } from './staleness.js';
 import type { Fencing } from './standby/stages.js';
 import type { Lineage, MirrorState } from './state.js';
 import { divergedWatermark, whyDiverged, whyRewound } from './succession.js';
-
-export interface FollowerOptions extends ClusterContext {
-  readonly role: Role;
-  readonly link: SourceLink;
-  readonly partitions: Partitions;
-  readonly staleness: Staleness;
-  /** Stores the users and schemas of the source, unless `isCurrent` has become false. */
-  readonly adoptSettings: (json: string, isCurrent: () => boolean) => Promise<void>;
-}
+import type { MirrorContext } from './context.js';
 
 interface HeartbeatResponse {
   readonly instant: Revision;
@@ -59,14 +47,14 @@ const PAUSES_MS = [100, 2000] as const;
 export class Follower {
   /** Why the last attempt has failed. Null while the source answers, and before the first attempt has ended. */
   error: string | null = null;
-  readonly #options: FollowerOptions;
+  readonly #context: MirrorContext;
   #session: Session | null = null;
   #failures = 0;
   #isStopped = false;
 
-  constructor(options: FollowerOptions) {
-    this.#options = options;
-    void this.#run();
+  constructor(context: MirrorContext, link: SourceLink) {
+    this.#context = context;
+    void this.#run(link);
   }
 
   stop(): void {
@@ -85,14 +73,14 @@ export class Follower {
     this.#session?.wake();
   }
 
-  async #run(): Promise<void> {
-    const { link, role, partitions, clock, random, logger } = this.#options;
+  async #run(link: SourceLink): Promise<void> {
+    const { role, partitions, clock, random, logger } = this.#context;
     while (!this.#isStopped) {
       try {
         await takePrefixes(role, partitions, link.prefixes);
         const connection = await link.connect();
         if (this.#isStopped) return;
-        this.#session = new Session(this.#options, connection);
+        this.#session = new Session(this.#context, connection);
         await this.#session.run(() => this.#connected(connection));
       } catch (error) {
         const message = followingProblem(errorOrThrow(error), role.state.isStandby);
@@ -106,7 +94,7 @@ export class Follower {
   }
 
   #connected({ endpoint }: SourceConnection): void {
-    this.#options.logger.info({ endpoint }, 'the mirror follows its source');
+    this.#context.logger.info({ endpoint }, 'the mirror follows its source');
     this.error = null;
     this.#failures = 0;
   }
@@ -118,22 +106,22 @@ class Session {
   hasBegun = false;
   /** Ends the pause between two heartbeats. */
   wake: () => void = () => {};
-  readonly #options: FollowerOptions;
+  readonly #context: MirrorContext;
   readonly #connection: SourceConnection;
   #generation = 0;
   #settingsTag = '';
   #queue: PageQueue | null = null;
   #ending: CairnError | null = null;
 
-  constructor(options: FollowerOptions, connection: SourceConnection) {
-    this.#options = options;
+  constructor(context: MirrorContext, connection: SourceConnection) {
+    this.#context = context;
     this.#connection = connection;
   }
 
   /** Always rejects in the end. `onFollowing` is called when the first page was stored. */
   async run(onFollowing: () => void): Promise<void> {
     try {
-      this.#generation = (await this.#options.role.latest()).generation;
+      this.#generation = (await this.#context.role.latest()).generation;
       // Another node of the source may have a copy of its settings that is a moment older.
       const pulse = await this.#heartbeat(true, true);
       await this.#adoptLineage(pulse);
@@ -147,7 +135,7 @@ class Session {
         fail: (error: CairnError) => this.end(error),
         onFollowing,
       };
-      await new PageStore({ ...this.#options, ...session }).run();
+      await new PageStore({ ...this.#context, ...session }).run();
     } catch (error) {
       const reason = this.#ending ?? errorOrThrow(error);
       this.end(reason);
@@ -182,7 +170,7 @@ class Session {
   }
 
   #pause(): Promise<void> {
-    const { clock, role } = this.#options;
+    const { clock, role } = this.#context;
     return new Promise((resolve) => {
       clock.setTimer(role.state.promotion?.stage === 'fencing' ? FENCING_HEARTBEAT_MS : HEARTBEAT_MS, resolve);
       this.wake = resolve;
@@ -190,7 +178,7 @@ class Session {
   }
 
   async #heartbeat(isFresh: boolean, withSettings: boolean): Promise<HeartbeatResponse> {
-    const { clock, role, features, requestTimeoutMs } = this.#options;
+    const { clock, role, features, requestTimeoutMs } = this.#context;
     const sentMs = clock.monotonicMs();
     const { history, mark, copy } = role.state;
     const neededFrom = copy?.revision || mark?.revision || 0;
@@ -237,13 +225,13 @@ class Session {
 
   async #take(pulse: HeartbeatResponse): Promise<void> {
     const { history, instant, asOfMs, aheadMs, settings, settingsTag, successorId, hasSettings } = pulse;
-    const { role, staleness, adoptSettings } = this.#options;
+    const { role, staleness } = this.#context;
     if (this.#ending !== null) throw this.#ending;
     if (history.id !== role.state.history?.id)
       throw new CairnError('unavailable', 'the source has begun a new history');
     if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
     if (settings !== '') {
-      await adoptSettings(settings, () => this.#isCurrent(role.state));
+      await this.#adoptSettings(settings);
       this.#settingsTag = settingsTag;
     }
     const isAheadNew = Math.abs(aheadMs - (role.state.revisionsAheadMs ?? 0)) >= MIN_AHEAD_CHANGE_MS;
@@ -252,11 +240,20 @@ class Session {
     else if (hasSettings) await this.#noteEnd(successorId, instant);
   }
 
+  /** Stores the users and schemas of the source, unless this session or its generation is over. */
+  async #adoptSettings(json: string): Promise<void> {
+    const { role, copied } = this.#context;
+    const isCurrent = (): boolean => this.#isCurrent(role.state);
+    const { isEncrypted } = await copied.adopt(json, role.state.isStandby, isCurrent);
+    if (isEncrypted === role.state.isSourceEncrypted) return;
+    await role.setting.change((state) => (isCurrent() ? { ...state!, isSourceEncrypted: isEncrypted } : null));
+  }
+
   /** Tells the promotion where the fenced source ends. The mirror has its last settings. */
   async #noteEnd(successorId: string, lastRevision: Revision): Promise<void> {
     const awaited = ({ promotion }: MirrorState): Fencing | null =>
       promotion?.stage === 'fencing' && promotion.id === successorId && promotion.lastRevision === 0 ? promotion : null;
-    if (awaited(this.#options.role.state) === null) return;
+    if (awaited(this.#context.role.state) === null) return;
     await this.#change((state) => {
       const fencing = awaited(state);
       return fencing === null ? {} : { promotion: { ...fencing, lastRevision } };
@@ -265,7 +262,7 @@ class Session {
 
   /** Takes the lineage of a source that is new to this mirror, or stores that the two have diverged. */
   async #adoptLineage({ history, timeline, timelineEnd }: HeartbeatResponse): Promise<void> {
-    const { role } = this.#options;
+    const { role } = this.#context;
     const own = role.state.history;
     if (own?.id === history.id) return this.#checkTimeline(timelineEnd);
     if (own === null) return this.#change(() => ({ history }));
@@ -291,19 +288,19 @@ class Session {
   async #checkTimeline(end: Position | null): Promise<void> {
     if (end === null) return;
     const highest = await this.#highestRevision();
-    const divergence = whyRewound(this.#options.role.state, end, highest);
+    const divergence = whyRewound(this.#context.role.state, end, highest);
     if (divergence !== null) await this.#diverge(divergence);
   }
 
   /** Begins a new generation, which rejects late rows of earlier followers. Returns the highest stored revision. */
   async #highestRevision(): Promise<Revision> {
     await this.#change(({ generation }) => ({ generation: generation + 1 }));
-    const sealed = await this.#options.partitions.seal(this.#generation);
+    const sealed = await this.#context.partitions.seal(this.#generation);
     return Math.max(...sealed.map((partition) => partition.highest));
   }
 
   async #diverge(divergence: string, found?: Lineage): Promise<never> {
-    this.#options.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
+    this.#context.logger.error({ reason: divergence }, 'the mirror has diverged from its source');
     await this.#change((state) => ({ divergence, ...(found && { mark: divergedWatermark(state, found) }) }));
     throw new CairnError('mirror_refused', divergence);
   }
@@ -314,7 +311,7 @@ class Session {
 
   /** Changes members of the state, unless this session or its generation is over. */
   readonly #change = async (next: (state: MirrorState) => Partial<MirrorState>): Promise<void> => {
-    const stored = await this.#options.role.setting.change((state) => {
+    const stored = await this.#context.role.setting.change((state) => {
       if (state !== null && this.#isCurrent(state)) return { ...state, ...next(state) };
       throw this.#ending ?? new CairnError('not_ready', 'the role of this cluster has changed');
     });
@@ -324,7 +321,7 @@ class Session {
   readonly #open = (follow: Parameters<SourceConnection['follow']>[2]): PageQueue => {
     if (this.#ending !== null) throw this.#ending;
     // The stored prefixes apply, as the nodes of an edge may have been started with different ones.
-    const { history, prefixes } = this.#options.role.state;
+    const { history, prefixes } = this.#context.role.state;
     return (this.#queue = this.#connection.follow(history!.id, prefixes, follow));
   };
 }

@@ -8,7 +8,6 @@ import { xxHash32 } from '../../base/hash.js';
 import { without, type KeyRange } from '../../base/key-ranges.js';
 import { partitionOf } from '../../base/placement.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
 import { ownCommand, specOf } from '../../database/commands/command-table.js';
 import type { Command, Done } from '../../database/commands/command.js';
@@ -21,7 +20,7 @@ import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { decodeQueryCursor } from '../../database/queries/query-cursor.js';
 import type { QueryOptions } from '../../database/queries/query-options.js';
 import { rangeOf } from '../../database/queries/replica-reads.js';
-import { noWatermark, type Watermark, type MirrorView } from '../../database/reads/mirror-view.js';
+import { noWatermark, type Watermark } from '../../database/reads/mirror-view.js';
 import { readVersion } from '../../database/reads/read-version.js';
 import { RecordView } from '../../database/reads/record-view.js';
 import type {
@@ -37,19 +36,10 @@ import type { NodeStatus, Readiness, Service } from '../../database/service/serv
 import { isInRanges } from '../../database/watch/range-index.js';
 import type { Watch } from '../../database/watch/watch.js';
 import type { WatchOptions } from '../../database/watch/watches.js';
-import type { Forwarding } from './forwarding.js';
+import { Forwarding } from './forwarding.js';
 import type { Role } from './role.js';
-import type { Staleness } from './staleness.js';
 import { servedPrefixes } from './state.js';
-
-export interface MirrorServiceOptions extends Pick<ClusterContext, 'host' | 'engine'> {
-  readonly routed: RoutedService;
-  readonly role: Role;
-  readonly mirrorView: MirrorView;
-  readonly staleness: Staleness;
-  readonly forwarding: Forwarding;
-  readonly maxStalenessMs: number;
-}
+import type { MirrorContext } from './context.js';
 
 type ConsistencyOptions = Pick<ReadOptions, 'consistency' | 'minRevision'>;
 
@@ -59,17 +49,21 @@ const MAX_ATTEMPTS = 3;
 export class MirrorService implements Service {
   readonly nodeId: string;
   stalenessMs = 0;
-  readonly #options: MirrorServiceOptions;
+  readonly #context: MirrorContext;
   readonly #routed: RoutedService;
   readonly #role: Role;
+  readonly #forwarding: Forwarding;
+  readonly #maxStalenessMs: number;
   readonly #found = new RecordView();
   #triedPartition = 0;
 
-  constructor(options: MirrorServiceOptions) {
-    this.nodeId = options.routed.nodeId;
-    this.#options = options;
-    this.#routed = options.routed;
-    this.#role = options.role;
+  constructor(context: MirrorContext) {
+    this.nodeId = context.routed.nodeId;
+    this.#context = context;
+    this.#routed = context.routed;
+    this.#role = context.role;
+    this.#forwarding = new Forwarding(context);
+    this.#maxStalenessMs = context.mirrorFrom?.maxStalenessMs ?? Infinity;
   }
 
   get routing(): RoutedService['routing'] {
@@ -110,7 +104,7 @@ export class MirrorService implements Service {
     minRevision: Revision,
     arrivedMs: number | undefined,
   ): 'found' | 'absent' | 'blocked' {
-    const { host, engine } = this.#options;
+    const { host, engine } = this.#context;
     const hash = xxHash32(key, start, length);
     const partition = partitionOf(key, start, length, hash, host.groups.length);
     this.#triedPartition = partition;
@@ -130,19 +124,19 @@ export class MirrorService implements Service {
 
   /** Returns the watermark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
   #localWatermark({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Watermark | null {
-    const { engine, staleness, maxStalenessMs } = this.#options;
+    const { engine, staleness } = this.#context;
     const { mark } = this.#role.state;
     if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
     if (appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return null;
     this.stalenessMs = nowMs === undefined ? staleness.ms : staleness.msAt(nowMs);
-    return this.stalenessMs > maxStalenessMs ? null : mark;
+    return this.stalenessMs > this.#maxStalenessMs ? null : mark;
   }
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
     if (this.#role.isSource) {
       return isOfPast(options.at, options) ? this.#getPast(key, options) : this.#routed.get(key, atSource(options));
     }
-    const { host, engine } = this.#options;
+    const { host, engine } = this.#context;
     const group = host.groups[key.partition]!;
     const isPlain = options.consistency === 'stale' && options.at === 0 && this.#keyRefusal([key.bytes]) === null;
     const mark = isPlain ? this.#localWatermark(group, options.minRevision ?? 0) : null;
@@ -241,7 +235,7 @@ export class MirrorService implements Service {
     }
     const keys = specOf(command).keys(command);
     const refusal = this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#noWatermarkRefusal();
-    if (refusal === null) this.#options.forwarding.write(command, done);
+    if (refusal === null) this.#forwarding.write(command, done);
     else queueMicrotask(() => done(refusal));
   }
 
@@ -257,14 +251,14 @@ export class MirrorService implements Service {
 
   status(): NodeStatus {
     const status = this.#routed.status();
-    return this.#role.isMirror ? { ...status, revision: this.#options.mirrorView.revision } : status;
+    return this.#role.isMirror ? { ...status, revision: this.#context.mirrorView.revision } : status;
   }
 
   /** Why the watermark is too old to be read, or null. */
   stalenessRefusal(): CairnError | null {
-    const { staleness, maxStalenessMs, mirrorView } = this.#options;
-    if (mirrorView.position.mark === null || staleness.ms <= maxStalenessMs) return null;
-    const text = `this mirror may be ${staleness.ms} ms behind its source, and --mirror-max-staleness is ${maxStalenessMs} ms`;
+    const { staleness, mirrorView } = this.#context;
+    if (mirrorView.position.mark === null || staleness.ms <= this.#maxStalenessMs) return null;
+    const text = `this mirror may be ${staleness.ms} ms behind its source, and --mirror-max-staleness is ${this.#maxStalenessMs} ms`;
     const { divergence, fence } = this.#role.state;
     const isLasting = divergence !== null || fence?.isForced === true;
     return new CairnError('unavailable', isLasting ? `${text}; to read its data, start it without that option` : text);
@@ -277,7 +271,7 @@ export class MirrorService implements Service {
     options: ConsistencyOptions,
     read: (at: Revision, stale: { readonly stalenessMs?: number }) => Promise<T>,
   ): Promise<T> {
-    const { mirrorView, staleness } = this.#options;
+    const { mirrorView, staleness } = this.#context;
     await this.#admit(refusal());
     // An edge may drop a prefix while a read waits for its timestamp.
     const readIfServed: typeof read = (...timestamp) => {
@@ -309,13 +303,13 @@ export class MirrorService implements Service {
 
   /** How far the state at a revision is behind the newest one. Revisions are times of the source. */
   #ageOf(at: Revision): number {
-    const { host, mirrorView, staleness } = this.#options;
+    const { host, mirrorView, staleness } = this.#context;
     const [newest, lagMs] = this.#role.isSource ? [host.now(), 0] : [mirrorView.revision, staleness.ms];
     return lagMs + Math.max(0, revisionToMs(newest) - revisionToMs(at));
   }
 
   async #reach(minRevision: Revision): Promise<void> {
-    const latest = await this.#options.mirrorView.reach(minRevision);
+    const latest = await this.#context.mirrorView.reach(minRevision);
     if (latest >= minRevision) return;
     throw new CairnError('unavailable', `minRevision: the source has not reached ${minRevision}; it is at ${latest}`);
   }

@@ -1,51 +1,29 @@
 // Puts the parts of mirroring together on one node, and starts and stops them as the role changes. A
 // source that nobody follows runs none of them.
 
-import type { Access } from '../../database/access/access.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { MirrorStateName, MirrorStatusJson } from '../../base/mirror-json.js';
 import type { PromotionJson } from '../../base/promotion-json.js';
 import { every, everyWhenIdle } from '../../replication/cluster/jobs.js';
-import type { PartitionMap } from '../../replication/cluster/partition-map.js';
-import type { Timelines } from '../../replication/cluster/timelines.js';
 import type { Timer } from '../../ports/clock.js';
-import type { HistoryBegin } from '../../database/reads/history-begin.js';
-import { TimestampPins } from '../../database/reads/timestamp-pins.js';
-import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
-import type { RoutedService } from '../../database/service/routing/routed-service.js';
-import type { Watches } from '../../database/watch/watches.js';
 import { Contact } from './contact.js';
-import { CopiedSettings, type CopiedSettingsOptions } from './copied-settings.js';
+import { CopiedSettings } from './copied-settings.js';
 import { Follower } from './follower.js';
-import { Forwarding, noSource } from './forwarding.js';
+import { noSource } from './forwarding.js';
 import { SourceLink, type MirrorFrom } from './link.js';
 import { MirrorService } from './mirror-service.js';
-import { Partitions, type PartitionsOptions } from './partitions.js';
+import { Partitions } from './partitions.js';
 import { PrefixChanger } from './prefix-changer.js';
 import type { Role } from './role.js';
-import { SourceTime, Staleness } from './staleness.js';
+import { Staleness } from './staleness.js';
 import { Source } from './source.js';
 import { SourceCheck } from './standby/source-check.js';
 import { isSealing } from './standby/stages.js';
-import type { StandbyList } from './standby/standby-list.js';
 import { Switchover } from './standby/switchover.js';
 import { TaskRunner, type Task } from './standby/task-runner.js';
 import { type MirrorState, servedPrefixes } from './state.js';
 import { UNRELATED } from './succession.js';
-
-export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions {
-  readonly role: Role;
-  readonly standbys: StandbyList;
-  readonly map: PartitionMap;
-  readonly mirrorFrom?: MirrorFrom | undefined;
-  readonly dataDir: string;
-  readonly access: Access;
-  readonly routed: RoutedService;
-  readonly timestamps: ReadTimestamps;
-  readonly historyBegin: HistoryBegin;
-  readonly timelines: Timelines;
-  readonly watches: Pick<Watches, 'endAll'>;
-}
+import type { MirrorContext, MirrorOptions } from './context.js';
 
 /** How soon a new leader of the meta group begins to follow. */
 const TICK_MS = 200;
@@ -59,10 +37,8 @@ export class Mirror {
   readonly source: Source;
   readonly partitions: Partitions;
   readonly link: SourceLink | null;
-  readonly #options: MirrorOptions;
-  readonly #staleness: Staleness;
+  readonly #context: MirrorContext;
   readonly #contact: Contact;
-  readonly #copied: CopiedSettings;
   readonly #switchover: Switchover;
   readonly #sourceCheck: SourceCheck;
   readonly #prefixChanger: PrefixChanger;
@@ -74,46 +50,30 @@ export class Mirror {
 
   /** Throws `configuration` if `mirrorFrom` does not fit what the cluster has stored. */
   constructor(options: MirrorOptions) {
-    const { role, mirrorFrom, mirrorView, host, clock, nodeId, access } = options;
+    const { role, mirrorFrom, mirrorView, clock, nodeId, access } = options;
     if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options.dataDir);
     const staleness = new Staleness(clock);
     const link = mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId);
-    const pins = new TimestampPins(options);
-    const allPartitions = host.groups.map(({ partition }) => partition);
-    this.#options = options;
-    this.#staleness = staleness;
+    const partitions = new Partitions(options);
+    const context = { ...options, link, partitions, staleness, copied: new CopiedSettings(options) };
+    this.#context = context;
     this.role = role;
     this.link = link;
-    this.#copied = new CopiedSettings(options);
-    this.partitions = new Partitions(options);
-    this.#contact = new Contact({ ...options, staleness, follower: () => this.#followerHere() });
-    const sendHeartbeat = (): void => this.#follower?.running.sendHeartbeat();
-    this.#switchover = new Switchover({ ...options, link, partitions: this.partitions, sendHeartbeat });
-    role.jobHold = this.#sourceCheck = new SourceCheck({ ...options, link });
+    this.partitions = partitions;
+    this.#contact = new Contact(context, () => this.#followerHere());
+    this.#switchover = new Switchover(context, () => this.#follower?.running.sendHeartbeat());
+    role.jobHold = this.#sourceCheck = new SourceCheck(context);
     options.standbys.onChanged = () => this.#sourceCheck.reconcile(this.#isRunning);
     const restartFollower = (): void => {
       this.#stopFollower();
       this.#reconcileFollower();
     };
-    this.#prefixChanger = new PrefixChanger({ ...options, restartFollower });
+    this.#prefixChanger = new PrefixChanger(context, restartFollower);
     this.#sourceSearch = new TaskRunner(options, () => searchForOwnSource(role, link));
-    this.source = new Source({
-      ...options,
-      fences: this.#switchover.fences,
-      known: access.known,
-      async takeTimestamp() {
-        const timestamp = await pins.pin(0, allPartitions);
-        timestamp.release();
-        return timestamp.revision;
-      },
-      exportSettings: (isStandby) => this.#copied.export(isStandby),
-    });
-    const forwarding = new Forwarding({ ...options, link });
-    const maxStalenessMs = mirrorFrom?.maxStalenessMs ?? Infinity;
-    this.service = new MirrorService({ ...options, staleness, forwarding, maxStalenessMs });
+    this.source = new Source(context, this.#switchover.fences);
+    this.service = new MirrorService(context);
     mirrorView.askSource = () => this.#contact.instant();
-    const sourceTime = new SourceTime(clock, staleness);
-    access.known.sourceNowMs = () => sourceTime.nowMs(role.state);
+    access.known.sourceNowMs = () => staleness.sourceNowMs(role.state);
     let hadWatermark = role.state.mark !== null;
     role.onChanged = () => {
       this.#reconcile();
@@ -138,7 +98,7 @@ export class Mirror {
   }
 
   status(): MirrorStatusJson {
-    const { host, mirrorFrom, standbys } = this.#options;
+    const { host, mirrorFrom, standbys, staleness } = this.#context;
     const { isStandby, mark, divergence, unfenced } = this.role.state;
     const warnings = this.#warnings();
     const notes = { ...(unfenced && { unfencedSource: true }), ...(warnings.length > 0 && { warnings }) };
@@ -148,7 +108,7 @@ export class Mirror {
       role: isStandby ? 'standby' : 'edge',
       state: this.#stateName(),
       revision: mark?.revision ?? 0,
-      ...(mark !== null && { stalenessMs: this.#staleness.ms }),
+      ...(mark !== null && { stalenessMs: staleness.ms }),
       ...(isStandby ? mirrorFrom && { name: mirrorFrom.standby } : { prefixes: servedPrefixes(this.role.state) }),
       ...(error !== null && { error }),
       ...notes,
@@ -162,12 +122,12 @@ export class Mirror {
 
   /** Releases the retention hold of a standby. Rejects with `name_not_found`. */
   forgetStandby(name: string): Promise<void> {
-    return this.#options.standbys.forget(name);
+    return this.#context.standbys.forget(name);
   }
 
   /** Ends the attempts to fence what a forced promotion has left behind. Rejects with `name_not_found`. */
   forgetFormerSource(): Promise<void> {
-    return this.#switchover.formerSources.forget();
+    return this.#switchover.forgetFormerSources();
   }
 
   #warnings(): string[] {
@@ -176,7 +136,7 @@ export class Mirror {
   }
 
   get #isPlainCopy(): boolean {
-    return this.role.isMirror && this.role.state.isSourceEncrypted === true && !this.#copied.isEncryptedHere;
+    return this.role.isMirror && this.role.state.isSourceEncrypted === true && !this.#context.copied.isEncryptedHere;
   }
 
   #stateName(): MirrorStateName {
@@ -196,9 +156,9 @@ export class Mirror {
   }
 
   #reconcile(): void {
-    const { clock, mirrorView, watches, logger } = this.#options;
+    const { clock, mirrorView, watches, staleness, logger } = this.#context;
     const { mark, divergence } = this.role.state;
-    this.#staleness.marked(mirrorView.position.isOn ? mark : null, divergence !== null);
+    staleness.marked(mirrorView.position.isOn ? mark : null, divergence !== null);
     this.#reconcileFollower();
     this.#switchover.reconcile(this.#isRunning);
     this.#sourceCheck.reconcile(this.#isRunning);
@@ -215,7 +175,7 @@ export class Mirror {
       if (tooStale !== null) watches.endAll(tooStale);
     };
     const refresh = (): Promise<void> => this.#contact.refresh();
-    this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#options, NEWS_MS, refresh)] : [];
+    this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#context, NEWS_MS, refresh)] : [];
   }
 
   #stopFollower(): void {
@@ -223,26 +183,16 @@ export class Mirror {
     this.#follower = null;
   }
 
-  async #adoptSettings(json: string, isCurrent: () => boolean): Promise<void> {
-    const { role } = this;
-    const { isEncrypted } = await this.#copied.adopt(json, role.state.isStandby, isCurrent);
-    if (isEncrypted === role.state.isSourceEncrypted) return;
-    await role.setting.change((state) => (isCurrent() ? { ...state!, isSourceEncrypted: isEncrypted } : null));
-  }
-
   #reconcileFollower(): void {
-    const { meta } = this.#options.host;
-    const { role, link, partitions } = this;
+    const { meta } = this.#context.host;
+    const { role, link } = this;
     const { epoch, divergence, fence, mark, promotion } = role.state;
     const isSwitching = (fence !== undefined && mark === null) || isSealing(promotion);
     const isWanted =
       this.#isRunning && role.isMirror && epoch > 0 && divergence === null && !isSwitching && meta.isServing;
     if (!isWanted || this.#follower?.term !== meta.raft.term) this.#stopFollower();
     if (!isWanted || link === null || this.#follower !== null) return;
-    const adoptSettings = (json: string, isCurrent: () => boolean): Promise<void> =>
-      this.#adoptSettings(json, isCurrent);
-    const running = new Follower({ ...this.#options, link, partitions, staleness: this.#staleness, adoptSettings });
-    this.#follower = { term: meta.raft.term, running };
+    this.#follower = { term: meta.raft.term, running: new Follower(this.#context, link) };
   }
 }
 

@@ -11,21 +11,16 @@ import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { keyBehind } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
 import { sleep } from '../../ports/backoff.js';
 import type { MirrorFields } from './link.js';
 import type { Page, PageQueue } from './page-queue.js';
-import type { Applied, Partitions } from './partitions.js';
+import type { Applied } from './partitions.js';
 import { prefixesAfterCopy } from './prefix-change.js';
-import type { Role } from './role.js';
 import { readRows } from './row-list.js';
-import type { Staleness } from './staleness.js';
 import type { MirrorState, StoredWatermark } from './state.js';
+import type { MirrorContext } from './context.js';
 
-export interface PageStoreOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
-  readonly role: Role;
-  readonly partitions: Partitions;
-  readonly staleness: Staleness;
+export interface PageStoreOptions extends MirrorContext {
   readonly generation: () => number;
   /** Changes members of the state. It rejects once the session is over. */
   readonly change: (next: (state: MirrorState) => Partial<MirrorState>) => Promise<void>;

@@ -4,20 +4,12 @@
 
 import { CairnError } from '../../base/errors.js';
 import { featureMissing } from '../../base/versions.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
 import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { MirrorFrom } from './link.js';
 import { afterPurge, isBlankEdge, prefixesText, withPrefixChange } from './prefix-change.js';
-import type { Role } from './role.js';
 import { TaskRunner, type Task } from './standby/task-runner.js';
 import type { MirrorState } from './state.js';
-
-export interface PrefixChangerOptions extends ClusterContext {
-  readonly role: Role;
-  readonly mirrorFrom?: MirrorFrom | undefined;
-  readonly restartFollower: () => void;
-}
+import type { MirrorContext } from './context.js';
 
 type PrefixRequest = { readonly kind: 'agree'; readonly prefixes: readonly string[] } | { readonly kind: 'purge' };
 
@@ -28,17 +20,19 @@ const MIRROR_PREFIXES = jsonRpc<PrefixRequest, object>(peerWire.Rpc.MIRROR_PREFI
 const RETRY_MS = 1000;
 
 export class PrefixChanger {
-  readonly #options: PrefixChangerOptions;
+  readonly #context: MirrorContext;
+  readonly #restartFollower: () => void;
   readonly #endpoint: RpcEndpoint<PrefixRequest, object>;
   readonly #steps: TaskRunner;
   /** A compaction may outlast a request, so repeated requests share it. */
   #compaction: { readonly id: string; readonly done: Promise<void> } | null = null;
   #isRunning = false;
 
-  constructor(options: PrefixChangerOptions) {
-    this.#options = options;
-    this.#steps = new TaskRunner(options, () => this.#taskOf(options.role.state));
-    this.#endpoint = new RpcEndpoint(options, MIRROR_PREFIXES, options.requestTimeoutMs, async (request) => {
+  constructor(context: MirrorContext, restartFollower: () => void) {
+    this.#context = context;
+    this.#restartFollower = restartFollower;
+    this.#steps = new TaskRunner(context, () => this.#taskOf(context.role.state));
+    this.#endpoint = new RpcEndpoint(context, MIRROR_PREFIXES, context.requestTimeoutMs, async (request) => {
       if (request.kind === 'agree') this.#mustHave(request.prefixes);
       else await this.#purge();
       return {};
@@ -52,10 +46,10 @@ export class PrefixChanger {
 
   /** Says why the edge does not serve the prefixes of this node's option yet, or null. */
   get warning(): string | null {
-    const { state } = this.#options.role;
+    const { state } = this.#context.role;
     const prefixes = this.#wanted ?? (state.prefixChange && state.prefixes);
     if (prefixes === undefined) return null;
-    if (!this.#options.features.has('prefix-changes')) {
+    if (!this.#context.features.has('prefix-changes')) {
       return featureMissing('prefix-changes', 'this edge keeps its prefixes, as a change').message;
     }
     const needs = 'it needs the source, and all nodes of this edge with that --mirror-prefix';
@@ -64,14 +58,14 @@ export class PrefixChanger {
 
   /** The prefixes of this node's option, if the edge follows others. */
   get #wanted(): readonly string[] | null {
-    const { role, mirrorFrom } = this.#options;
+    const { role, mirrorFrom } = this.#context;
     if (mirrorFrom === undefined || role.state.isStandby || isBlankEdge(role.state)) return null;
     const { prefixes } = mirrorFrom;
     return prefixesText(prefixes) === prefixesText(role.state.prefixes) ? null : prefixes;
   }
 
   #taskOf({ generation, prefixChange, divergence }: MirrorState): Task | null {
-    if (divergence !== null || !this.#options.features.has('prefix-changes')) return null;
+    if (divergence !== null || !this.#context.features.has('prefix-changes')) return null;
     const task = (request: PrefixRequest, next: (state: MirrorState) => MirrorState): Task => ({
       name: `${request.kind} ${generation}`,
       intervalMs: RETRY_MS,
@@ -85,18 +79,18 @@ export class PrefixChanger {
 
   /** Stores the next state when all nodes have confirmed the request. */
   async #step(request: PrefixRequest, generation: number, next: (state: MirrorState) => MirrorState): Promise<void> {
-    const { nodeId, others, role, restartFollower } = this.#options;
+    const { nodeId, others, role } = this.#context;
     const nodes = [nodeId, ...others()];
     await Promise.all(nodes.map((node) => this.#endpoint.call(node, request)));
     await role.setting.change((state) => {
       if (state?.generation === generation && others().every((node) => nodes.includes(node))) return next(state);
       throw new CairnError('not_ready', 'the edge has begun a copy, or has got a node meanwhile');
     });
-    if (role.state.generation > generation) restartFollower();
+    if (role.state.generation > generation) this.#restartFollower();
   }
 
   #mustHave(prefixes: readonly string[]): void {
-    const { nodeId, mirrorFrom } = this.#options;
+    const { nodeId, mirrorFrom } = this.#context;
     const own = prefixesText(mirrorFrom?.prefixes ?? []);
     if (own === prefixesText(prefixes)) return;
     throw new CairnError('unavailable', `node ${nodeId} has --mirror-prefix ${own}; give all nodes the same`);
@@ -104,7 +98,7 @@ export class PrefixChanger {
 
   /** Resolves when no table of this node has a key that the last copy has deleted. Snapshots leave them out too. */
   async #purge(): Promise<void> {
-    const { nodeId, role, host, engine } = this.#options;
+    const { nodeId, role, host, engine } = this.#context;
     const { mark, historyFrom } = await role.latest();
     const replicas = host.groups.filter(({ isPresent }) => isPresent);
     for (const group of replicas) await host.whenReached(group, mark?.indexes[group.partition] ?? 0);

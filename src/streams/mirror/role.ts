@@ -13,8 +13,8 @@ import type { MirrorView } from '../../database/reads/mirror-view.js';
 import type { Writer } from '../../database/writes/writer.js';
 import type { MirrorFrom } from './link.js';
 import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState, servedPrefixes } from './state.js';
-import type { Engine } from '../../storage/engine/engine.js';
 import { highestRevisionIn } from './apply-step.js';
+import type { Group } from '../../replication/groups/group.js';
 
 export interface RoleOptions extends ClusterContext {
   readonly settings: Settings;
@@ -31,7 +31,9 @@ const RETRY_MS = 100;
 /** Callers retry a write after `not_ready`. The write may come from a node that already knows of a promotion. */
 const NO_WRITES = new CairnError('not_ready', 'this cluster is a mirror, and stores only the changes of its source');
 
-export class Role {
+export class Role implements MirrorRole {
+  /** `open` sets it. */
+  setting!: Setting<MirrorState>;
   state: MirrorState;
   /** The keys that the mirror serves. */
   ranges: readonly KeyRange[];
@@ -44,7 +46,6 @@ export class Role {
   /** `Mirror` sets it before any job starts. */
   jobHold: JobHold = NO_JOB_HOLD;
   readonly #options: RoleOptions;
-  #setting: Setting<MirrorState> | null = null;
   #isClosed = false;
 
   private constructor(options: RoleOptions) {
@@ -58,7 +59,7 @@ export class Role {
     const role = new Role(options);
     const { meta } = options.host;
     const setting = await options.settings.open(MIRROR_STATE, (state) => role.#take(state));
-    role.#setting = setting;
+    role.setting = setting;
     // A damaged log must not stop the writes of a cluster that has never had a mirror.
     role.isKnown = !isSettingInTail(meta, MIRROR_STATE) || (meta.raft.repairing && setting.current === null);
     // A node of a former source that has lost the setting would take writes, and drop the history at the watermark. Its
@@ -81,13 +82,17 @@ export class Role {
     return this.state.role === 'mirror';
   }
 
+  get isEdge(): boolean {
+    return this.isMirror && !this.state.isStandby;
+  }
+
+  get isSettled(): boolean {
+    return this.setting.isSettled;
+  }
+
   /** False on a node that has joined, and has not received the setting. */
   get isStored(): boolean {
     return this.state.epoch > 0 || this.#options.identity.members.length > 0;
-  }
-
-  get setting(): Setting<MirrorState> {
-    return this.#setting!;
   }
 
   /** Compactions must keep what is visible from this revision on. */
@@ -110,6 +115,22 @@ export class Role {
       this.#take(this.state);
     }
     return this.state;
+  }
+
+  confirm(): Promise<MirrorState> | null {
+    return this.isKnown && this.state.epoch === 0 && !this.isMirror ? null : this.latest();
+  }
+
+  changeRefusal(what: string): CairnError | null {
+    if (!this.isMirror) return null;
+    return new CairnError('read_only', `this cluster is a mirror, so ${what} must go to its source`);
+  }
+
+  async highestRevision(group: Group): Promise<Revision | null> {
+    // A former source has rows that no `ApplyStep` stored. It gets a watermark after all partitions account for them.
+    if (this.state.mark === null && this.state.copy === null) return null;
+    // A compaction here may have dropped values that expired before the watermark, which other replicas still have.
+    return Math.max(await highestRevisionIn(this.#options.engine, group), this.state.mark?.revision ?? 0);
   }
 
   async #settle(): Promise<void> {
@@ -140,32 +161,4 @@ export class Role {
     mirrorView.move({ isOn, mark: isOn ? mark : null, isCopying: isOn && copy !== null, historyFrom, beganAt });
     this.onChanged();
   }
-}
-
-/** The role as the layers below see it: settings, logins, index builds, backups and feeds. */
-export function shownRole(role: Role, engine: Pick<Engine, 'read'>): MirrorRole {
-  return {
-    get isMirror() {
-      return role.isMirror;
-    },
-    get isEdge() {
-      return role.isMirror && !role.state.isStandby;
-    },
-    get isSettled() {
-      return role.setting.isSettled;
-    },
-    get jobHold() {
-      return role.jobHold;
-    },
-    confirm: () => (role.isKnown && role.state.epoch === 0 && !role.isMirror ? null : role.latest()),
-    changeRefusal: (what) =>
-      role.isMirror ? new CairnError('read_only', `this cluster is a mirror, so ${what} must go to its source`) : null,
-    async highestRevision(group) {
-      // A former source has rows that no `ApplyStep` stored. It gets a watermark after all partitions account for them.
-      const { mark, copy } = role.state;
-      if (mark === null && copy === null) return null;
-      // A compaction here may have dropped values that expired before the watermark, which other replicas still have.
-      return Math.max(await highestRevisionIn(engine, group), role.state.mark?.revision ?? 0);
-    },
-  };
 }

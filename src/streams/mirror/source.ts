@@ -1,52 +1,24 @@
 // What a source does for its mirrors. It keeps nothing for an edge but its open stream. All heartbeats of a second
 // share one read timestamp and one read of the settings, so many edges cost little more than one.
 
-import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Timelines } from '../../replication/cluster/timelines.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import { randomHex } from '../../ports/random.js';
-import type { HistoryBegin } from '../../database/reads/history-begin.js';
-import type { MirrorView } from '../../database/reads/mirror-view.js';
-import type { Service } from '../../database/service/service.js';
 import type { Watch } from '../../database/watch/watch.js';
 import type { WatchOptions } from '../../database/watch/watches.js';
 import type { MirrorAnswer, MirrorFields } from './link.js';
 import { PageSource } from './page-source.js';
-import type { Role } from './role.js';
 import type { Fences } from './standby/fence.js';
 import { isSealing } from './standby/stages.js';
-import type { StandbyList } from './standby/standby-list.js';
 import { MAX_PREFIXES, rangesOf, SOURCE, type Lineage } from './state.js';
 import { StreamLimit } from './stream-limit.js';
-
-/** The users and schemas of the source, as a mirror may have them. */
-export interface ExportedSettings {
-  /** It changes whenever the content does. */
-  readonly tag: string;
-  readonly json: () => string;
-}
-
-export interface SourceOptions extends ClusterContext {
-  readonly role: Role;
-  readonly known: Authenticator;
-  readonly historyBegin: HistoryBegin;
-  readonly timelines: Timelines;
-  readonly mirrorView: MirrorView;
-  readonly standbys: StandbyList;
-  readonly fences: Fences;
-  /** The service of the whole cluster, whatever its role is. */
-  readonly routed: Service;
-  /** Takes a read timestamp of all partitions. */
-  readonly takeTimestamp: () => Promise<Revision>;
-  readonly tuning?: { readonly mirror?: { readonly pageBytes: number } };
-  readonly exportSettings: (isStandby: boolean) => Promise<ExportedSettings>;
-}
+import type { MirrorContext } from './context.js';
+import { TimestampPins } from '../../database/reads/timestamp-pins.js';
+import type { ExportedSettings } from './copied-settings.js';
 
 /** A mirror whose request was admitted. */
 export interface MirrorCaller {
@@ -58,6 +30,8 @@ export interface MirrorCaller {
   /** The lineage that the mirror has, or ''. */
   readonly historyId: string;
 }
+
+type Heartbeat = NonNullable<MirrorFields['beat']>;
 
 const SHARED_MS = 900;
 const STANDBY_NAME = /^[\w.-]{1,64}$/;
@@ -78,19 +52,23 @@ class Shared<T> {
 }
 
 export class Source {
-  readonly #options: SourceOptions;
+  readonly #context: MirrorContext;
+  readonly #fences: Fences;
+  readonly #pins: TimestampPins;
   readonly #timestamp = new Shared<Revision>();
   readonly #settings = { edge: new Shared<ExportedSettings>(), standby: new Shared<ExportedSettings>() };
   readonly #streamLimits = { edge: new StreamLimit('edges'), standby: new StreamLimit('standbys') };
   #streams = 0;
 
-  constructor(options: SourceOptions) {
-    this.#options = options;
+  constructor(context: MirrorContext, fences: Fences) {
+    this.#context = context;
+    this.#fences = fences;
+    this.#pins = new TimestampPins(context);
   }
 
   /** See `Store` in proto/client.proto. */
   get store(): { readonly beganAt: Revision; readonly isMirrored: boolean } {
-    const { role, historyBegin } = this.#options;
+    const { role, historyBegin } = this.#context;
     const { history } = role.state;
     // A new mirror does not know yet when its source began, and a node that has just joined may not know its role.
     const mayBeMirror = !role.isSource;
@@ -100,10 +78,10 @@ export class Source {
 
   /** Checks who sends a request. `connected` is the user of its connection. Throws a CairnError. */
   admit(connected: Identity | null, { token, prefixes, standby, historyId }: MirrorFields): MirrorCaller {
-    const { known, features } = this.#options;
+    const { access, features } = this.#context;
     requireFeature(features, 'mirrors', 'a mirror of this cluster');
     // A mirror receives all users and roles, so it must authenticate as soon as the cluster has a user.
-    const identity = connected ?? (known.needsUser(true) ? known.identify(token ?? '') : null);
+    const identity = connected ?? (access.known.needsUser(true) ? access.known.identify(token ?? '') : null);
     const caller = { identity, prefixes: prefixes ?? [], standby: standby ?? '', historyId: historyId ?? '' };
     const isRightOfStandby = caller.standby !== '' || identity?.clusterRefusal('standby') === null;
     const refusal = identity?.clusterRefusal(isRightOfStandby ? 'standby' : 'mirror') ?? problemOf(caller);
@@ -113,7 +91,7 @@ export class Source {
 
   /** Resolves with the lineage of this source. Rejects with `read_only` on a mirror. */
   async history(): Promise<Lineage> {
-    const { role, random, historyBegin } = this.#options;
+    const { role, random, historyBegin } = this.#context;
     if (!role.isKnown) await role.latest();
     if (!role.isMirror && role.state.history === null) {
       await role.latest();
@@ -130,28 +108,28 @@ export class Source {
   }
 
   fence(caller: MirrorCaller, fence: NonNullable<MirrorFields['fence']>): Promise<MirrorAnswer> {
-    return this.#options.fences.answer(caller, fence);
+    return this.#fences.answer(caller, fence);
   }
 
   /** A source that a planned promotion has fenced serves its successor alone, up to its last revision. */
-  #isFencedFor(standby: string, historyId = this.#options.role.state.history?.id): boolean {
-    const { fence, history, promotion } = this.#options.role.state;
+  #isFencedFor(standby: string, historyId = this.#context.role.state.history?.id): boolean {
+    const { fence, history, promotion } = this.#context.role.state;
     return fence?.successor === standby && !fence.isForced && history!.id === historyId && !isSealing(promotion);
   }
 
-  async #lastHeartbeat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
-    const { role, mirrorView, exportSettings } = this.#options;
+  async #lastHeartbeat(caller: MirrorCaller, beat: Heartbeat): Promise<MirrorAnswer> {
+    const { role, mirrorView, copied } = this.#context;
     await mirrorView.whenReached(1);
     // A shared read of the settings may be from before the fence.
-    const settings = beat.withSettings === true ? await exportSettings(true) : undefined;
+    const settings = beat.withSettings === true ? await copied.export(true) : undefined;
     if (!this.#isFencedFor(caller.standby, caller.historyId)) throw roleChanged();
     const { fence, history } = role.state;
     const last = { instant: fence!.lastRevision, successorId: fence!.successorId };
     return { pulse: { ...last, ...pulseOf(history!, settings, beat) } };
   }
 
-  async beat(caller: MirrorCaller, beat: NonNullable<MirrorFields['beat']>): Promise<MirrorAnswer> {
-    const { timelines } = this.#options;
+  async beat(caller: MirrorCaller, beat: Heartbeat): Promise<MirrorAnswer> {
+    const { timelines } = this.#context;
     if (!timelines.isStored) await timelines.renew().catch(unlessDiskFull);
     const timelineEnd = await timelines.endOf(beat.timeline ?? '');
     const { pulse } = await this.#answerHeartbeat(caller, beat, timelineEnd === null);
@@ -159,27 +137,23 @@ export class Source {
   }
 
   /** The watermark of a standby is not trusted while the standby may have changes that this source has lost. */
-  async #answerHeartbeat(
-    caller: MirrorCaller,
-    beat: NonNullable<MirrorFields['beat']>,
-    isWatermarkTrusted: boolean,
-  ): Promise<MirrorAnswer> {
-    const { clock, host, takeTimestamp, exportSettings, standbys } = this.#options;
+  async #answerHeartbeat(caller: MirrorCaller, beat: Heartbeat, isWatermarkTrusted: boolean): Promise<MirrorAnswer> {
+    const { clock, host, copied, standbys } = this.#context;
     if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastHeartbeat(caller, beat);
     const receivedMs = clock.monotonicMs();
     const before = await this.history();
     if (isWatermarkTrusted && caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
       await standbys.heard(
         { name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 },
-        takeTimestamp,
+        this.#takeTimestamp,
       );
     }
     const nowMs = clock.monotonicMs();
     const sinceMs = beat.isFresh === true ? Infinity : nowMs - SHARED_MS;
     const isStandby = caller.standby !== '';
-    const instant = this.#timestamp.since(sinceMs, nowMs, takeTimestamp);
+    const instant = this.#timestamp.since(sinceMs, nowMs, this.#takeTimestamp);
     const shared = this.#settings[isStandby ? 'standby' : 'edge'];
-    const exporting = beat.withSettings === true ? shared.since(sinceMs, nowMs, () => exportSettings(isStandby)) : null;
+    const exporting = beat.withSettings === true ? shared.since(sinceMs, nowMs, () => copied.export(isStandby)) : null;
     const [revision, settings] = await Promise.all([instant.result, exporting?.result]);
     if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastHeartbeat(caller, beat);
     const history = await this.history();
@@ -189,12 +163,20 @@ export class Source {
     return { pulse: { instant: revision, ageMs, aheadSeconds, ...pulseOf(history, settings, beat) } };
   }
 
+  /** Takes a read timestamp of all partitions. */
+  readonly #takeTimestamp = async (): Promise<Revision> => {
+    const partitions = this.#context.host.groups.map(({ partition }) => partition);
+    const timestamp = await this.#pins.pin(0, partitions);
+    timestamp.release();
+    return timestamp.revision;
+  };
+
   /** The caller must `close` the result. Rejects with `history_gone` if the mirror has to copy, or with `overloaded`. */
   async follow(caller: MirrorCaller, follow: NonNullable<MirrorFields['follow']>): Promise<PageSource> {
     const stateFrom = copyBytes(follow.copyFrom ?? new Uint8Array(0));
     if (!this.#isFencedFor(caller.standby, caller.historyId)) await this.mustHaveHistory(caller);
     const { identity, prefixes } = caller;
-    const { routed, known } = this.#options;
+    const { routed, access } = this.#context;
     const isCopy = follow.isCopy === true;
     const options: WatchOptions = {
       ranges: rangesOf(prefixes),
@@ -211,14 +193,14 @@ export class Source {
     const watch = await limit.admit(() => (identity?.over(routed) ?? routed).openWatch(options));
     const refusal = (): CairnError | null =>
       identity === null
-        ? known.strangerRefusal(true)
+        ? access.known.strangerRefusal(true)
         : identity.clusterRefusal('standby') && identity.clusterRefusal(caller.standby === '' ? 'mirror' : 'standby');
-    known.follow({ watch, refusal });
+    access.known.follow({ watch, refusal });
     const isProvable = !isCopy || (await this.#writeBehindCopy(watch));
-    const isOfLineage = (): boolean => this.#options.role.state.history?.id === caller.historyId;
-    const pageBytes = this.#options.tuning?.mirror?.pageBytes;
+    const isOfLineage = (): boolean => this.#context.role.state.history?.id === caller.historyId;
+    const pageBytes = this.#context.tuning?.mirror?.pageBytes;
     const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfLineage, pageBytes);
-    if (!isProvable) pages.withheldTimeline = this.#options.timelines.token;
+    if (!isProvable) pages.withheldTimeline = this.#context.timelines.token;
     return pages;
   }
 
@@ -229,7 +211,7 @@ export class Source {
    */
   async #writeBehindCopy(watch: Watch): Promise<boolean> {
     try {
-      await this.#options.timelines.renew();
+      await this.#context.timelines.renew();
       return true;
     } catch (error) {
       if (errorOrThrow(error).code === 'disk_full') return false;
@@ -253,7 +235,7 @@ export class Source {
 function pulseOf(
   { id: historyId, beganAt, ancestors }: Lineage,
   settings: ExportedSettings | undefined,
-  { settingsTag }: NonNullable<MirrorFields['beat']>,
+  { settingsTag }: Heartbeat,
 ): NonNullable<MirrorAnswer['pulse']> {
   const changed = settings && settings.tag !== settingsTag && { settingsTag: settings.tag, settings: settings.json() };
   return { historyId, beganAt, ancestors: [...ancestors], ...changed };

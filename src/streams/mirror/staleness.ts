@@ -14,6 +14,8 @@ export interface SourceTimestamp {
 
 /** A lagging mirror keeps at most this many timestamps. Dropping some only makes the staleness bound less tight. */
 const MAX_PENDING = 1000;
+/** The wall clock is ignored for a younger timestamp, so that a clock step on a connected mirror expires no token. */
+const OFFLINE_MS = 5000;
 
 export class Staleness {
   readonly #clock: Clock;
@@ -24,6 +26,8 @@ export class Staleness {
   /** When the watermark was current, estimated from the wall clock. Used until a source timestamp is reached. */
   #estimatedMs = -Infinity;
   #watermark: Revision = 0;
+  /** The newest read timestamp, with its time by the wall clock when it was first seen here. */
+  #seen: { readonly revision: Revision; readonly wallMs: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -52,6 +56,29 @@ export class Staleness {
     return asOfMs === -Infinity ? null : Math.floor(this.#clock.wallMs() - (this.#clock.monotonicMs() - asOfMs));
   }
 
+  /**
+   * Estimates the source's wall clock. Tokens expire by that clock, and the mirror's own clock may be far off.
+   * Revisions are times of the source, so the estimate is the newest read timestamp plus its age. The estimate keeps
+   * advancing while the mirror is offline, so that tokens still expire. If two clocks disagree on the age, the greater
+   * age applies.
+   *
+   * Returns null on a source, and on a mirror that has never reached its source. That includes a fenced source: its
+   * watermark is a revision of its own, which may be far from any clock.
+   */
+  sourceNowMs({ role, mark, fence, revisionsAheadMs = 0 }: MirrorState): number | null {
+    if (role !== 'mirror' || fence !== undefined) return null;
+    const { newest } = this;
+    // After a restart only the wall clock knows how long the node was down.
+    if (newest === null) return mark && revisionToMs(mark.revision) - revisionsAheadMs + this.ms;
+    const { revision, asOfMs } = newest;
+    const wallMs = this.#clock.wallMs();
+    const ageMs = this.#clock.monotonicMs() - asOfMs;
+    if (this.#seen?.revision !== revision) this.#seen = { revision, wallMs: wallMs - ageMs };
+    // The monotonic clock stands still while a machine is suspended.
+    const longestAgeMs = ageMs < OFFLINE_MS ? ageMs : Math.max(ageMs, wallMs - this.#seen.wallMs);
+    return revisionToMs(revision) - revisionsAheadMs + Math.ceil(longestAgeMs);
+  }
+
   heard(instant: SourceTimestamp): void {
     if (instant.asOfMs <= (this.newest?.asOfMs ?? -Infinity)) return;
     if (this.#pending.length >= MAX_PENDING) this.#pending = this.#pending.filter((_, i) => i % 2 === 0);
@@ -78,43 +105,5 @@ export class Staleness {
   #advance(): void {
     const count = this.#pending.findLastIndex(({ revision }) => revision <= this.#watermark) + 1;
     if (count > 0) this.#reached = this.#pending.splice(0, count).at(-1)!;
-  }
-}
-
-/** The wall clock is ignored for a younger timestamp, so that a clock step on a connected mirror expires no token. */
-const OFFLINE_MS = 5000;
-
-/**
- * Estimates the source's wall clock. Tokens expire by that clock, and the mirror's own clock may be far off. Revisions
- * are times of the source, so the estimate is the newest read timestamp plus its age. The estimate keeps advancing
- * while the mirror is offline, so that tokens still expire. If two clocks disagree on the age, the greater age applies.
- */
-export class SourceTime {
-  readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
-  readonly #staleness: Pick<Staleness, 'newest' | 'ms'>;
-  /** The newest read timestamp, with its time by the wall clock when it was first seen here. */
-  #seen: { readonly revision: Revision; readonly wallMs: number } | null = null;
-
-  constructor(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>, staleness: Pick<Staleness, 'newest' | 'ms'>) {
-    this.#clock = clock;
-    this.#staleness = staleness;
-  }
-
-  /**
-   * The wall clock of the source. Null on a source, and on a mirror that has never heard of its source. That includes a
-   * fenced source: its watermark is a revision of its own, which may be far from any clock.
-   */
-  nowMs({ role, mark, fence, revisionsAheadMs = 0 }: MirrorState): number | null {
-    if (role !== 'mirror' || fence !== undefined) return null;
-    const { newest } = this.#staleness;
-    // After a restart only the wall clock knows how long the node was down.
-    if (newest === null) return mark && revisionToMs(mark.revision) - revisionsAheadMs + this.#staleness.ms;
-    const { revision, asOfMs } = newest;
-    const wallMs = this.#clock.wallMs();
-    const ageMs = this.#clock.monotonicMs() - asOfMs;
-    if (this.#seen?.revision !== revision) this.#seen = { revision, wallMs: wallMs - ageMs };
-    // The monotonic clock stands still while a machine is suspended.
-    const longestAgeMs = ageMs < OFFLINE_MS ? ageMs : Math.max(ageMs, wallMs - this.#seen.wallMs);
-    return revisionToMs(revision) - revisionsAheadMs + Math.ceil(longestAgeMs);
   }
 }

@@ -10,33 +10,22 @@
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { revisionToMs, type Revision } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import type { ReadTimestamps } from '../../../database/reads/timestamps/read-timestamps.js';
-import type { MirrorAnswer, MirrorFields, MirrorFrom } from '../link.js';
-import type { Partitions } from '../partitions.js';
-import type { Role } from '../role.js';
+import type { MirrorAnswer, MirrorFields } from '../link.js';
 import type { MirrorState } from '../state.js';
 import { FENCE_OUTCOMES, type FenceOutcome } from './fence-calls.js';
 import type { LivenessCheck } from './liveness-check.js';
 import type { Fence } from './stages.js';
-import type { StandbyList } from './standby-list.js';
-
-export interface FencesOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
-  readonly role: Role;
-  readonly partitions: Partitions;
-  readonly liveness: LivenessCheck;
-  readonly standbys: StandbyList;
-  readonly timestamps: Pick<ReadTimestamps, 'latestClock'>;
-  readonly mirrorFrom?: MirrorFrom | undefined;
-}
+import type { MirrorContext } from '../context.js';
 
 const HISTORY_ID = /^[0-9a-f]{1,64}$/;
 
 export class Fences {
-  readonly #options: FencesOptions;
+  readonly #context: MirrorContext;
+  readonly #liveness: LivenessCheck;
 
-  constructor(options: FencesOptions) {
-    this.#options = options;
+  constructor(context: MirrorContext, liveness: LivenessCheck) {
+    this.#context = context;
+    this.#liveness = liveness;
   }
 
   /** Answers a standby, on any node. A fence that is confirmed is stored, and is completed by `seal`. */
@@ -44,7 +33,7 @@ export class Fences {
     caller: { readonly standby: string; readonly historyId: string },
     request: NonNullable<MirrorFields['fence']>,
   ): Promise<MirrorAnswer> {
-    const { role, clock, logger } = this.#options;
+    const { role, clock, logger } = this.#context;
     const { standby: successor, historyId } = caller;
     const successorId = request.successorId ?? '';
     if (successor === '' || !HISTORY_ID.test(successorId)) {
@@ -65,7 +54,7 @@ export class Fences {
 
   /** Completes the fence on the leader of the meta group. After a CairnError it must be called again. */
   async seal({ generation, fence }: MirrorState): Promise<void> {
-    const { role, partitions, clock, logger } = this.#options;
+    const { role, partitions, clock, logger } = this.#context;
     const change = (next: (stored: Fence) => Partial<MirrorState>): Promise<unknown> =>
       role.setting.change((state) =>
         state?.fence && state.generation === generation && state.mark === null
@@ -88,14 +77,14 @@ export class Fences {
 
   /** Returns the latest time known to precede the promotion. A forced fence may arrive days after the promotion. */
   #lastFollowedMs(successor: string): number {
-    const { role, standbys } = this.#options;
+    const { role, standbys } = this.#context;
     const listed = standbys.all.find(({ name }) => name === successor);
     return listed?.markedAtMs ?? revisionToMs(listed?.heldFrom ?? role.state.history?.beganAt ?? 0);
   }
 
   async #lastRevision(isForced: boolean): Promise<Revision> {
-    const { liveness, timestamps, host } = this.#options;
-    const { clock, silent } = await liveness.run();
+    const { timestamps, host } = this.#context;
+    const { clock, silent } = await this.#liveness.run();
     if (!isForced) mustBeNone(silent, 'unavailable');
     // A read that began before the liveness check may have advanced a leader's clock after that leader responded.
     return Math.max(clock, await timestamps.latestClock(host.groups.map(({ partition }) => partition)));
@@ -103,8 +92,8 @@ export class Fences {
 
   /** Rejects with `mirror_refused` if a planned fence could not be completed now. */
   async #check(successor: string): Promise<MirrorAnswer> {
-    const { liveness, timestamps, host, standbys, mirrorFrom } = this.#options;
-    mustBeNone((await liveness.run()).silent, 'mirror_refused');
+    const { timestamps, host, standbys, mirrorFrom } = this.#context;
+    mustBeNone((await this.#liveness.run()).silent, 'mirror_refused');
     await timestamps.latestClock(host.groups.map(({ partition }) => partition)).catch((error: unknown) => {
       throw new CairnError('mirror_refused', errorOrThrow(error).message);
     });

@@ -3,14 +3,9 @@
 
 import type { Revision } from '../../../base/times.js';
 import { barrier } from '../../../replication/cluster/barrier.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Role } from '../role.js';
-
-export interface LivenessCheckOptions extends ClusterContext {
-  readonly role: Role;
-}
+import type { MirrorContext } from '../context.js';
 
 type LivenessRequest = { readonly kind: 'role' };
 type LivenessResponse = { readonly clock: Revision };
@@ -26,20 +21,20 @@ const TIMEOUT_MS = 1500;
 const ROUND_TRIPS = 3;
 
 export class LivenessCheck {
-  readonly #options: LivenessCheckOptions;
+  readonly #context: MirrorContext;
   readonly #endpoint: RpcEndpoint<LivenessRequest, LivenessResponse>;
 
-  constructor(options: LivenessCheckOptions) {
-    this.#options = options;
-    this.#endpoint = new RpcEndpoint(options, MIRROR_ROLL_CALL, TIMEOUT_MS, async () => {
-      await options.role.latest();
-      return { clock: options.host.now() };
+  constructor(context: MirrorContext) {
+    this.#context = context;
+    this.#endpoint = new RpcEndpoint(context, MIRROR_ROLL_CALL, TIMEOUT_MS, async () => {
+      await context.role.latest();
+      return { clock: context.host.now() };
     });
   }
 
   /** All nodes except the `silent` nodes now know the role stored before this call. `clock` is their highest clock. */
   async run(): Promise<{ readonly clock: Revision; readonly silent: readonly string[] }> {
-    const { nodeId, others, clock, roundTrips } = this.#options;
+    const { nodeId, others, clock, roundTrips } = this.#context;
     const nodes = [nodeId, ...others()];
     const timeoutMs = TIMEOUT_MS + ROUND_TRIPS * roundTrips.longestMs;
     const { confirmations, pending } = await barrier(clock, nodes, timeoutMs, (node, leftMs) =>

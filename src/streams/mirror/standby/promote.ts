@@ -5,14 +5,9 @@
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { PromotionJson } from '../../../base/promotion-json.js';
 import { isoTime, revisionToMs } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { retry } from '../../../replication/cluster/leader-rpc.js';
 import { Backoff } from '../../../ports/backoff.js';
 import { randomHex } from '../../../ports/random.js';
-import type { MirrorView } from '../../../database/reads/mirror-view.js';
-import type { SourceLink } from '../link.js';
-import type { Partitions } from '../partitions.js';
-import type { Role } from '../role.js';
 import type { MirrorState } from '../state.js';
 import { isSourceRewound } from '../succession.js';
 import { answerWith, callFence, reasonsOf } from './fence-calls.js';
@@ -21,12 +16,9 @@ import { sealing } from './promoter.js';
 import type { LivenessCheck } from './liveness-check.js';
 import { isSealing, type Promoted } from './stages.js';
 import type { ListedStandby } from './standby-list.js';
+import type { MirrorContext } from '../context.js';
 
-export interface PromoteOptions extends Pick<ClusterContext, 'host' | 'clock' | 'random' | 'requestTimeoutMs'> {
-  readonly role: Role;
-  readonly link: SourceLink | null;
-  readonly partitions: Partitions;
-  readonly mirrorView: MirrorView;
+interface PromoteOptions extends MirrorContext {
   readonly liveness: LivenessCheck;
   /** Why the last step on this node has failed, or null. */
   readonly failure: () => string | null;

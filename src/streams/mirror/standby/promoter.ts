@@ -4,44 +4,35 @@
 
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import type { SourceLink } from '../link.js';
-import type { Partitions } from '../partitions.js';
-import type { Role } from '../role.js';
 import type { MirrorState } from '../state.js';
 import { isSourceRewound } from '../succession.js';
 import { answerWith, callFence, reasonsOf } from './fence-calls.js';
 import type { Fencing, Promotion, Sealing } from './stages.js';
-import type { StandbyList } from './standby-list.js';
-import type { Undo } from './undo.js';
-
-export interface PromoterOptions extends Pick<ClusterContext, 'host' | 'logger' | 'requestTimeoutMs'> {
-  readonly role: Role;
-  readonly link: SourceLink | null;
-  readonly partitions: Partitions;
-  readonly standbys: StandbyList;
-  readonly undo: Undo;
-  /** Has the follower on this node send its next heartbeat at once. */
-  readonly sendHeartbeat: () => void;
-}
+import { Undo } from './undo.js';
+import type { MirrorContext } from '../context.js';
 
 /** Each heartbeat carries the ancestors. A mirror that has missed more promotions has to start empty. */
 const MAX_ANCESTORS = 32;
 
 export class Promoter {
-  readonly #options: PromoterOptions;
+  readonly #context: MirrorContext;
+  readonly #undo: Undo;
+  /** Makes the follower on this node send its next heartbeat at once. */
+  readonly #sendHeartbeat: () => void;
 
-  constructor(options: PromoterOptions) {
-    this.#options = options;
+  constructor(context: MirrorContext, sendHeartbeat: () => void) {
+    this.#context = context;
+    this.#undo = new Undo(context);
+    this.#sendHeartbeat = sendHeartbeat;
   }
 
   /** Asks the source to fence itself. The follower then stores the source's last revision. */
   async fence(fencing: Fencing): Promise<void> {
-    const { link, requestTimeoutMs, sendHeartbeat } = this.#options;
+    const { link, requestTimeoutMs } = this.#context;
     if (link === null)
       throw new CairnError('unavailable', 'the leader of this standby was started without --mirror-from');
     const answers = await callFence(link, fencing.parentId, { successorId: fencing.id }, requestTimeoutMs);
-    if (answerWith(answers, 'fenced') !== null) return sendHeartbeat();
+    if (answerWith(answers, 'fenced') !== null) return this.#sendHeartbeat();
     const winner = answerWith(answers, 'taken', 'superseded');
     if (winner === null)
       throw new CairnError('unavailable', `the source has not confirmed the fence: ${reasonsOf(answers)}`);
@@ -49,22 +40,22 @@ export class Promoter {
   }
 
   refuse(fencing: Fencing, reason: string): Promise<void> {
-    this.#options.logger.warn({ reason }, 'the promotion is given up');
+    this.#context.logger.warn({ reason }, 'the promotion is given up');
     return this.#advance(fencing, () => ({ promotion: { stage: 'refused', id: fencing.id, reason } }));
   }
 
   /** The watermark has reached the last revision of the fenced source. */
   stopFollowing(fencing: Fencing): Promise<void> {
     const attempt = { id: fencing.id, standbys: fencing.standbys, unfencedId: null };
-    return this.#advance(fencing, (state) => sealing(state, 'closing', attempt, this.#options.host.now()));
+    return this.#advance(fencing, (state) => sealing(state, 'closing', attempt, this.#context.host.now()));
   }
 
   async undo({ generation, historyFrom }: MirrorState, promotion: Sealing): Promise<void> {
-    const { partitions, undo, logger } = this.#options;
+    const { partitions, logger } = this.#context;
     const sealed = await partitions.seal(generation, { above: promotion.firstRevision });
     const revision = Math.max(...sealed.map(({ entryRevision }) => entryRevision)) + 1;
     const plan = { generation, mark: promotion.lastRevision, revision };
-    const { keys, inexactPartitions } = await undo.run(plan, sealed);
+    const { keys, inexactPartitions } = await this.#undo.run(plan, sealed);
     logger.info({ keys, mark: plan.mark }, 'the keys with changes above the mark have their value at the mark again');
     const inexact = inexactPartitions.length > 0 && { inexactPartitions };
     if (inexact)
@@ -77,7 +68,7 @@ export class Promoter {
   }
 
   async close({ generation }: MirrorState, promotion: Sealing): Promise<void> {
-    const { partitions, standbys, logger } = this.#options;
+    const { partitions, standbys, logger } = this.#context;
     const { id, isForced, lastRevision, nextRevision, firstRevision, unfencedId, inexactPartitions } = promotion;
     await partitions.seal(generation, { above: firstRevision - 1 });
     await standbys.inherit(id, promotion.standbys);
@@ -103,7 +94,7 @@ export class Promoter {
   }
 
   async #advance({ id, stage }: Promotion, next: (state: MirrorState) => Partial<MirrorState>): Promise<void> {
-    await this.#options.role.setting.change((state) =>
+    await this.#context.role.setting.change((state) =>
       state?.promotion?.id === id && state.promotion.stage === stage ? { ...state, ...next(state) } : null,
     );
   }

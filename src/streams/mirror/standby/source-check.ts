@@ -9,21 +9,12 @@
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { every } from '../../../replication/cluster/jobs.js';
 import type { JobHold } from '../../../replication/cluster/mirror-role.js';
 import { sleep, succeedsWithin } from '../../../ports/backoff.js';
 import type { Timer } from '../../../ports/clock.js';
-import type { SourceLink } from '../link.js';
-import type { Role } from '../role.js';
 import { FENCE_OUTCOMES } from './fence-calls.js';
-import type { StandbyList } from './standby-list.js';
-
-export interface SourceCheckOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger' | 'requestTimeoutMs'> {
-  readonly role: Role;
-  readonly standbys: StandbyList;
-  readonly link: SourceLink | null;
-}
+import type { MirrorContext } from '../context.js';
 
 const TICK_MS = 1000;
 const POLL_MS = 100;
@@ -41,7 +32,7 @@ const ASK_AGAIN_MS = 10_000;
 const QUESTION = { successorId: '0', isCheck: true };
 
 export class SourceCheck implements JobHold {
-  readonly #options: SourceCheckOptions;
+  readonly #context: MirrorContext;
   #timer: Timer | null = null;
   /** The last tick with a leader. The revision clock, unlike the monotonic one, counts the suspension of a machine. */
   #presentAt: Revision = 0;
@@ -52,13 +43,13 @@ export class SourceCheck implements JobHold {
   #successor: string | null = null;
   #isRunning = false;
 
-  constructor(options: SourceCheckOptions) {
-    this.#options = options;
+  constructor(context: MirrorContext) {
+    this.#context = context;
   }
 
   /** Call it when the node starts or stops, and after a change of the role or the standbys. */
   reconcile(isRunning: boolean): void {
-    const { host, clock } = this.#options;
+    const { host, clock } = this.#context;
     if (!isRunning || !this.#hasStandbys) {
       this.#timer?.cancel();
       this.#timer = this.#successor = null;
@@ -81,7 +72,7 @@ export class SourceCheck implements JobHold {
 
   /** Says that a forced promotion has replaced this cluster as the source. Null if none is known. */
   get replacement(): string | null {
-    const { fence } = this.#options.role.state;
+    const { fence } = this.#context.role.state;
     if (fence?.isForced === true) {
       return `the standby ${JSON.stringify(fence.successor)} was promoted by force, so this cluster may have writes that the source lacks`;
     }
@@ -91,7 +82,7 @@ export class SourceCheck implements JobHold {
   }
 
   async pass(isRetry: boolean): Promise<void> {
-    const { clock } = this.#options;
+    const { clock } = this.#context;
     // The attempt before may have failed in an isolation that has ended since the last tick.
     if (isRetry && this.#isStandbyMissing) await succeedsWithin(clock, this.#ask(), ANSWER_TIMEOUT_MS);
     while (this.replacement === null && this.#isWaiting) {
@@ -102,29 +93,29 @@ export class SourceCheck implements JobHold {
   }
 
   get #hasStandbys(): boolean {
-    return !this.#options.role.isMirror && this.#options.standbys.all.length > 0;
+    return !this.#context.role.isMirror && this.#context.standbys.all.length > 0;
   }
 
   /** After a pause a job may run before the next tick, so the absence is not only detected there. */
   get #isAbsent(): boolean {
-    return this.#options.host.now() - this.#presentAt > MIN_ABSENCE_MS * REVISIONS_PER_MS;
+    return this.#context.host.now() - this.#presentAt > MIN_ABSENCE_MS * REVISIONS_PER_MS;
   }
 
   get #isStandbyMissing(): boolean {
     if (!this.#hasStandbys) return false;
-    const { host, standbys } = this.#options;
+    const { host, standbys } = this.#context;
     const expected = Math.max(this.#returned.revision, host.now() - MAX_LAG_MS * REVISIONS_PER_MS);
     return standbys.all.some(({ revision }) => revision < expected);
   }
 
   get #isWaiting(): boolean {
     if (!this.#hasStandbys) return false;
-    const isRecent = this.#options.clock.monotonicMs() - this.#returned.atMs < MAX_HOLD_MS;
+    const isRecent = this.#context.clock.monotonicMs() - this.#returned.atMs < MAX_HOLD_MS;
     return this.#isAbsent || (isRecent && this.#isStandbyMissing);
   }
 
   #tick(): void {
-    const { host, clock } = this.#options;
+    const { host, clock } = this.#context;
     if (host.leaderOf(host.meta) === null) return;
     if (this.#isAbsent) {
       this.#returned = { revision: host.now(), atMs: clock.monotonicMs() };
@@ -137,7 +128,7 @@ export class SourceCheck implements JobHold {
 
   /** Resolves when all addresses have answered or failed. */
   async #ask(): Promise<void> {
-    const { link, role, clock, logger, requestTimeoutMs } = this.#options;
+    const { link, role, clock, logger, requestTimeoutMs } = this.#context;
     if (link === null || this.#successor !== null) return;
     const historyId = role.state.history!.id;
     const calls = link.callEach({ historyId, fence: QUESTION }, requestTimeoutMs).map(async ({ endpoint, answer }) => {

@@ -3,46 +3,39 @@
 
 import type { PromotionJson } from '../../../base/promotion-json.js';
 import type { MirrorState } from '../state.js';
-import { Fences, type FencesOptions } from './fence.js';
-import { promote, type PromoteOptions } from './promote.js';
-import { Promoter, type PromoterOptions } from './promoter.js';
-import { LivenessCheck, type LivenessCheckOptions } from './liveness-check.js';
+import { Fences } from './fence.js';
+import { promote } from './promote.js';
+import { Promoter } from './promoter.js';
+import { LivenessCheck } from './liveness-check.js';
 import { isSealing, type FormerSource } from './stages.js';
 import { TaskRunner, type Task } from './task-runner.js';
-import { Undo, type UndoOptions } from './undo.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { answerWith, callFence, isLineageOver, reasonsOf } from './fence-calls.js';
-
-export type SwitchoverOptions = Omit<
-  FencesOptions & PromoteOptions & PromoterOptions & LivenessCheckOptions & UndoOptions,
-  'liveness' | 'undo' | 'failure'
->;
+import type { MirrorContext } from '../context.js';
 
 const RETRY_MS = 200;
 const FENCE_AGAIN_MS = 1000;
 
 export class Switchover {
   readonly fences: Fences;
-  readonly formerSources: FormerSources;
-  readonly #options: SwitchoverOptions;
+  readonly #context: MirrorContext;
   readonly #promoter: Promoter;
   readonly #liveness: LivenessCheck;
   readonly #steps: TaskRunner;
   /** Fences former sources. This work has its own runner, because it continues during later fences and promotions. */
   readonly #fencing: TaskRunner;
 
-  constructor(options: SwitchoverOptions) {
-    this.#options = options;
-    this.#liveness = new LivenessCheck(options);
-    this.#promoter = new Promoter({ ...options, undo: new Undo(options) });
-    this.fences = new Fences({ ...options, liveness: this.#liveness });
-    this.formerSources = new FormerSources(options);
-    this.#steps = new TaskRunner(options, () => this.#taskOf(options.role.state));
-    this.#fencing = new TaskRunner(options, () => this.#fencingOf(options.role.state));
+  constructor(context: MirrorContext, sendHeartbeat: () => void) {
+    this.#context = context;
+    this.#liveness = new LivenessCheck(context);
+    this.#promoter = new Promoter(context, sendHeartbeat);
+    this.fences = new Fences(context, this.#liveness);
+    this.#steps = new TaskRunner(context, () => this.#taskOf(context.role.state));
+    this.#fencing = new TaskRunner(context, () => this.#fencingOf(context.role.state));
   }
 
   promote(isForced: boolean): Promise<PromotionJson> {
-    return promote({ ...this.#options, liveness: this.#liveness, failure: () => this.#steps.failure }, isForced);
+    return promote({ ...this.#context, liveness: this.#liveness, failure: () => this.#steps.failure }, isForced);
   }
 
   /** Call it after each change of the state, and when the node starts or stops. */
@@ -54,7 +47,7 @@ export class Switchover {
   #fencingOf({ unfenced }: MirrorState): Task | null {
     if (unfenced === undefined) return null;
     const name = `fence for ${unfenced.at(-1)?.successorId}`;
-    return { name, intervalMs: FENCE_AGAIN_MS, run: () => this.formerSources.fence(unfenced) };
+    return { name, intervalMs: FENCE_AGAIN_MS, run: () => this.#fenceFormerSources(unfenced) };
   }
 
   #taskOf(state: MirrorState): Task | null {
@@ -81,22 +74,15 @@ export class Switchover {
     // The fence request is repeated, to learn whether the source has been promoted again itself.
     return task('fence', () => promoter.fence(promotion), FENCE_AGAIN_MS);
   }
-}
 
-/**
- * A forced promotion leaves a source behind that may still take writes. The promoted cluster stores that, shows it to
- * operators, and sends a fence until one arrives. It continues even after it has handed its role to another cluster, as
- * nobody else knows of that source.
- */
-class FormerSources {
-  readonly #options: SwitchoverOptions;
-
-  constructor(options: SwitchoverOptions) {
-    this.#options = options;
-  }
-
-  /** Runs on the leader of the meta group. Rejects while any former source may still accept writes. */
-  async fence(all: readonly FormerSource[]): Promise<void> {
+  /**
+   * A forced promotion leaves a source behind that may still accept writes. The promoted cluster stores that fact,
+   * shows it to operators, and repeats the fence request until it arrives. The cluster continues even after it has
+   * handed its role to another cluster, because no other cluster knows of that source.
+   *
+   * Runs on the leader of the meta group. Rejects while any former source may still accept writes.
+   */
+  async #fenceFormerSources(all: readonly FormerSource[]): Promise<void> {
     const failures = await Promise.all(all.map((each) => this.#fence(each).catch(errorOrThrow)));
     const failure = failures.find((each) => each instanceof CairnError);
     if (failure === undefined) return;
@@ -105,8 +91,8 @@ class FormerSources {
   }
 
   /** Forgets the former sources, which an operator declares gone. Rejects with `name_not_found` if there is none. */
-  async forget(): Promise<void> {
-    const { role } = this.#options;
+  async forgetFormerSources(): Promise<void> {
+    const { role } = this.#context;
     const { unfenced = [] } = await role.latest();
     if (unfenced.length === 0)
       throw new CairnError('name_not_found', 'this cluster has no former source left to fence');
@@ -114,7 +100,7 @@ class FormerSources {
   }
 
   async #fence(former: FormerSource): Promise<void> {
-    const { link, requestTimeoutMs, logger } = this.#options;
+    const { link, requestTimeoutMs, logger } = this.#context;
     if (link === null) throw new CairnError('unavailable', 'this node was started without --mirror-from');
     const fence = { successorId: former.successorId, isForced: true };
     const answers = await callFence(link, former.historyId, fence, requestTimeoutMs);
@@ -127,7 +113,7 @@ class FormerSources {
   }
 
   #drop({ successorId }: FormerSource): Promise<void> {
-    return this.#options.role.setting.update((state) => {
+    return this.#context.role.setting.update((state) => {
       const { unfenced = [] } = state!;
       const others = unfenced.filter((each) => each.successorId !== successorId);
       if (others.length === unfenced.length) return null;

@@ -13,21 +13,15 @@ import { xxHash32 } from '../../../base/hash.js';
 import { keyBehind } from '../../../base/key-ranges.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import type { Revision } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js';
-import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { isAbsentAt, TOMBSTONE_RECORD } from '../../../storage/lsm/record.js';
 import { LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import { Slice } from '../../../ports/slice.js';
 import { historyGone, mustBeKept } from '../../../database/reads/history-gone.js';
-import type { Applied, Partitions } from '../partitions.js';
+import type { Applied } from '../partitions.js';
 import { NO_ROWS, RowList } from '../row-list.js';
-
-export interface UndoOptions extends ClusterContext {
-  readonly map: PartitionMap;
-  readonly partitions: Partitions;
-}
+import type { MirrorContext } from '../context.js';
 
 export interface UndoPlan {
   readonly generation: number;
@@ -89,14 +83,14 @@ const SILENT_REPLICA_MS = 30_000;
 const NOT_BEGUN: Readonly<Progress> = { from: '', keys: 0, node: null, goneSinceMs: null, isInexact: false };
 
 export class Undo {
-  readonly #options: UndoOptions;
+  readonly #context: MirrorContext;
   readonly #endpoint: RpcEndpoint<UndoRequest, UndoResponse>;
   /** The progress survives a failed run. Otherwise frequent faults could keep a long undo from ever finishing. */
   #begun: { readonly generation: number; readonly partitions: Map<number, Progress> } | null = null;
 
-  constructor(options: UndoOptions) {
-    this.#options = options;
-    this.#endpoint = new RpcEndpoint(options, MIRROR_UNDO, 2 * options.requestTimeoutMs, (request) =>
+  constructor(context: MirrorContext) {
+    this.#context = context;
+    this.#endpoint = new RpcEndpoint(context, MIRROR_UNDO, 2 * context.requestTimeoutMs, (request) =>
       this.#page(request),
     );
   }
@@ -139,7 +133,7 @@ export class Undo {
 
   /** Any replica can answer, so each is tried. If they lack the history, the next request does without it. */
   async #ask(request: UndoRequest, progress: Progress): Promise<UndoResponse> {
-    const { map, nodeId, clock } = this.#options;
+    const { map, nodeId, clock } = this.#context;
     const { partition } = request;
     const replicas = new Set([...(map.hasReplica(partition) ? [nodeId] : []), ...map.holdersOf(partition)]);
     const failures: CairnError[] = [];
@@ -164,7 +158,7 @@ export class Undo {
 
   async #page(request: UndoRequest): Promise<UndoResponse> {
     const { partition, index, generation, mark, revision, from, isInexact } = request;
-    const { host, engine, partitions } = this.#options;
+    const { host, engine, partitions } = this.#context;
     const group = host.groups[partition];
     if (group?.isCurrent !== true)
       throw new CairnError('not_ready', `this node has no replica of partition ${partition}`);
@@ -209,7 +203,7 @@ export class Undo {
     mark: Revision,
     from: Uint8Array,
   ): Promise<{ keys: Uint8Array[]; next: Uint8Array | null }> {
-    const { engine, clock } = this.#options;
+    const { engine, clock } = this.#context;
     const lower = makeRowKey(space, from);
     const upper = makeRowKey(space + 1, NO_ROWS);
     const cursor = engine.cursor({ lower, upper, above: mark });
