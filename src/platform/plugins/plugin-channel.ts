@@ -175,13 +175,10 @@ function decode(bytes: Buffer, at: number, end: number): Message | null {
     if (kind === KIND.json) return JSON.parse(bytes.toString('utf8', bodyAt, end)) as Message | null;
     const head = JSON.parse(bytes.toString('utf8', at + FIELDS.head, bodyAt)) as CallHead;
     const [method, path, query, user, token] = head;
-    // Bytes get memory of their own, so that `body.buffer` is the body and nothing else.
-    const body =
-      kind === KIND.jsonCall
-        ? bytes.toString('utf8', bodyAt, end)
-        : kind === KIND.bytesCall
-          ? new Uint8Array(bytes.subarray(bodyAt, end))
-          : null;
+    let body: CallMessage['body'] = null;
+    if (kind === KIND.jsonCall) body = bytes.toString('utf8', bodyAt, end);
+    // The bytes are copied, so that `body.buffer` contains only the body.
+    if (kind === KIND.bytesCall) body = new Uint8Array(bytes.subarray(bodyAt, end));
     return { type: 'call', id, method, path, query, body, user, token };
   } catch {
     return null;

@@ -148,11 +148,9 @@ function pluginTrust({ credentials, files }: Pick<Certificates, 'credentials' | 
   const isSignedBy = (issuers: readonly X509Certificate[]): boolean =>
     chain.some((own) => issuers.some((issuer) => own.verify(issuer.publicKey)));
   const roots = chain.filter((own) => own.verify(own.publicKey));
-  const caFile = isSignedBy(certificatesIn(credentials.ca ?? ''))
-    ? files.caFile
-    : isSignedBy(roots)
-      ? files.certFile
-      : '';
+  let caFile = '';
+  if (isSignedBy(certificatesIn(credentials.ca ?? ''))) caFile = files.caFile;
+  else if (isSignedBy(roots)) caFile = files.certFile;
   return { caFile: caFile === '' ? '' : path.resolve(caFile), serverName: nameIn(chain[0]!) };
 }
 

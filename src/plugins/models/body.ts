@@ -1,5 +1,5 @@
 import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../encoding/json/container-limit.js';
-import { found, isObject, Refusal } from './refusal.js';
+import { found, isObject, Refusal, invalidRequest } from './refusal.js';
 
 /** The limit that a body with the content type of JSON has at the default `memory-mb`. */
 const MAX_CONTAINERS = 256 * MAX_CONTAINERS_PER_HEAP_MB;
@@ -9,9 +9,9 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true });
 export function objectOf(body: unknown, members: readonly string[]): Readonly<Record<string, unknown>> {
   const json = body instanceof Uint8Array ? parseJsonBytes(body) : body;
   const expected = `expected a JSON object with ${members.map(found).join(' or ')}`;
-  if (!isObject(json)) throw new Refusal('invalid_request', `${expected}, found ${found(json)}`);
+  if (!isObject(json)) throw invalidRequest(`${expected}, found ${found(json)}`);
   const unknown = Object.keys(json).find((member) => !members.includes(member));
-  if (unknown !== undefined) throw new Refusal('invalid_request', `${expected}, found the member ${found(unknown)}`);
+  if (unknown !== undefined) throw invalidRequest(`${expected}, found the member ${found(unknown)}`);
   return json;
 }
 
@@ -22,7 +22,7 @@ export function parseJsonBytes(bytes: Uint8Array, hint?: string): unknown {
     if (!hasMoreContainers(text, MAX_CONTAINERS)) return JSON.parse(text);
   } catch (error) {
     const cause = hint ?? (error as Error).message;
-    throw new Refusal('invalid_request', `expected a body of JSON in UTF-8, found other bytes: ${cause}`);
+    throw invalidRequest(`expected a body of JSON in UTF-8, found other bytes: ${cause}`);
   }
   const problem = `expected a body with at most ${MAX_CONTAINERS} objects and arrays, found more`;
   throw new Refusal('too_large', `${problem}; send less at once, or send application/json and raise memory-mb`);

@@ -13,17 +13,10 @@ export interface Caller {
   readonly signal: AbortSignal;
 }
 
-export interface ModelDescription {
-  readonly name: string;
-  readonly version: number;
-  readonly inputs: readonly InputSpec[];
-  readonly outputs: readonly TensorSpec[];
-}
-
 const independenceOfFiles = new WeakMap<ModelFile, boolean>();
 
 /** One version of a model, opened for one call. */
-export class Model implements ModelDescription {
+export class Model {
   readonly name: string;
   readonly version: number;
   readonly inputs: readonly InputSpec[];

@@ -2,7 +2,7 @@
 // versions: a call looks up only the version that its own client has just read.
 
 import type { CairnClient } from '../../client/index.js';
-import { Model, type Caller, type ModelDescription } from './model.js';
+import { Model, type Caller } from './model.js';
 import { isRefusal } from './refusal.js';
 import { MAX_LOADED_MODELS, type ModelFile } from './runtime/lane.js';
 import type { Runtime } from './runtime/runtime.js';
@@ -21,8 +21,6 @@ import {
 } from './store/keys.js';
 import { readFile } from './store/parts.js';
 
-export type { Caller, Model, ModelDescription };
-
 export class Models {
   readonly #runtime: Runtime;
   readonly #readers = new WeakMap<CairnClient, VersionReader>();
@@ -33,10 +31,11 @@ export class Models {
     this.#runtime = runtime;
   }
 
-  /** Without `version` it describes the current one. It does not read the file. */
-  async describe(caller: Caller, name: string, version?: string): Promise<ModelDescription> {
-    const stored = await this.#read(caller, name, version);
-    return { name, version: stored.version, inputs: stored.inputs, outputs: stored.outputs };
+  /** Reads the metadata of a version, by default the current version. It does not read the file. */
+  describe({ cairn }: Caller, name: string, version?: string): Promise<StoredVersion> {
+    let reader = this.#readers.get(cairn);
+    if (reader === undefined) this.#readers.set(cairn, (reader = new VersionReader(cairn)));
+    return reader.read(checkedName(name), version === undefined ? undefined : checkedVersion(version));
   }
 
   async versionsOf({ cairn }: Caller, name: string): Promise<number[]> {
@@ -47,24 +46,18 @@ export class Models {
 
   /** Each call needs its own `open`, which checks its rights and finds the current version. */
   async open(caller: Caller, name: string, version?: string): Promise<Model> {
-    let stored = await this.#read(caller, name, version);
+    let stored = await this.describe(caller, name, version);
     for (;;) {
       try {
         return new Model(name, stored, await this.#file(caller, name, stored), this.#runtime, caller);
       } catch (error) {
         if (!isRefusal(error, 'model_damaged')) throw error;
         // Parts are also missing if the version was deleted while they were read.
-        const now = await this.#read(caller, name, version);
+        const now = await this.describe(caller, name, version);
         if (now.upload === stored.upload) throw error;
         stored = now;
       }
     }
-  }
-
-  #read({ cairn }: Caller, name: string, version: string | undefined): Promise<StoredVersion> {
-    let reader = this.#readers.get(cairn);
-    if (reader === undefined) this.#readers.set(cairn, (reader = new VersionReader(cairn)));
-    return reader.read(checkedName(name), version === undefined ? undefined : checkedVersion(version));
   }
 
   #file(caller: Caller, name: string, stored: StoredVersion): Promise<ModelFile> {

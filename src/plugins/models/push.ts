@@ -5,7 +5,7 @@ import type { RouteRequest } from '../runtime/types.js';
 import type { InputSpec, PushJson, VersionJson } from './model-json.js';
 import { namesText } from './model.js';
 import { stepsOf } from './predict/features.js';
-import { found, isRefusal, Refusal } from './refusal.js';
+import { found, isRefusal, Refusal, invalidRequest } from './refusal.js';
 import type { Signature } from './runtime/messages.js';
 import type { Runtime } from './runtime/runtime.js';
 import { checkedName, MAX_MODEL_BYTES, versionJson } from './store/keys.js';
@@ -32,7 +32,7 @@ export async function push(runtime: Runtime, request: RouteRequest): Promise<Pus
   const { params, query, body, cairn, signal } = request;
   const name = checkedName(params['name']);
   const unknown = Object.keys(query).find((parameter) => parameter !== 'input');
-  if (unknown !== undefined) throw invalid(`expected only the parameter "input", found ${found(unknown)}`);
+  if (unknown !== undefined) throw invalidRequest(`expected only the parameter "input", found ${found(unknown)}`);
   const file = fileOf(body);
   let warnings: string[] = [];
   const signatureOf = async (): Promise<Pick<VersionJson, 'inputs' | 'outputs'>> => {
@@ -86,9 +86,11 @@ function mappedInputs(inputs: readonly TensorSpec[], mappings: readonly string[]
   for (const mapping of mappings) {
     const name = inputs.find((input) => mapping.startsWith(`${input.name}=`))?.name;
     if (name === undefined) {
-      throw invalid(`input: expected NAME=PATH,PATH for an input (${namesText(inputs)}), found ${found(mapping)}`);
+      throw invalidRequest(
+        `input: expected NAME=PATH,PATH for an input (${namesText(inputs)}), found ${found(mapping)}`,
+      );
     }
-    if (paths.has(name)) throw invalid(`input: expected one list of paths for ${found(name)}, found two`);
+    if (paths.has(name)) throw invalidRequest(`input: expected one list of paths for ${found(name)}, found two`);
     paths.set(name, pathsOf(mapping.slice(name.length + 1)));
   }
   return inputs.map((input) => ({ ...input, paths: paths.get(input.name) ?? [ownPath(input.name)] }));
@@ -98,7 +100,7 @@ function mappedInputs(inputs: readonly TensorSpec[], mappings: readonly string[]
 function pathsOf(list: string): string[] {
   const paths = list.split(',').map((path) => path.trim());
   if (paths.length > 1 && paths.includes('')) {
-    throw invalid(`input: expected a path before and after each comma, found ${found(list)}`);
+    throw invalidRequest(`input: expected a path before and after each comma, found ${found(list)}`);
   }
   for (const path of paths) stepsOf(path);
   return paths;
@@ -107,8 +109,4 @@ function pathsOf(list: string): string[] {
 /** Exporters choose names such as `input.1`, which stand for one member and not for two steps. */
 function ownPath(name: string): string {
   return /^[/$]|\./.test(name) ? `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}` : name;
-}
-
-function invalid(message: string): Refusal {
-  return new Refusal('invalid_request', message);
 }

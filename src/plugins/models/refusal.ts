@@ -38,6 +38,10 @@ export class Refusal extends Error {
   }
 }
 
+export function invalidRequest(message: string): Refusal {
+  return new Refusal('invalid_request', message);
+}
+
 export function invalidInput(path: string, message: string): Refusal {
   return new Refusal('invalid_input', path === '' ? message : `${shortened(path)}: ${message}`, { path });
 }

@@ -1,5 +1,5 @@
 import { AuthError } from '../../client/index.js';
-import type { Plugin, RouteHandler, RouteRequest } from '../runtime/types.js';
+import type { Plugin, RouteMethod, RouteRequest } from '../runtime/types.js';
 import { objectOf } from './body.js';
 import type { ModelListJson } from './model-json.js';
 import type { Models } from './models.js';
@@ -14,11 +14,12 @@ import { deleteOrphanParts } from './store/parts.js';
 const MODEL = '/v2/models/:name';
 const VERSION = `${MODEL}/versions/:version`;
 
+type ModelChange = (request: RouteRequest, name: string) => Promise<unknown>;
+
 export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime): void {
   /** A change can leave orphaned parts, whether it fails or not. A failure to remove them does not fail the call. */
-  const sweeping =
-    (change: (request: RouteRequest, name: string) => Promise<unknown>): RouteHandler =>
-    async (request) => {
+  const addChange = (method: RouteMethod, path: string, change: ModelChange): void =>
+    addRoute(plugin, method, path, async (request) => {
       const name = checkedName(request.params['name']);
       try {
         return await change(request, name);
@@ -31,39 +32,24 @@ export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime)
           );
         });
       }
-    };
+    });
 
   addRoute(plugin, 'GET', '/v2/models', async ({ cairn }): Promise<ModelListJson> => {
     return { items: await listModels(cairn) };
   });
-  addRoute(
-    plugin,
-    'POST',
-    `${MODEL}/versions`,
-    sweeping((request) => push(runtime, request)),
-  );
+  addChange('POST', `${MODEL}/versions`, (request) => push(runtime, request));
   addRoute(plugin, 'PUT', `${MODEL}/current`, async ({ params, body, cairn }) => {
     const name = checkedName(params['name']);
     const version = checkedVersion(objectOf(body, ['version'])['version']);
     await useVersion(cairn, name, version);
     return { name, version };
   });
-  addRoute(
-    plugin,
-    'DELETE',
-    MODEL,
-    sweeping(async ({ cairn }, name) => ({ name, deleted: await deleteModel(cairn, name) })),
-  );
-  addRoute(
-    plugin,
-    'DELETE',
-    VERSION,
-    sweeping(async ({ params, cairn }, name) => {
-      const version = checkedVersion(params['version']);
-      await deleteVersion(cairn, name, version);
-      return { name, deleted: [version] };
-    }),
-  );
+  addChange('DELETE', MODEL, async ({ cairn }, name) => ({ name, deleted: await deleteModel(cairn, name) }));
+  addChange('DELETE', VERSION, async ({ params, cairn }, name) => {
+    const version = checkedVersion(params['version']);
+    await deleteVersion(cairn, name, version);
+    return { name, deleted: [version] };
+  });
   for (const path of [MODEL, VERSION])
     addRoute(plugin, 'POST', `${path}/predict`, (request) => predict(models, request));
 }

@@ -67,10 +67,7 @@ const TYPES: Readonly<Record<Datatype, ElementType>> = {
       const number = typeof value === 'number' && Math.abs(value) < HALF_OVERFLOW ? value : notFinite(value);
       return number === undefined ? undefined : halfBitsOf(number);
     },
-    write(bits: number) {
-      const number = halfOfBits(bits);
-      return Number.isFinite(number) ? number : String(number);
-    },
+    write: (bits: number) => floatJson(halfOfBits(bits)),
   },
   FP32: {
     expected: 'a number in the range of FP32',
@@ -82,7 +79,7 @@ const TYPES: Readonly<Record<Datatype, ElementType>> = {
     expected: 'a number in the range of FP64',
     allocate: (length) => new Float64Array(length),
     read: (value) => (typeof value === 'number' && Number.isFinite(value) ? value : notFinite(value)),
-    write: (element: number) => (Number.isFinite(element) ? element : String(element)),
+    write: floatJson,
   },
   INT8: integers(Int8Array, -(2 ** 7), 2 ** 7 - 1),
   INT16: integers(Int16Array, -(2 ** 15), 2 ** 15 - 1),
@@ -95,6 +92,10 @@ const TYPES: Readonly<Record<Datatype, ElementType>> = {
 };
 
 export const DATATYPES = Object.keys(TYPES) as readonly Datatype[];
+
+function floatJson(number: number): JsonElement {
+  return Number.isFinite(number) ? number : String(number);
+}
 
 function notFinite(value: unknown): number | undefined {
   return NOT_FINITE.has(value) ? Number(value) : undefined;

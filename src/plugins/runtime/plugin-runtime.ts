@@ -12,7 +12,6 @@ import { CallerClients, type SharedClient } from './caller-clients.js';
 import { OptionsError } from './options-error.js';
 import { RouteCalls } from './route-calls.js';
 import { checkedRouteError } from './route-error.js';
-import { Router } from './router.js';
 import { TriggerHold } from './triggers/handler-calls.js';
 import { Trigger, type TriggerLocks } from './triggers/trigger.js';
 import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.js';
@@ -39,7 +38,6 @@ export interface RuntimePorts {
 export class PluginRuntime {
   readonly #start: StartMessage;
   readonly #ports: RuntimePorts;
-  readonly #router = new Router();
   readonly #clients: CallerClients;
   readonly #calls: RouteCalls;
   readonly #triggers = new Map<string, Trigger>();
@@ -52,7 +50,7 @@ export class PluginRuntime {
     this.#start = start;
     this.#ports = ports;
     this.#clients = new CallerClients(ports.newClient);
-    this.#calls = new RouteCalls(this.#router, this.#clients, ports.log, ports.send, start.memoryMb);
+    this.#calls = new RouteCalls(this.#clients, ports.log, ports.send, start.memoryMb);
     this.#hold = new TriggerHold(ports.clock);
     setMaxListeners(0, this.#shutdown.signal);
   }
@@ -72,7 +70,7 @@ export class PluginRuntime {
     limit.cancel();
     if (this.#state !== 'setup') return;
     this.#state = 'running';
-    this.#ports.send({ type: 'ready', routes: this.#router.names, triggers: this.#triggerStatus() });
+    this.#ports.send({ type: 'ready', routes: this.#calls.router.names, triggers: this.#triggerStatus() });
     this.#triggerRuns = Array.from(this.#triggers.values(), (trigger) => trigger.run());
   }
 
@@ -124,7 +122,7 @@ export class PluginRuntime {
       signal: this.#shutdown.signal,
       route: (method, path, handler) => {
         this.#requireSetup('plugin.route');
-        this.#router.add(method, path, handler);
+        this.#calls.router.add(method, path, handler);
       },
       trigger: (name, options, handler) => {
         this.#requireSetup('plugin.trigger');

@@ -6,7 +6,7 @@ import { answerJson } from './answer-json.js';
 import { Call, CallRequest } from './call.js';
 import type { CallerClients } from './caller-clients.js';
 import { RouteError } from './route-error.js';
-import type { Router } from './router.js';
+import { Router } from './router.js';
 
 const MAX_ANSWER_BYTES = 16 << 20;
 
@@ -19,7 +19,7 @@ const CANCELLED: PluginProblem = { status: 504, code: 'deadline_exceeded', messa
 
 /** Runs the handler of each call once, and sends exactly one answer, whatever the handler does. */
 export class RouteCalls {
-  readonly #router: Router;
+  readonly router = new Router();
   readonly #clients: CallerClients;
   readonly #log: Logger;
   readonly #send: (answer: AnswerMessage) => void;
@@ -27,14 +27,7 @@ export class RouteCalls {
   readonly #underWay = new Map<number, Call>();
   #onIdle: (() => void) | null = null;
 
-  constructor(
-    router: Router,
-    clients: CallerClients,
-    log: Logger,
-    send: (answer: AnswerMessage) => void,
-    memoryMb: number,
-  ) {
-    this.#router = router;
+  constructor(clients: CallerClients, log: Logger, send: (answer: AnswerMessage) => void, memoryMb: number) {
     this.#clients = clients;
     this.#log = log;
     this.#send = send;
@@ -49,7 +42,7 @@ export class RouteCalls {
     let routeName = '';
     let answer: AnswerMessage;
     try {
-      const { route, params } = this.#router.find(message.method, message.path);
+      const { route, params } = this.router.find(message.method, message.path);
       const { name, handler } = route;
       routeName = name;
       if (typeof message.body === 'string') checkContainers(message.body, this.#memoryMb);

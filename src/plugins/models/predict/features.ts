@@ -4,7 +4,7 @@
 import { parsePath } from '../../../encoding/json/filter/path.js';
 import { arrayIndex } from '../../../encoding/json/pointer.js';
 import type { InputSpec } from '../model-json.js';
-import { found, invalidInput, isObject, Refusal } from '../refusal.js';
+import { found, invalidInput, isObject, type Refusal, invalidRequest } from '../refusal.js';
 import { elementCount, elementOf, fitsShape, shapeText, type Element } from '../tensor.js';
 
 /** The part of one input that comes from one value. Its shape lacks the dimension of the batch. */
@@ -27,7 +27,7 @@ export function stepsOf(path: string): readonly string[] {
   try {
     return parsePath(path, '').steps;
   } catch (error) {
-    throw new Refusal('invalid_request', `input: ${(error as Error).message}`);
+    throw invalidRequest(`input: ${(error as Error).message}`);
   }
 }
 

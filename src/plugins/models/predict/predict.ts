@@ -2,21 +2,19 @@ import type { CairnClient } from '../../../client/index.js';
 import type { RouteRequest } from '../../runtime/types.js';
 import { objectOf } from '../body.js';
 import type { PredictionJson, ResultJson } from '../model-json.js';
-import type { Model, Models } from '../models.js';
-import { found, isRefusal, Refusal } from '../refusal.js';
+import type { Models } from '../models.js';
+import { found, isRefusal, Refusal, invalidRequest } from '../refusal.js';
 import { runRows } from './batches.js';
 import { FeatureReader } from './features.js';
 import { outcomesOf } from './outcomes.js';
+import type { Model } from '../model.js';
 
 const MAX_ROWS = 1000;
 
 export async function predict(models: Models, request: RouteRequest): Promise<PredictionJson> {
   const { keys, values } = objectOf(request.body, ['keys', 'values']);
   if ((keys === undefined) === (values === undefined)) {
-    throw new Refusal(
-      'invalid_request',
-      `expected "keys" or "values", found ${keys === undefined ? 'neither' : 'both'}`,
-    );
+    throw invalidRequest(`expected "keys" or "values", found ${keys === undefined ? 'neither' : 'both'}`);
   }
   const list = keys === undefined ? listOf(values, 'values') : listOf(keys, 'keys').map(checkedKey);
   const model = await models.open(request, request.params['name']!, request.params['version']);
@@ -25,14 +23,14 @@ export async function predict(models: Models, request: RouteRequest): Promise<Pr
 }
 
 function listOf(list: unknown, member: string): readonly unknown[] {
-  if (!Array.isArray(list)) throw new Refusal('invalid_request', `${member}: expected an array, found ${found(list)}`);
+  if (!Array.isArray(list)) throw invalidRequest(`${member}: expected an array, found ${found(list)}`);
   if (list.length <= MAX_ROWS) return list;
   throw new Refusal('too_large', `${member}: expected at most ${MAX_ROWS}, found ${list.length}`);
 }
 
 function checkedKey(key: unknown, index: number): string {
   if (typeof key === 'string' && key !== '' && key.isWellFormed()) return key;
-  throw new Refusal('invalid_request', `keys[${index}]: expected a key, found ${found(key)}`);
+  throw invalidRequest(`keys[${index}]: expected a key, found ${found(key)}`);
 }
 
 /** A value that does not fit is a mistake in the request, so it fails the call. */

@@ -4,7 +4,7 @@
 
 import { Worker } from 'node:worker_threads';
 import { Refusal } from '../refusal.js';
-import type { Answer, Batch, FromThread, NamedTensors, Signature, Task, ThreadData } from './messages.js';
+import type { Answer, Batch, FromThread, NamedTensors, Signature, Task, ThreadData, Run } from './messages.js';
 
 export const MAX_LOADED_MODELS = 8;
 /** The lane looks at the counter this often within one time limit. */
@@ -26,7 +26,7 @@ export interface ModelFile {
 export interface Job {
   readonly file: ModelFile;
   /** Null asks for the signature of the file. */
-  readonly run: { readonly inputs: NamedTensors; readonly outputs: readonly string[] } | null;
+  readonly run: Run | null;
   readonly caller: { readonly signal: AbortSignal };
   /** By `performance.now`. */
   readonly madeAtMs: number;
@@ -198,13 +198,7 @@ function batchOf(jobs: readonly Job[], loaded: Set<string>): Batch {
     if (run === null) return { type: 'inspect', file: file.bytes };
     const isLoaded = loaded.delete(file.id);
     loaded.add(file.id);
-    return {
-      type: 'run',
-      model: file.id,
-      file: isLoaded ? null : file.bytes,
-      inputs: run.inputs,
-      outputs: run.outputs,
-    };
+    return { type: 'run', model: file.id, file: isLoaded ? null : file.bytes, ...run };
   });
   const release = loaded.size > MAX_LOADED_MODELS ? [...loaded].slice(0, -MAX_LOADED_MODELS) : [];
   for (const id of release) loaded.delete(id);

@@ -13,17 +13,16 @@ export interface Signature {
   readonly unfitOutputs: readonly string[];
 }
 
+export interface Run {
+  readonly inputs: NamedTensors;
+  readonly outputs: readonly string[];
+}
+
 export type Task =
   /** It loads the file, answers with its signature, and keeps nothing. */
   | { readonly type: 'inspect'; readonly file: Uint8Array }
   /** `file` comes with the first task of a model, and the thread keeps it until a batch releases it. */
-  | {
-      readonly type: 'run';
-      readonly model: string;
-      readonly file: Uint8Array | null;
-      readonly inputs: NamedTensors;
-      readonly outputs: readonly string[];
-    };
+  | ({ readonly type: 'run'; readonly model: string; readonly file: Uint8Array | null } & Run);
 
 export interface Batch {
   readonly tasks: readonly Task[];

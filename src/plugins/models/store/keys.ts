@@ -1,7 +1,7 @@
 // The keys and values of a model. README.md describes them as a format.
 
 import type { VersionJson } from '../model-json.js';
-import { found, isObject, Refusal } from '../refusal.js';
+import { found, isObject, Refusal, invalidRequest } from '../refusal.js';
 import { isDatatype } from '../tensor.js';
 
 export const MODELS_PREFIX = 'models/';
@@ -37,14 +37,14 @@ export function isModelName(name: unknown): name is string {
 
 export function checkedName(name: unknown): string {
   if (isModelName(name)) return name;
-  throw new Refusal('invalid_request', `model: expected ${EXPECTED_NAME}, found ${found(name)}`);
+  throw invalidRequest(`model: expected ${EXPECTED_NAME}, found ${found(name)}`);
 }
 
 /** Takes a number, or its text as a path has it. */
 export function checkedVersion(version: unknown): number {
   const number = typeof version === 'string' && /^[1-9]\d*$/.test(version) ? Number(version) : version;
   if (isCount(number)) return number;
-  throw new Refusal('invalid_request', `version: expected a whole number from 1 on, found ${found(version)}`);
+  throw invalidRequest(`version: expected a whole number from 1 on, found ${found(version)}`);
 }
 
 export function notFound(name: string, version?: number): Refusal {

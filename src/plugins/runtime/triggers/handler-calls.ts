@@ -6,6 +6,7 @@ import { parsedEvent } from '../../../client/watch.js';
 import type { Timer, Clock } from '../../../ports/clock.js';
 import type { Change, TriggerHandler } from '../types.js';
 import { pause, pauseAfter, type TriggerContext } from './context.js';
+import { nextTurn } from '../../../ports/slice.js';
 
 /** A change with the stored bytes. */
 export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
@@ -74,7 +75,7 @@ export class HandlerCalls {
     do {
       const beganMs = clock.monotonicMs();
       if (busyMs >= BUSY_MS) await pause(clock, YIELD_MS, signal);
-      else await new Promise<void>((resolve) => clock.defer(resolve));
+      else await nextTurn(clock);
       // The wait is long if another handler has computed meanwhile.
       busyMs = clock.monotonicMs() - beganMs;
     } while (busyMs >= BUSY_MS);

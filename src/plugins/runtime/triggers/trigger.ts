@@ -5,13 +5,10 @@
 import type { LogFields, Logger } from '../../../base/logger.js';
 import type { TriggerJson } from '../../../base/plugin-json.js';
 import { revisionToMs } from '../../../base/times.js';
-import type { BinaryClient } from '../../../client/client.js';
 import { AuthError } from '../../../client/errors.js';
 import { found } from '../../../client/found.js';
 import type { LockOptions } from '../../../client/options.js';
 import type { HeldLock } from '../../../client/results.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Random } from '../../../ports/random.js';
 import type { TriggerHandler, TriggerOptions } from '../types.js';
 import { checkpointOf, type Position } from './checkpoint.js';
 import { pause, pauseAfter, type TriggerContext, TIMINGS, type TriggerTimings } from './context.js';
@@ -24,19 +21,15 @@ export interface TriggerLocks {
   lock(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<void>): Promise<void>;
 }
 
-export interface TriggerSetup {
+export interface TriggerSetup extends Pick<TriggerContext, 'cairn' | 'clock' | 'random' | 'log'> {
   /** The name of the plugin. */
   readonly plugin: string;
   readonly name: string;
   readonly options: TriggerOptions;
   readonly handler: TriggerHandler;
-  readonly cairn: BinaryClient;
   /** Acquires and renews the lock. The default is `cairn`. */
   readonly locks?: TriggerLocks;
   readonly hold?: TriggerHold;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
   /** Stops the trigger. */
   readonly signal: AbortSignal;
   /** Names this process in the lock. By default that is its id and its host. */
