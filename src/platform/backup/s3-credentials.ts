@@ -5,6 +5,7 @@ import type { TargetSettings } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import { AwsProfile, type Environment } from './aws-profile.js';
 import { DEFAULT_REGION, wrongTarget } from './s3-address.js';
+import { SILENT_LOGGER } from '../../base/logger.js';
 
 export interface S3Credentials {
   readonly accessKeyId: string;
@@ -25,11 +26,6 @@ type Provider = () => Promise<S3Credentials>;
 const ANSWER_MS = 30_000;
 /** A store that refuses everything must not cause a request for credentials each time. */
 const RENEWAL_PAUSE_MS = 10_000;
-/**
- * The providers would write to the console, between the lines of the log. Their errors are thrown
- * too.
- */
-const SILENT = { debug(): void {}, info(): void {}, warn(): void {}, error(): void {} };
 
 /**
  * The credentials of a backup target: keys from its settings, the variables or `~/.aws`, or else
@@ -105,7 +101,8 @@ export class AwsCredentials implements CredentialSource {
       filepath: credentialsFile,
       configFilepath: configFile,
       ignoreCache: true,
-      logger: SILENT,
+      // The providers would print between the lines of the node's log. Their errors are also thrown.
+      logger: SILENT_LOGGER,
       parentClientConfig: { region: this.#settings.region || region || DEFAULT_REGION },
     });
   }

@@ -15,6 +15,7 @@ import type { Random } from '../../ports/random.js';
 import { excerpt } from './format/file-reader.js';
 import { LEASE, MARKER } from './format/names.js';
 import { markerAtHead, markerOf, type Owner } from './ownership.js';
+import { nextTurn } from '../../ports/slice.js';
 
 export const PIECE_BYTES = 256 << 10;
 const STORED_PIECE_BYTES = PIECE_BYTES + ENVELOPE_BYTES;
@@ -72,7 +73,7 @@ export class EncryptedTarget implements BackupTarget {
     const stored = Buffer.allocUnsafeSlow(head.length + plain.length + count * ENVELOPE_BYTES);
     stored.set(head);
     for (let i = 0; i < count; i++) {
-      if (i > 0) await this.#nextTurn();
+      if (i > 0) await nextTurn(this.#options.clock);
       const piece = plain.subarray(i * PIECE_BYTES, (i + 1) * PIECE_BYTES);
       cipher.encrypt(piece, positionOf(i, count), this.#options.random, stored, head.length + i * STORED_PIECE_BYTES);
     }
@@ -91,7 +92,7 @@ export class EncryptedTarget implements BackupTarget {
     const count = Math.max(1, Math.ceil(pieces.length / STORED_PIECE_BYTES));
     const plain = Buffer.allocUnsafeSlow(pieces.length);
     for (let i = 0; i < count; i++) {
-      if (i > 0) await this.#nextTurn();
+      if (i > 0) await nextTurn(this.#options.clock);
       const envelope = pieces.subarray(i * STORED_PIECE_BYTES, (i + 1) * STORED_PIECE_BYTES);
       plain.set(cipher.decrypt(envelope, positionOf(i, count), name), i * PIECE_BYTES);
     }
@@ -100,10 +101,6 @@ export class EncryptedTarget implements BackupTarget {
 
   #cipherOf(name: string): FileCipher {
     return new FileCipher(this.#options.key, this.#options.owner.id, `backup ${name}`);
-  }
-
-  #nextTurn(): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.defer(resolve));
   }
 }
 

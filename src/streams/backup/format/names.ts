@@ -156,10 +156,8 @@ export function canBeRestored({ isComplete, begun, revision }: FullBackup, chang
 export async function listBackup(
   target: BackupTarget,
 ): Promise<{ fullBackups: FullBackup[]; changes: ChangesFile[]; spans: Restorable[] }> {
-  const [fullBackups, changes] = [
-    fullBackupsOf(await target.list(FULL_BACKUPS)),
-    changesOf(await target.list(CHANGES)),
-  ];
+  const fullBackups = fullBackupsOf(await target.list(FULL_BACKUPS));
+  const changes = changesOf(await target.list(CHANGES));
   return { fullBackups, changes, spans: restorable(fullBackups, changes) };
 }
 

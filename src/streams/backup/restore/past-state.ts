@@ -51,17 +51,11 @@ export class PastState {
   readonly #options: PastOptions;
   readonly #wanted: KeyRange;
 
-  private constructor(
-    plan: RestorePlan,
-    options: PastOptions,
-    wanted: KeyRange,
-    endKey: Uint8Array | null,
-    changed: Changed,
-  ) {
+  private constructor(plan: RestorePlan, options: PastOptions, wanted: KeyRange, span: KeyRange, changed: Changed) {
     this.plan = plan;
     this.#options = options;
     this.#wanted = wanted;
-    this.span = { startKey: wanted.startKey, endKey };
+    this.span = span;
     this.changed = changed;
   }
 
@@ -76,7 +70,7 @@ export class PastState {
       if (revision > (changed.get(name) ?? 0)) changed.set(name, revision);
       if (changed.size > maxChanged) end = removeUpperHalf(changed);
     }
-    return new PastState(plan, options, wanted, end, changed);
+    return new PastState(plan, options, wanted, { startKey: wanted.startKey, endKey: end }, changed);
   }
 
   /** Returns the state of the keys after this span, or null if the span covers all requested keys. */

@@ -1,18 +1,8 @@
 import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { instantOfTime, revisionAtMs, revisionToMs } from '../../../base/times.js';
+import { instantOfTime, revisionAtMs, revisionToMs, isoTime } from '../../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
 import { jsonOf, missing, readFile } from '../format/file-reader.js';
-import {
-  earlierName,
-  listBackup,
-  partName,
-  reachOf,
-  completeName,
-  type ChangesFile,
-  type FullBackup,
-  type FullBackupRevisions,
-  type Restorable,
-} from '../format/names.js';
+import { earlierName, listBackup, partName, reachOf, completeName, type ChangesFile, type FullBackup, type FullBackupRevisions, type Restorable } from '../format/names.js';
 
 /** A revision or a time. A time includes all changes of its millisecond, because listings truncate times. */
 export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
@@ -113,7 +103,7 @@ function notCovered(revision: number | undefined, spans: readonly Restorable[]):
 }
 
 function timeOf(revision: number): string {
-  return new Date(revisionToMs(revision)).toISOString();
+  return isoTime(revisionToMs(revision));
 }
 
 /** Leaves out files whose changes are in others, as two writers make them. */

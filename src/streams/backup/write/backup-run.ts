@@ -5,7 +5,7 @@
 // again.
 import { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
-import { revisionToMs } from '../../../base/times.js';
+import { revisionToMs, isoTime } from '../../../base/times.js';
 import { every } from '../../../replication/cluster/jobs.js';
 import { sleep } from '../../../ports/backoff.js';
 import { LEASE, listBackup, MARKER, type FullBackupRevisions } from '../format/names.js';
@@ -163,7 +163,7 @@ export class BackupRun {
     } catch (error) {
       if ((error as CairnError).code !== 'history_gone') throw error;
       this.#lostAt = changes.checkpoint;
-      const since = new Date(revisionToMs(changes.checkpoint)).toISOString();
+      const since = isoTime(revisionToMs(changes.checkpoint));
       const text = `the nodes no longer have all changes since ${since}; see --history-window`;
       throw new CairnError('history_gone', text, { cause: error });
     }

@@ -13,13 +13,10 @@ import type { Watch } from '../../../database/watch/watch.js';
 import { errorOrThrow } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
 
-/** What a full backup reads from. */
-export type CopiedService = Pick<NodeService, 'openScan' | 'openTables'>;
-
 export interface CopierOptions {
   readonly target: BackupTarget;
   readonly compressor: Compressor;
-  readonly service: CopiedService;
+  readonly service: Pick<NodeService, 'openScan' | 'openTables'>;
   readonly consumer: Pick<Consumer, 'watch' | 'hasRoom'>;
   readonly executor: Executor<BackupJobs>;
   readonly clock: Clock;

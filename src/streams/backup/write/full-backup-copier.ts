@@ -157,26 +157,25 @@ export class FullBackupCopier {
   }
 
   #writeJson(name: string, content: object): Promise<boolean> {
-    return this.#untilWritten(() => this.#options.target.write(name, Buffer.from(JSON.stringify(content))));
+    return this.#untilWritten(name, Buffer.from(JSON.stringify(content)));
   }
 
   /** Resolves when the part before is written. */
-  async #writePart({ packed, count }: Pick<CopyKeysOutput, 'packed' | 'count'>): Promise<void> {
-    const { target } = this.#options;
+  async #writePart({ packed, count }: CopyKeysOutput): Promise<void> {
     await this.#writing;
     const name = partName(this.revisions, ++this.#parts);
     this.count += count;
-    this.#writing = this.#untilWritten(() => target.write(name, packed));
+    this.#writing = this.#untilWritten(name, packed);
     // The promise is awaited later. This handler prevents an unhandled rejection until then.
     this.#writing.catch(() => undefined);
   }
 
   /** Rejects when old versions can't be kept for the full backup any longer. */
-  async #untilWritten(write: () => Promise<void>): Promise<boolean> {
-    const { clock, tuning, consumer } = this.#options;
+  async #untilWritten(name: string, bytes: Uint8Array): Promise<boolean> {
+    const { target, clock, tuning, consumer } = this.#options;
     for (let isFirst = true; !this.#isStopped; isFirst = false) {
       try {
-        await write();
+        await target.write(name, bytes);
         return true;
       } catch (error) {
         if (!consumer.hasRoom || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
