@@ -45,7 +45,7 @@ export class Supervisor implements ServedPlugin {
   #runsSinceMs = Infinity;
   #pauseMs = FIRST_PAUSE_MS;
   #restarts = 0;
-  /** Why the process is about to end. It says more than the exit that follows. */
+  /** Why the process is about to end. This cause is more specific than the exit status. */
   #cause: string | null = null;
   #error: string | null = null;
   #routes: readonly string[] = [];

@@ -32,7 +32,7 @@ export class BatchReader {
   #error: CairnError | null = null;
   #isClosed = false;
   /** Before this time, only a full batch is handed out. */
-  #shortMs = -Infinity;
+  #partialFromMs = -Infinity;
   #wakeCaller: (() => void) | null = null;
   #wakeReader: (() => void) | null = null;
 
@@ -51,10 +51,10 @@ export class BatchReader {
   async next(): Promise<Batch | null> {
     const { clock, tuning } = this.#context;
     while (!this.#isClosed) {
-      const batch = this.#batches.take(this.#error !== null || clock.monotonicMs() >= this.#shortMs);
+      const batch = this.#batches.take(this.#error !== null || clock.monotonicMs() >= this.#partialFromMs);
       if (batch !== null) {
         if (batch.body !== null && this.#feed.sink.type === 'files')
-          this.#shortMs = clock.monotonicMs() + tuning.fileMs;
+          this.#partialFromMs = clock.monotonicMs() + tuning.fileMs;
         this.#wakeReader?.();
         return batch;
       }

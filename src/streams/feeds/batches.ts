@@ -26,7 +26,7 @@ export interface Batch {
   /**
    * True if the batch ends among keys that expire at the same revision. A checkpoint cannot express such a position.
    */
-  readonly isAmid: boolean;
+  readonly splitsRevision: boolean;
 }
 
 const MAX_NAMED_KEYS = 10;
@@ -120,7 +120,7 @@ export class Batches {
     if (this.#cutBytes > 0) return mayBeShort || this.#cutBytes >= this.#roomBytes ? this.#sealChanges() : null;
     if (this.#cutUpTo <= this.#position.revision) return null;
     this.#position = { ...this.#position, revision: this.#cutUpTo };
-    return { body: null, revisions: [], keys: [], position: this.#position, isAmid: false };
+    return { body: null, revisions: [], keys: [], position: this.#position, splitsRevision: false };
   }
 
   get #isOverfull(): boolean {
@@ -150,7 +150,13 @@ export class Batches {
     const after = this.#position.stateFrom === null ? this.#position.batchRevision : 0;
     const body = this.#format.body(written.subarray(0, this.#cutBytes), { after, revision, newest });
     const revisions = this.#revisions.splice(0, this.#cutChanges);
-    const batch = { body, revisions, keys: this.#cutKeys.splice(0), position, isAmid: newest > position.revision };
+    const batch = {
+      body,
+      revisions,
+      keys: this.#cutKeys.splice(0),
+      position,
+      splitsRevision: newest > position.revision,
+    };
     const restBytes = written.length - this.#cutBytes;
     writer.reset();
     writer.room(restBytes).set(written.subarray(this.#cutBytes));

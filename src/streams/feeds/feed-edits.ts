@@ -286,7 +286,7 @@ function checkStart({ since, initial }: FeedStart): void {
   if (!Number.isSafeInteger(since) || since < 0) throw invalid(`since: expected a revision, found ${since}`);
 }
 
-/** Files have the lines of a backup's changes, which know no state and no previous values. */
+/** A file sink uses the backup's line format, which has no initial state and no previous values. */
 function checkFits({ sink, prev, keysOnly }: Pick<Feed, 'sink' | 'prev' | 'keysOnly'>, initial: boolean): void {
   const found = Object.entries({ initial, prev, keysOnly }).find(([, isSet]) => isSet)?.[0];
   if (sink.type !== 'files' || found === undefined) return;
@@ -307,7 +307,7 @@ function checkUnchanged({ name, prefix, filter, prev, keysOnly, asked }: Feed, r
   throw new CairnError('feed_refused', `${expected}; found another ${changed}: ${remedy}`);
 }
 
-/** Parsing and printing would do the same, but round long numbers. */
+/** Removes white space from JSON text. Parsing and printing the text would round long numbers. */
 function withoutSpace(json: string): string {
   return json.replace(/("(?:[^"\\]|\\.)*")|\s+/g, '$1');
 }

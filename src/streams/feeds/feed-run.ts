@@ -67,7 +67,7 @@ export class FeedRun {
       deliver: (batch) => this.#deliver(batch),
       onFailure: (error, batch) => this.#failed(errorOrThrow(error), batch),
     });
-    this.ended = this.#follow(before).then(() => this.#loop.run());
+    this.ended = this.#continueAfter(before).then(() => this.#loop.run());
   }
 
   get checkpoint(): Checkpoint {
@@ -89,7 +89,7 @@ export class FeedRun {
     if (this.failedBatch?.id !== batchId) return false;
     this.#options.logger.warn(this.#logFields, 'a user has skipped a batch of the feed');
     this.#counters.skipped += this.failedBatch.changes;
-    this.#pass(this.#loop.pending!);
+    this.#advancePast(this.#loop.pending!);
     this.#loop.skip();
     return true;
   }
@@ -122,7 +122,7 @@ export class FeedRun {
     this.stop();
   }
 
-  async #follow(before: FeedRun | undefined): Promise<void> {
+  async #continueAfter(before: FeedRun | undefined): Promise<void> {
     if (before === undefined) return;
     await before.ended;
     this.#position = positionOf(this.feed, [this.checkpoint], [before.checkpoint]);
@@ -157,10 +157,10 @@ export class FeedRun {
 
   #confirmed(batch: Batch): void {
     if (this.#failures > 0) this.#options.logger.info({ feed: this.feed.name }, 'the feed delivers again');
-    this.#pass(batch);
+    this.#advancePast(batch);
   }
 
-  #pass({ position, body }: Batch): void {
+  #advancePast({ position, body }: Batch): void {
     this.#position = position;
     this.isIdle = body === null;
     this.#failedBatch = null;
@@ -192,7 +192,7 @@ export class FeedRun {
     // A long outage closes the watch, which keeps recent changes in memory and may pin history without a limit. The
     // watch stays open if the batch ends among the expiries of one revision, because a new watch would repeat them.
     const isLong = this.#failures >= LONG_OUTAGE_RETRIES || pauseMs > LONG_OUTAGE_RETRIES * 2 * tuning.firstRetryMs;
-    if (isLong && batch?.isAmid === false) this.#loop.closeSource();
+    if (isLong && batch?.splitsRevision === false) this.#loop.closeSource();
     return pauseMs;
   }
 

@@ -88,9 +88,9 @@ export class FeedRuns implements JobRun {
     await this.#storeCheckpoints();
     for (const feed of definitions.current!.feeds) {
       const run = this.#runs.get(feed.id);
-      if (feed.halt?.state !== 'lost' && this.#isBeyondSaving(feed)) {
+      if (feed.halt?.state !== 'lost' && this.#hasLostHistory(feed)) {
         await this.#halt(feed, lostAt(feed, positionOf(feed, checkpoints.current?.feeds).revision));
-      } else if (feed.halt === null && run?.fatal) await this.#settle(run);
+      } else if (feed.halt === null && run?.fatal) await this.#haltOrRestart(run);
       else if (run?.failedBatch) this.#restartIfPassed(run);
     }
   }
@@ -105,14 +105,14 @@ export class FeedRuns implements JobRun {
   /**
    * Halts the feed of a failed run. Restarts the run instead if stale rights or a stale checkpoint caused the failure.
    */
-  async #settle(run: FeedRun): Promise<void> {
+  async #haltOrRestart(run: FeedRun): Promise<void> {
     const { definitions, checkpoints, access } = this.#options;
     const { feed, fatal, checkpoint } = run;
     const [stored] = await Promise.all([checkpoints.latest(), access.latest()]);
     // Another owner has advanced the checkpoint, and the retention holds have moved with the checkpoint.
     const isOvertaken = isAhead(positionOf(feed, stored?.feeds), checkpoint.position);
-    const isVoid = isDenial(fatal) ? !isDenial(run.refusal()) : isOvertaken;
-    if (!isVoid) return this.#halt(feed, run.halt!);
+    const isObsolete = isDenial(fatal) ? !isDenial(run.refusal()) : isOvertaken;
+    if (!isObsolete) return this.#halt(feed, run.halt!);
     const current = feedNamed(definitions.current, feed.name);
     if (!this.#isStopped && current?.version === feed.version && current.halt === null) this.#start(current);
   }
@@ -121,7 +121,7 @@ export class FeedRuns implements JobRun {
    * A paused or retrying feed reads nothing, so it would not notice that its history is gone. While the retention hold
    * is within its age limit, another node may still have the history that this node lacks.
    */
-  #isBeyondSaving(feed: Feed): boolean {
+  #hasLostHistory(feed: Feed): boolean {
     const { checkpoints, host, engine, others, tuning } = this.#options;
     const { reports } = this;
     if (feed.halt === null && !checkpointOf(feed, reports)?.error) return false;

@@ -63,7 +63,7 @@ export class Feeds {
     const { settings } = options;
     let opened: Feeds | null = null;
     const onChanged = (): void => {
-      if (opened !== null) opened.#follow();
+      if (opened !== null) opened.#reconcile();
     };
     const definitions = await settings.open(FEED_DEFINITIONS, onChanged);
     const checkpoints = await settings.open(FEED_CHECKPOINTS);
@@ -83,10 +83,10 @@ export class Feeds {
     return feeds;
   }
 
-  /** Adds the holds, so it comes before `Consumers.start`. */
+  /** Adds the retention holds, so it must be called before `Consumers.start`. */
   start(): void {
     this.#phase = 'without feeds';
-    this.#follow();
+    this.#reconcile();
   }
 
   close(): void {
@@ -99,7 +99,7 @@ export class Feeds {
     return this.#context.features.has('feeds');
   }
 
-  /** What this node may connect to. */
+  /** The entries of this node's `--feed-allow`. */
   get allowed(): readonly string[] {
     return this.#context.sinks.allowed;
   }
@@ -119,7 +119,7 @@ export class Feeds {
     if (this.isAvailable) await this.#edits.pauseOfDeletedUser(user);
   }
 
-  /** Goes on from the checkpoint. With `since` or `initial` it begins a new run instead. */
+  /** Continues from the checkpoint. With `since` or `initial` it begins a new run instead. */
   async resume(by: Identity | null, name: string, start: FeedStart = {}): Promise<FeedStatus> {
     this.#context.settings.refuseOnMirror('a feed');
     return this.#status(await this.#edits.resume(by, name, start));
@@ -154,7 +154,7 @@ export class Feeds {
     return this.#status(feed);
   }
 
-  /** All feeds, as far as this node knows without asking. */
+  /** The status of all feeds from local state, without a request to the job owner. */
   get known(): FeedStatus[] {
     const runs = this.job.assignment?.run;
     const owner = runs ? this.#report(runs) : null;
@@ -183,7 +183,7 @@ export class Feeds {
   }
 
   /** Brings the holds and the job in line with the definitions. */
-  #follow(): void {
+  #reconcile(): void {
     if (this.#phase === 'opened' || this.#phase === 'closed') return;
     const feeds = this.#all;
     this.#holds.update(feeds.map((feed) => this.#consumerOf(feed)));

@@ -26,8 +26,8 @@ const MIRROR_CONTACT = jsonRpc<ContactRequest, ContactResponse>(peerWire.Rpc.MIR
 });
 
 /** The maximum number of timestamp requests in flight. Further reads share the next request. */
-const MAX_QUESTIONS = 4;
-const NEWS_MS = 2000;
+const MAX_IN_FLIGHT = 4;
+const REFRESH_TIMEOUT_MS = 2000;
 
 export class Contact {
   /** Why the source was out of reach when this node last asked, or null. */
@@ -36,8 +36,8 @@ export class Contact {
   /** Returns the follower on this node, or the reason why there is none. */
   readonly #follower: () => Follower | string;
   readonly #endpoint: RpcEndpoint<ContactRequest, ContactResponse>;
-  readonly #questions = new Semaphore(MAX_QUESTIONS);
-  /** The question that has not been sent yet. */
+  readonly #permits = new Semaphore(MAX_IN_FLIGHT);
+  /** The timestamp request that has not been sent yet. */
   #next: Promise<Revision> | null = null;
 
   constructor(context: MirrorContext, follower: () => Follower | string) {
@@ -49,7 +49,7 @@ export class Contact {
   }
 
   /** A read timestamp that the source takes during this call. Rejects with `unavailable`. */
-  instant(): Promise<Revision> {
+  readTimestamp(): Promise<Revision> {
     return (this.#next ??= this.#askSoon());
   }
 
@@ -59,7 +59,7 @@ export class Contact {
     try {
       const leader = host.leaderOf(host.meta);
       if (leader === null) throw new CairnError('unavailable', 'the nodes of this mirror have no leader');
-      await this.#ask(() => this.#endpoint.call(leader, { kind: 'news' }, NEWS_MS));
+      await this.#ask(() => this.#endpoint.call(leader, { kind: 'news' }, REFRESH_TIMEOUT_MS));
     } catch (error) {
       this.error = errorOrThrow(error).message;
     }
@@ -67,13 +67,13 @@ export class Contact {
 
   async #askSoon(): Promise<Revision> {
     await nextTurn(this.#context.clock);
-    if (!this.#questions.tryAcquire()) await this.#questions.acquire();
+    if (!this.#permits.tryAcquire()) await this.#permits.acquire();
     this.#next = null;
     const asking = this.#ask(() => this.#endpoint.callLeader({ kind: 'instant' })).catch((error: unknown) => ({
       error: errorOrThrow(error).message,
       instant: null,
     }));
-    const { error, instant } = await asking.finally(() => this.#questions.release());
+    const { error, instant } = await asking.finally(() => this.#permits.release());
     if (error === null && instant !== null) return instant.revision;
     throw new CairnError('unavailable', `${error ?? 'the source does not answer'}; a stale read needs no source`);
   }
@@ -84,7 +84,7 @@ export class Contact {
     const response = await call();
     const { error, instant } = response;
     this.error = error;
-    if (instant !== null) staleness.heard({ revision: instant.revision, asOfMs: sentMs - instant.ageMs });
+    if (instant !== null) staleness.recordTimestamp({ revision: instant.revision, asOfMs: sentMs - instant.ageMs });
     return response;
   }
 
@@ -94,7 +94,7 @@ export class Contact {
     const follower = this.#follower();
     if (typeof follower === 'string') return { error: follower, instant: null };
     if (kind === 'instant' && follower.error === null) {
-      return { error: null, instant: { revision: await follower.instant(), ageMs: 0 } };
+      return { error: null, instant: { revision: await follower.readTimestamp(), ageMs: 0 } };
     }
     const { newest } = staleness;
     const instant = newest && { revision: newest.revision, ageMs: clock.monotonicMs() - newest.asOfMs };

@@ -63,9 +63,9 @@ export class Follower {
   }
 
   /** Asks the source for a fresh read timestamp. Rejects with `not_ready` while no session has begun. */
-  instant(): Promise<Revision> {
+  readTimestamp(): Promise<Revision> {
     const session = this.#session;
-    if (session?.hasBegun === true) return session.instant();
+    if (session?.hasBegun === true) return session.readTimestamp();
     return Promise.reject(new CairnError('not_ready', 'this mirror is connecting to its source; retry'));
   }
 
@@ -125,7 +125,7 @@ class Session {
       // Another node of the source may have a copy of its settings that is a moment older.
       const pulse = await this.#heartbeat(true, true);
       await this.#adoptLineage(pulse);
-      await this.#take(pulse);
+      await this.#applyHeartbeat(pulse);
       this.hasBegun = true;
       void this.#sendHeartbeats();
       const session = {
@@ -150,9 +150,9 @@ class Session {
     this.#queue?.stop(reason);
   }
 
-  async instant(): Promise<Revision> {
+  async readTimestamp(): Promise<Revision> {
     const pulse = await this.#heartbeat(true, false);
-    await this.#take(pulse);
+    await this.#applyHeartbeat(pulse);
     if (pulse.successorId !== '') {
       throw new CairnError('not_ready', 'the source is fenced, as a standby takes over; retry');
     }
@@ -162,7 +162,7 @@ class Session {
   async #sendHeartbeats(): Promise<void> {
     try {
       for (await this.#pause(); this.#ending === null; await this.#pause()) {
-        await this.#take(await this.#heartbeat(false, true));
+        await this.#applyHeartbeat(await this.#heartbeat(false, true));
       }
     } catch (error) {
       this.end(errorOrThrow(error));
@@ -223,7 +223,7 @@ class Session {
     };
   }
 
-  async #take(pulse: HeartbeatResponse): Promise<void> {
+  async #applyHeartbeat(pulse: HeartbeatResponse): Promise<void> {
     const { history, instant, asOfMs, aheadMs, settings, settingsTag, successorId, hasSettings } = pulse;
     const { role, staleness } = this.#context;
     if (this.#ending !== null) throw this.#ending;
@@ -236,8 +236,8 @@ class Session {
     }
     const isAheadNew = Math.abs(aheadMs - (role.state.revisionsAheadMs ?? 0)) >= MIN_AHEAD_CHANGE_MS;
     if (isAheadNew && hasSettings && successorId === '') await this.#change(() => ({ revisionsAheadMs: aheadMs }));
-    if (successorId === '') staleness.heard({ revision: instant, asOfMs });
-    else if (hasSettings) await this.#noteEnd(successorId, instant);
+    if (successorId === '') staleness.recordTimestamp({ revision: instant, asOfMs });
+    else if (hasSettings) await this.#storeLastRevision(successorId, instant);
   }
 
   /** Stores the users and schemas of the source, unless this session or its generation is over. */
@@ -250,7 +250,7 @@ class Session {
   }
 
   /** Tells the promotion where the fenced source ends. The mirror has its last settings. */
-  async #noteEnd(successorId: string, lastRevision: Revision): Promise<void> {
+  async #storeLastRevision(successorId: string, lastRevision: Revision): Promise<void> {
     const awaited = ({ promotion }: MirrorState): Fencing | null =>
       promotion?.stage === 'fencing' && promotion.id === successorId && promotion.lastRevision === 0 ? promotion : null;
     if (awaited(this.#context.role.state) === null) return;

@@ -38,7 +38,7 @@ export type MirrorAnswer = NonNullable<ResponseFields['mirror']>;
 const CONNECT_MS = 5000;
 /** The next endpoint is tried in parallel after this delay, so that a dead region does not cost the whole timeout. */
 const HEAD_START_MS = 250;
-/** A silent source gets a ping after this time, and is given up after the same time again. */
+/** A silent source gets a ping after this time. The connection closes after twice this time. */
 const SILENCE_MS = 2500;
 /** After all endpoints have failed, callers get that error at once for this long. */
 const OFFLINE_MS = 200;

@@ -134,7 +134,7 @@ export class MirrorService implements Service {
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
     if (this.#role.isSource) {
-      return isOfPast(options.at, options) ? this.#getPast(key, options) : this.#routed.get(key, atSource(options));
+      return isStaleAt(options.at, options) ? this.#getPast(key, options) : this.#routed.get(key, atSource(options));
     }
     const { host, engine } = this.#context;
     const group = host.groups[key.partition]!;
@@ -164,7 +164,7 @@ export class MirrorService implements Service {
   }
 
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
-    if (this.#role.isSource && !isOfPast(options.at, options)) return this.#routed.multiGet(keys, atSource(options));
+    if (this.#role.isSource && !isStaleAt(options.at, options)) return this.#routed.multiGet(keys, atSource(options));
     // The keys are views that last only for this call.
     const own = keys.map((key) => Uint8Array.from(key));
     return this.#read(
@@ -179,7 +179,7 @@ export class MirrorService implements Service {
   }
 
   openScan(options: ScanOptions): Promise<Scan> {
-    if (this.#role.isSource && !isOfPast(options.at, options)) return this.#routed.openScan(atSource(options));
+    if (this.#role.isSource && !isStaleAt(options.at, options)) return this.#routed.openScan(atSource(options));
     const { startKey, endKey, groups } = options;
     const own = {
       ...options,
@@ -282,7 +282,7 @@ export class MirrorService implements Service {
       // The limit also bounds how long an offline mirror honours rights that were taken away.
       const tooStale = this.#role.isSource ? null : this.stalenessRefusal();
       if (tooStale !== null) throw tooStale;
-      return read(at, isOfPast(at, options) ? { stalenessMs: this.#ageOf(at) } : {});
+      return read(at, isStaleAt(at, options) ? { stalenessMs: this.#ageOf(at) } : {});
     }
     for (let attempt = 1; ; attempt++) {
       if (this.#role.isSource) return read(0, {});
@@ -348,7 +348,7 @@ export class MirrorService implements Service {
 /**
  * True for a stale read at an explicit revision, such as a later page. The response reports how stale that revision is.
  */
-function isOfPast(at: Revision, { consistency }: ConsistencyOptions): boolean {
+function isStaleAt(at: Revision, { consistency }: ConsistencyOptions): boolean {
   return at !== 0 && consistency === 'stale';
 }
 

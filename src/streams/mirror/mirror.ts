@@ -27,7 +27,7 @@ import type { MirrorContext, MirrorOptions } from './context.js';
 
 /** How soon a new leader of the meta group begins to follow. */
 const TICK_MS = 200;
-const NEWS_MS = 250;
+const REFRESH_MS = 250;
 const PLAIN_COPY =
   'the source encrypts its data at rest, but this node stores it in plain text. Make a key with `cairn key new`, and start the node with --encryption-key-file';
 
@@ -72,7 +72,7 @@ export class Mirror {
     this.#sourceSearch = new TaskRunner(options, () => searchForOwnSource(role, link));
     this.source = new Source(context, this.#switchover.fences);
     this.service = new MirrorService(context);
-    mirrorView.askSource = () => this.#contact.instant();
+    mirrorView.askSource = () => this.#contact.readTimestamp();
     access.known.sourceNowMs = () => staleness.sourceNowMs(role.state);
     let hadWatermark = role.state.mark !== null;
     role.onChanged = () => {
@@ -158,7 +158,7 @@ export class Mirror {
   #reconcile(): void {
     const { clock, mirrorView, watches, staleness, logger } = this.#context;
     const { mark, divergence } = this.role.state;
-    staleness.marked(mirrorView.position.isOn ? mark : null, divergence !== null);
+    staleness.setWatermark(mirrorView.position.isOn ? mark : null, divergence !== null);
     this.#reconcileFollower();
     this.#switchover.reconcile(this.#isRunning);
     this.#sourceCheck.reconcile(this.#isRunning);
@@ -175,7 +175,7 @@ export class Mirror {
       if (tooStale !== null) watches.endAll(tooStale);
     };
     const refresh = (): Promise<void> => this.#contact.refresh();
-    this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#context, NEWS_MS, refresh)] : [];
+    this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#context, REFRESH_MS, refresh)] : [];
   }
 
   #stopFollower(): void {

@@ -38,8 +38,8 @@ export class PageStore {
   /** All rows up to this revision are committed, at these indexes. */
   #reached: Revision = 0;
   #indexes: number[] = [];
-  #hasUnmarkedRows = false;
-  #marking: Promise<void> | null = null;
+  #hasNewRows = false;
+  #storingWatermarks: Promise<void> | null = null;
   #isFollowing = false;
 
   constructor(options: PageStoreOptions) {
@@ -62,7 +62,7 @@ export class PageStore {
           'the source no longer has the history, so the mirror copies',
         );
       }
-      await this.#marking;
+      await this.#storingWatermarks;
     }
   }
 
@@ -132,13 +132,13 @@ export class PageStore {
       // Without new rows, the watermark is stored only if a read timestamp or a promotion is waiting for it.
       const { mark, promotion } = role.state;
       const isAwaited = (staleness.newest?.revision ?? 0) > mark!.revision || promotion?.stage === 'fencing';
-      if (this.#hasUnmarkedRows || isAwaited) this.#marking ??= this.#storeWatermarks();
+      if (this.#hasNewRows || isAwaited) this.#storingWatermarks ??= this.#storeWatermarks();
     }
   }
 
   #note(applied: readonly Applied[], revision: Revision): void {
     for (const { partition, index } of applied) this.#indexes[partition] = Math.max(this.#indexes[partition]!, index);
-    this.#hasUnmarkedRows ||= applied.length > 0;
+    this.#hasNewRows ||= applied.length > 0;
     this.#reached = Math.max(this.#reached, revision);
   }
 
@@ -154,7 +154,7 @@ export class PageStore {
       do {
         const pause = sleep(clock, MIN_WATERMARK_INTERVAL_MS);
         if (this.#reached > role.state.mark!.revision) {
-          this.#hasUnmarkedRows = false;
+          this.#hasNewRows = false;
           await change((state) => ({ mark: this.#watermarkAt(this.#reached, [...this.#indexes], state) }));
         }
         await pause;
@@ -162,7 +162,7 @@ export class PageStore {
     } catch (error) {
       fail(errorOrThrow(error));
     }
-    this.#marking = null;
+    this.#storingWatermarks = null;
   }
 
   #watermarkAt(revision: Revision, indexes: readonly number[], { mark, copy }: MirrorState): StoredWatermark {

@@ -58,18 +58,18 @@ export class Role implements MirrorRole {
   static async open(options: RoleOptions): Promise<Role> {
     const role = new Role(options);
     const { meta } = options.host;
-    const setting = await options.settings.open(MIRROR_STATE, (state) => role.#take(state));
+    const setting = await options.settings.open(MIRROR_STATE, (state) => role.#applyState(state));
     role.setting = setting;
     // A damaged log must not stop the writes of a cluster that has never had a mirror.
     role.isKnown = !isSettingInTail(meta, MIRROR_STATE) || (meta.raft.repairing && setting.current === null);
     // A node of a former source that has lost the setting would take writes, and drop the history at the watermark. Its
     // snapshots would then take that history from the other replicas too.
     if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
-    role.#take(role.state);
+    role.#applyState(role.state);
     return role;
   }
 
-  /** A founder stores that it is a mirror, so that nodes that join learn it. */
+  /** A founding node of a mirror stores the role, so that joining nodes receive it. */
   start(): void {
     if (!this.isKnown || (this.isMirror && this.state.epoch === 0)) void this.#settle();
   }
@@ -112,7 +112,7 @@ export class Role implements MirrorRole {
     await this.setting.read();
     if (!this.isKnown) {
       this.isKnown = true;
-      this.#take(this.state);
+      this.#applyState(this.state);
     }
     return this.state;
   }
@@ -147,7 +147,7 @@ export class Role implements MirrorRole {
     }
   }
 
-  #take(state: MirrorState): void {
+  #applyState(state: MirrorState): void {
     const { writer, engine, mirrorView } = this.#options;
     const { role, mark, copy, historyFrom, history } = state;
     const prefixes = servedPrefixes(state);

@@ -37,7 +37,7 @@ const SHARED_MS = 900;
 const STANDBY_NAME = /^[\w.-]{1,64}$/;
 
 /** The result of a read that callers share for a while. */
-class Shared<T> {
+class SharedRead<T> {
   #last: { readonly result: Promise<T>; readonly beganMs: number } | null = null;
 
   /** Begins a read, unless the last one began at `sinceMs` or later and has not failed. */
@@ -55,8 +55,8 @@ export class Source {
   readonly #context: MirrorContext;
   readonly #fences: Fences;
   readonly #pins: TimestampPins;
-  readonly #timestamp = new Shared<Revision>();
-  readonly #settings = { edge: new Shared<ExportedSettings>(), standby: new Shared<ExportedSettings>() };
+  readonly #timestamp = new SharedRead<Revision>();
+  readonly #settings = { edge: new SharedRead<ExportedSettings>(), standby: new SharedRead<ExportedSettings>() };
   readonly #streamLimits = { edge: new StreamLimit('edges'), standby: new StreamLimit('standbys') };
   #streams = 0;
 
@@ -143,7 +143,7 @@ export class Source {
     const receivedMs = clock.monotonicMs();
     const before = await this.history();
     if (isWatermarkTrusted && caller.standby !== '' && (caller.historyId === before.id || caller.historyId === '')) {
-      await standbys.heard(
+      await standbys.recordHeartbeat(
         { name: caller.standby, revision: beat.mark ?? 0, heldFrom: beat.neededFrom ?? 0 },
         this.#takeTimestamp,
       );
@@ -151,14 +151,14 @@ export class Source {
     const nowMs = clock.monotonicMs();
     const sinceMs = beat.isFresh === true ? Infinity : nowMs - SHARED_MS;
     const isStandby = caller.standby !== '';
-    const instant = this.#timestamp.since(sinceMs, nowMs, this.#takeTimestamp);
+    const timestamp = this.#timestamp.since(sinceMs, nowMs, this.#takeTimestamp);
     const shared = this.#settings[isStandby ? 'standby' : 'edge'];
     const exporting = beat.withSettings === true ? shared.since(sinceMs, nowMs, () => copied.export(isStandby)) : null;
-    const [revision, settings] = await Promise.all([instant.result, exporting?.result]);
+    const [revision, settings] = await Promise.all([timestamp.result, exporting?.result]);
     if (this.#isFencedFor(caller.standby, caller.historyId)) return this.#lastHeartbeat(caller, beat);
     const history = await this.history();
     if (history.id !== before.id) throw roleChanged();
-    const ageMs = Math.max(0, Math.ceil(receivedMs - instant.beganMs));
+    const ageMs = Math.max(0, Math.ceil(receivedMs - timestamp.beganMs));
     const aheadSeconds = Math.max(0, Math.floor((revisionToMs(revision) - host.clusterClocks.wallMs) / 1000));
     return { pulse: { instant: revision, ageMs, aheadSeconds, ...pulseOf(history, settings, beat) } };
   }

@@ -52,7 +52,7 @@ export class Staleness {
 
   /** The wall clock at the newest read timestamp up to this revision, or null. */
   wallMsOf(revision: Revision): number | null {
-    const { asOfMs } = this.#pending.findLast((instant) => instant.revision <= revision) ?? this.#reached;
+    const { asOfMs } = this.#pending.findLast((timestamp) => timestamp.revision <= revision) ?? this.#reached;
     return asOfMs === -Infinity ? null : Math.floor(this.#clock.wallMs() - (this.#clock.monotonicMs() - asOfMs));
   }
 
@@ -79,15 +79,15 @@ export class Staleness {
     return revisionToMs(revision) - revisionsAheadMs + Math.ceil(longestAgeMs);
   }
 
-  heard(instant: SourceTimestamp): void {
-    if (instant.asOfMs <= (this.newest?.asOfMs ?? -Infinity)) return;
+  recordTimestamp(timestamp: SourceTimestamp): void {
+    if (timestamp.asOfMs <= (this.newest?.asOfMs ?? -Infinity)) return;
     if (this.#pending.length >= MAX_PENDING) this.#pending = this.#pending.filter((_, i) => i % 2 === 0);
-    this.#pending.push(instant);
+    this.#pending.push(timestamp);
     this.#advance();
   }
 
   /** Null: the cluster has no watermark, or is a source. */
-  marked(mark: StoredWatermark | null, hasDiverged: boolean): void {
+  setWatermark(mark: StoredWatermark | null, hasDiverged: boolean): void {
     // The read timestamps of a diverged mirror may come from a source that had been replaced already.
     if (hasDiverged || (mark === null && this.#watermark > 0)) {
       this.#pending = [];

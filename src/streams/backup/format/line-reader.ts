@@ -20,7 +20,7 @@ export interface ExportEnd {
   readonly count: number;
 }
 
-/** What a line says. The client takes it as an operation of a batch. */
+/** The content of a line, in the form of an operation of the client's batch. */
 type LineOperation = LinePut | { readonly delete: string | Uint8Array };
 
 export interface LinePut {
@@ -103,8 +103,8 @@ function expiryOf(members: Members): Pick<LinePut, 'ttlSeconds' | 'expiresAt'> {
     throw wrong(`expected "ttl" in seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, found ${ttl}`);
   }
   if (expiresAt === undefined) return {};
-  const instant = new Date(timeToMs(expiresAt));
-  if (!Number.isNaN(instant.getTime())) return { expiresAt: instant };
+  const time = new Date(timeToMs(expiresAt));
+  if (!Number.isNaN(time.getTime())) return { expiresAt: time };
   throw wrong(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found ${JSON.stringify(expiresAt)}`);
 }
 

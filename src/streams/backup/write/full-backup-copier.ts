@@ -15,7 +15,7 @@ const PAGE_BYTES = 256 << 10;
 /** Most parts are smaller when they are compressed. */
 const BUFFER_BYTES = 9 << 20;
 /** After each page the main thread pauses for this multiple of the read time, to serve clients. */
-const SHARE = 2;
+const SCAN_PAUSE_FACTOR = 2;
 /** A throttled copy pauses for this multiple of its working time, so that it delays few requests. */
 const THROTTLE_FACTOR = 15;
 /** Other nodes pin the read timestamp of a reader for a minute after its last request. */
@@ -33,7 +33,7 @@ export class FullBackupCopier {
   readonly revisions: FullBackupRevisions;
   readonly #options: CopierOptions;
   readonly #tables: TableReads;
-  readonly #before: Interruption | null;
+  readonly #interruption: Interruption | null;
   #parts: number;
   /** The upload of the last part. The next one is made meanwhile. */
   #writing: Promise<unknown> = Promise.resolve();
@@ -46,7 +46,7 @@ export class FullBackupCopier {
     this.#options = options;
     this.#begunMs = options.clock.monotonicMs();
     this.#tables = tables;
-    this.#before = before;
+    this.#interruption = before;
     this.#parts = before?.parts.length ?? 0;
     this.revisions = { begun: before?.begun ?? tables.revision, revision: tables.revision };
   }
@@ -75,7 +75,8 @@ export class FullBackupCopier {
     try {
       // The earlier parts are listed before the first new one, so that the copy can be resumed
       // again.
-      if (this.#before !== null) await this.#writeJson(earlierName(this.revisions), { parts: this.#before.parts });
+      if (this.#interruption !== null)
+        await this.#writeJson(earlierName(this.revisions), { parts: this.#interruption.parts });
       await this.#copyParts(this.#begunMs + throttleMs);
       await this.#writing;
       const finishedAt = new Date(this.#options.clock.wallMs()).toISOString();
@@ -93,7 +94,8 @@ export class FullBackupCopier {
 
   async #copyParts(throttleUntilMs: number): Promise<void> {
     const { clock } = this.#options;
-    let next: Uint8Array | null = this.#before === null ? new Uint8Array(0) : keyAfter(this.#before.lastKey);
+    let next: Uint8Array | null =
+      this.#interruption === null ? new Uint8Array(0) : keyAfter(this.#interruption.lastKey);
     while (next !== null && !this.#isStopped) {
       const startedMs = clock.monotonicMs();
       const part: CopyKeysOutput = (await this.#copyPart(next)) ?? (await this.#scanPart(next));
@@ -112,7 +114,7 @@ export class FullBackupCopier {
     }
   }
 
-  /** Null if the tables of this node are not enough, and other nodes can't help. */
+  /** Reads a part on a worker. Resolves with null if the tables cannot be read, here or on other nodes. */
   async #copyPart(startKey: Uint8Array): Promise<CopyKeysOutput | null> {
     const { executor, tuning } = this.#options;
     const { partBytes } = tuning;
@@ -147,7 +149,7 @@ export class FullBackupCopier {
       while (!scan.done && !this.#isStopped && lines.bytes < tuning.partBytes) {
         const startedMs = clock.monotonicMs();
         await scan.read(tuning.pageItems, PAGE_BYTES, take);
-        await sleep(clock, SHARE * (clock.monotonicMs() - startedMs));
+        await sleep(clock, SCAN_PAUSE_FACTOR * (clock.monotonicMs() - startedMs));
       }
       const packed = await compressor.gzip(lines.view());
       return { count: lines.lines, packed, next: scan.done ? null : keyAfter(last) };
@@ -157,21 +159,21 @@ export class FullBackupCopier {
   }
 
   #writeJson(name: string, content: object): Promise<boolean> {
-    return this.#untilWritten(name, Buffer.from(JSON.stringify(content)));
+    return this.#writeWithRetries(name, Buffer.from(JSON.stringify(content)));
   }
 
-  /** Resolves when the part before is written. */
+  /** Waits for the upload of the previous part, and starts the upload of this part. */
   async #writePart({ packed, count }: CopyKeysOutput): Promise<void> {
     await this.#writing;
     const name = partName(this.revisions, ++this.#parts);
     this.count += count;
-    this.#writing = this.#untilWritten(name, packed);
+    this.#writing = this.#writeWithRetries(name, packed);
     // The promise is awaited later. This handler prevents an unhandled rejection until then.
     this.#writing.catch(() => undefined);
   }
 
   /** Rejects when old versions can't be kept for the full backup any longer. */
-  async #untilWritten(name: string, bytes: Uint8Array): Promise<boolean> {
+  async #writeWithRetries(name: string, bytes: Uint8Array): Promise<boolean> {
     const { target, clock, tuning, consumer } = this.#options;
     for (let isFirst = true; !this.#isStopped; isFirst = false) {
       try {

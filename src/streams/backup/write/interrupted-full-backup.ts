@@ -1,13 +1,20 @@
 import { CairnError } from '../../../base/errors.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
 import { lastKeyOf, type ReaderOptions } from '../format/file-reader.js';
-import { FULL_BACKUPS, earlierName, fullBackupsOf, partName, reachOf } from '../format/names.js';
-import type { ChangesFile, FullBackup } from '../format/names.js';
+import {
+  FULL_BACKUPS,
+  earlierName,
+  fullBackupsOf,
+  partName,
+  reachOf,
+  type ChangesFile,
+  type FullBackup,
+} from '../format/names.js';
 import { readEarlier } from '../restore/restore-plan.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
 
 /** Retention may delete an older interrupted full backup, so it is not resumed. */
-const LATEST = 24 * 3_600_000 * REVISIONS_PER_MS;
+const MAX_RESUME_AGE = 24 * 3_600_000 * REVISIONS_PER_MS;
 
 /** Where an interrupted full backup resumes. */
 export interface Interruption {
@@ -35,7 +42,7 @@ export async function findInterruption(
   const full = interruptedOf(fullBackupsOf(await target.list(FULL_BACKUPS)));
   if (full === null || full.begun < since) return null;
   // A node whose read timestamp is older than the existing parts cannot resume the full backup.
-  if (now <= full.revision || now - full.revision > LATEST) return null;
+  if (now <= full.revision || now - full.revision > MAX_RESUME_AGE) return null;
   try {
     const parts = await partsOf(full, options);
     const last = parts.at(-1);
@@ -72,7 +79,7 @@ export function continuationOf(
     // The changes may not have reached the last full backup yet. The nodes keep them for a day.
     const before = fullBackups.findLast(({ isComplete, begun }) => isComplete && begun < whole.begun);
     const reach = before === undefined ? 0 : reachOf(changes, before.begun);
-    const isKept = reach < whole.begun && reach > lostAt && whole.begun - reach < LATEST;
+    const isKept = reach < whole.begun && reach > lostAt && whole.begun - reach < MAX_RESUME_AGE;
     const from = isKept ? reach : reachOf(changes, whole.begun);
     if (from > lostAt) return { from, whole };
   }

@@ -22,7 +22,7 @@ export interface LeaseOptions {
   readonly isOurs: (lease: Lease) => Promise<boolean>;
   /** Resolves with the next lease of this process when a quorum knows it (`nextLease`). */
   readonly next: (before: Lease | null) => Promise<Lease>;
-  /** The process that other nodes have heard of as the last writer. */
+  /** Returns the process that a job owner last reported as the holder of the lease. */
   readonly heard: () => string | null;
   /** While this is true, no file but the lease is written. */
   readonly isStopped?: () => boolean;
@@ -49,7 +49,7 @@ export class LeasedTarget implements BackupTarget {
   /** The lease that this process has taken over, until its own one is in the target. */
   #before: Lease | null = null;
   /** The target had a lease when this process last looked or wrote. */
-  #isThere = false;
+  #hasLeaseFile = false;
   #renewedAfter: Revision = 0;
   #renewing: Promise<void> | null = null;
 
@@ -101,7 +101,7 @@ export class LeasedTarget implements BackupTarget {
     const found = await readLease(this);
     this.#before = found === null ? null : await this.#awaitExpiry(found, isOver);
     this.isLost = false;
-    this.#isThere = this.#before !== null;
+    this.#hasLeaseFile = this.#before !== null;
     this.#own = await next(this.#before);
     try {
       await this.#write();
@@ -167,7 +167,7 @@ export class LeasedTarget implements BackupTarget {
       this.isLost = !isOwn && !isSame(found, this.#before);
     } else {
       // Whoever has deleted it may have deleted the rest of the backup too.
-      this.isLost ||= this.#isThere;
+      this.isLost ||= this.#hasLeaseFile;
     }
     if (!this.isLost) return;
     const text = `expected ${LEASE} of this process, found none or that of another process`;
@@ -179,7 +179,7 @@ export class LeasedTarget implements BackupTarget {
     const startedMs = clock.monotonicMs();
     await target.write(LEASE, Buffer.from(JSON.stringify(this.#own)));
     this.#before = null;
-    this.#isThere = true;
+    this.#hasLeaseFile = true;
     this.#heldMs = startedMs;
   }
 
@@ -192,7 +192,7 @@ export class LeasedTarget implements BackupTarget {
     let sameSinceMs = clock.monotonicMs();
     let askedMs = sameSinceMs;
     for (let last = found; ;) {
-      if (!(await isOurs(last))) throw isCopy(target);
+      if (!(await isOurs(last))) throw copyRefusal(target);
       if (last.writer === writer || last.writer === heard()) return last;
       // Measure up to the start of the last read: the lease may have been renewed while it ran.
       if (askedMs - sameSinceMs >= tuning.leaseTimeoutMs) return last;
@@ -213,7 +213,7 @@ export class LeasedTarget implements BackupTarget {
  */
 export async function refuseCopy(target: BackupTarget, isOurs: LeaseOptions['isOurs']): Promise<void> {
   const found = await readLease(target);
-  if (found !== null && !(await isOurs(found))) throw isCopy(target);
+  if (found !== null && !(await isOurs(found))) throw copyRefusal(target);
 }
 
 async function readLease(target: BackupTarget): Promise<Lease | null> {
@@ -225,7 +225,7 @@ async function readLease(target: BackupTarget): Promise<Lease | null> {
   throw new CairnError('backup_refused', `${target.address}: ${text}`);
 }
 
-function isCopy({ address }: BackupTarget): CairnError {
+function copyRefusal({ address }: BackupTarget): CairnError {
   const text = `another cluster with the same data has written to ${address}, as this one is a copy or was set back`;
   return new CairnError('backup_refused', `${text}; start the backup in another folder or prefix, or stop it`);
 }

@@ -9,7 +9,7 @@ export interface Settings {
   readonly revision: number;
 }
 
-/** A script may change users all the time while the target is away. */
+/** Bounds the queue, because a script may keep changing users while the target is unavailable. */
 const MAX_WAITING = 20;
 
 /** Copies schemas, users and roles when they change. */
@@ -18,7 +18,7 @@ export class SettingsCopier {
   readonly #now: () => Settings;
   /** The last file in the target; null before the first copy. */
   #copied: { readonly name: string; readonly text: string } | null = null;
-  /** What the target does not have yet. The oldest come first. */
+  /** The settings that are not written yet, oldest first. */
   readonly #waiting: Settings[] = [];
 
   /** `now`: the settings as they are at each call. */

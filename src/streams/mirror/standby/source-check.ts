@@ -29,7 +29,7 @@ const ANSWER_TIMEOUT_MS = 1000;
 /** A standby that answers is only behind, and would send its fence itself. So it is asked less often. */
 const ASK_AGAIN_MS = 10_000;
 /** This request changes nothing, and tells whether a cluster continues the caller's lineage. */
-const QUESTION = { successorId: '0', isCheck: true };
+const LINEAGE_CHECK = { successorId: '0', isCheck: true };
 
 export class SourceCheck implements JobHold {
   readonly #context: MirrorContext;
@@ -131,16 +131,18 @@ export class SourceCheck implements JobHold {
     const { link, role, clock, logger, requestTimeoutMs } = this.#context;
     if (link === null || this.#successor !== null) return;
     const historyId = role.state.history!.id;
-    const calls = link.callEach({ historyId, fence: QUESTION }, requestTimeoutMs).map(async ({ endpoint, answer }) => {
-      const result = await answer.catch(errorOrThrow);
-      if (result instanceof CairnError) return false;
-      const isCurrent = this.#hasStandbys && role.state.history?.id === historyId;
-      if (result.fenced?.outcome === FENCE_OUTCOMES.superseded && isCurrent && this.#successor === null) {
-        this.#successor = endpoint;
-        logger.error({ reason: this.replacement }, 'this source was replaced, and is not fenced yet');
-      }
-      return true;
-    });
+    const calls = link
+      .callEach({ historyId, fence: LINEAGE_CHECK }, requestTimeoutMs)
+      .map(async ({ endpoint, answer }) => {
+        const result = await answer.catch(errorOrThrow);
+        if (result instanceof CairnError) return false;
+        const isCurrent = this.#hasStandbys && role.state.history?.id === historyId;
+        if (result.fenced?.outcome === FENCE_OUTCOMES.superseded && isCurrent && this.#successor === null) {
+          this.#successor = endpoint;
+          logger.error({ reason: this.replacement }, 'this source was replaced, and is not fenced yet');
+        }
+        return true;
+      });
     if ((await Promise.all(calls)).every(Boolean)) this.#answeredMs = clock.monotonicMs();
   }
 }

@@ -106,14 +106,14 @@ export class StandbyList {
    * `mirror_refused` if the list is full. A retention hold never moves back, so a revision that the source has not
    * reached is rejected with `invalid_request`. `takeTimestamp` takes a read timestamp of all partitions.
    */
-  async heard(claimed: ListedStandby, takeTimestamp: () => Promise<Revision>): Promise<void> {
+  async recordHeartbeat(claimed: ListedStandby, takeTimestamp: () => Promise<Revision>): Promise<void> {
     const { host, clock, logger } = this.#options;
     const highest = Math.max(claimed.revision, claimed.heldFrom);
     const isAhead = (now: Revision): boolean => !(highest <= now + MAX_AHEAD_MS * REVISIONS_PER_MS);
     if (isAhead(host.now())) {
-      const instant = await takeTimestamp();
-      const text = `expected a standby at a revision that this source has reached (${instant}), found ${highest}`;
-      if (isAhead(instant)) throw new CairnError('invalid_request', text);
+      const timestamp = await takeTimestamp();
+      const text = `expected a standby at a revision that this source has reached (${timestamp}), found ${highest}`;
+      if (isAhead(timestamp)) throw new CairnError('invalid_request', text);
     }
     const heartbeat = this.#notAhead(claimed);
     const { name } = heartbeat;

@@ -101,7 +101,7 @@ export class Undo {
       this.#begun = { generation: plan.generation, partitions: new Map() };
     }
     const { partitions } = this.#begun;
-    // Any other partition shows the watermark as it is, and needs no history.
+    // A partition without rows above the watermark has nothing to undo, and needs no history.
     const left = sealed.filter(({ highest }) => highest > plan.mark);
     const failures: CairnError[] = [];
     const permits = new Semaphore(PARTITIONS_AT_ONCE);
@@ -131,7 +131,7 @@ export class Undo {
     }
   }
 
-  /** Any replica can answer, so each is tried. If they lack the history, the next request does without it. */
+  /** Tries each replica in turn. If no replica has the history, the next request accepts an inexact result. */
   async #ask(request: UndoRequest, progress: Progress): Promise<UndoResponse> {
     const { map, nodeId, clock } = this.#context;
     const { partition } = request;
