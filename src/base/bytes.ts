@@ -45,6 +45,10 @@ export function equalRanges(a: Uint8Array, aStart: number, b: Uint8Array, bStart
   return true;
 }
 
+export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
+  return bytes.length >= prefix.length && equalRanges(bytes, 0, prefix, 0, prefix.length);
+}
+
 /** Reads an unsigned integer below 2^53 from 8 little-endian bytes. */
 export function readUint53(bytes: Uint8Array, offset: number): number {
   const low =

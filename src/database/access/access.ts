@@ -53,6 +53,8 @@ const DEFAULTS = { isForced: false, maxAgeMs: 60_000, foreign: null };
 const ASK_MS = 2000;
 /** How long a change waits for the nodes. */
 const KNOWN_MS = 1000;
+const KEY_CHECK_INTERVAL_MS = 1000;
+const MAX_KEY_AGE_MS = 90 * 24 * 3_600_000;
 /** Earlier releases could not restore a role with one of these rights. */
 const FEATURES_OF_RIGHTS: Partial<Record<ClusterRight, Feature>> = {
   feeds: 'feeds',
@@ -100,7 +102,7 @@ export class Access {
 
   start(): void {
     this.#freshness.start();
-    this.#keyRotation = rotateKeys(this.#options, this);
+    this.#keyRotation = everyOnMetaLeader(this.#options, KEY_CHECK_INTERVAL_MS, () => this.#rotateOldKey());
   }
 
   close(): void {
@@ -195,6 +197,20 @@ export class Access {
     return Math.min(revisionToMs(host.now()), host.clusterClocks.wallMs);
   }
 
+  /**
+   * The leader of the meta group replaces the key that signs tokens when it is 90 days old. A standby
+   * does that only after its promotion.
+   */
+  async #rotateOldKey(): Promise<void> {
+    const { settings, clock, logger } = this.#options;
+    if (settings.role.isMirror) return;
+    const key = this.known.set?.keys.at(-1);
+    if (!this.known.isRequired || key === undefined || clock.wallMs() - key.createdAtMs < MAX_KEY_AGE_MS) return;
+    const change = { what: 'key', key: this.newKey(), isOnly: false } as const;
+    await this.handle({ kind: 'change', by: '', epoch: this.known.epoch, change });
+    logger.info({}, 'the cluster signs tokens with a new key');
+  }
+
   newKey(): SigningKey {
     return { id: this.randomText(6), seed: this.randomText(32), createdAtMs: this.#options.clock.wallMs() };
   }
@@ -205,26 +221,4 @@ export class Access {
     this.#options.random.fill(bytes);
     return Buffer.from(bytes).toString('base64url');
   }
-}
-
-const CHECK_INTERVAL_MS = 1000;
-const MAX_KEY_AGE_MS = 90 * 24 * 3_600_000;
-
-/**
- * The leader of the meta group replaces the key that signs tokens when it is 90 days old. A standby
- * does that only after its promotion.
- */
-function rotateKeys(
-  context: ClusterContext & { readonly settings: Pick<Settings, 'role'> },
-  access: Pick<Access, 'known' | 'handle' | 'newKey'>,
-): Timer {
-  const { known } = access;
-  return everyOnMetaLeader(context, CHECK_INTERVAL_MS, async () => {
-    if (context.settings.role.isMirror) return;
-    const key = known.set?.keys.at(-1);
-    if (!known.isRequired || key === undefined || context.clock.wallMs() - key.createdAtMs < MAX_KEY_AGE_MS) return;
-    const change = { what: 'key', key: access.newKey(), isOnly: false } as const;
-    await access.handle({ kind: 'change', by: '', epoch: known.epoch, change });
-    context.logger.info({}, 'the cluster signs tokens with a new key');
-  });
 }

@@ -182,7 +182,7 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
       const { role } = change;
       const known = set.roles.find(({ name }) => name === role.name);
       if (known !== undefined && JSON.stringify(known) === JSON.stringify(role)) return null;
-      return { ...set, roles: byName([...set.roles.filter((each) => each !== known), role]) };
+      return { ...set, roles: withEntry(set.roles, role) };
     }
     case 'token': {
       const { token } = change;
@@ -249,7 +249,6 @@ function withAdministrator(
   if (set.users.length > 0 && !isReset) {
     throw new CairnError('access_refused', 'this cluster has an administrator already, who can add users');
   }
-  const roles = [...set.roles.filter((role) => role.name !== ADMIN_ROLE.name), ADMIN_ROLE];
   const user = {
     name,
     password,
@@ -258,8 +257,8 @@ function withAdministrator(
   };
   return {
     ...set,
-    users: byName([...set.users.filter((each) => each !== known), user]),
-    roles: byName(roles),
+    users: withEntry(set.users, user),
+    roles: withEntry(set.roles, ADMIN_ROLE),
     keys: set.keys.length > 0 ? set.keys : [key],
   };
 }
@@ -282,7 +281,7 @@ function withUser(
     since: known === undefined || password !== undefined ? set.epoch + 1 : known.since,
   };
   const isSame = known !== undefined && user.password === known.password && user.roles.join() === known.roles.join();
-  return isSame ? null : { ...set, users: byName([...set.users.filter((each) => each !== known), user]) };
+  return isSame ? null : { ...set, users: withEntry(set.users, user) };
 }
 
 function withoutToken(
@@ -307,7 +306,7 @@ function withoutToken(
     throw new CairnError('access_refused', text);
   }
   // This ends all logins of the user, so none of them has to be listed.
-  const users = byName([...set.users.filter((each) => each !== known), { ...known, since: set.epoch + 1 }]);
+  const users = withEntry(set.users, { ...known, since: set.epoch + 1 });
   return { ...set, users, revoked: ofOthers };
 }
 
@@ -330,8 +329,9 @@ export function mustHave<T extends { readonly name: string }>(what: string, all:
   throw new CairnError('name_not_found', `there is no ${what} "${name}"`);
 }
 
-function byName<T extends { readonly name: string }>(all: readonly T[]): T[] {
-  return [...all].sort((a, b) => (a.name < b.name ? -1 : 1));
+/** Adds the entry, or replaces the entry with the same name. The result is sorted by name. */
+function withEntry<T extends { readonly name: string }>(all: readonly T[], entry: T): T[] {
+  return [...all.filter(({ name }) => name !== entry.name), entry].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 export const AUTH_CONFIG: SettingDefinition<AuthConfig> = defineSetting({

@@ -1,14 +1,8 @@
 import { compareBytes, compareRanges } from '../../base/bytes.js';
-import { successorOfPrefix } from '../../base/key-ranges.js';
+import { successorOfPrefix, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { RateLimit } from './rate-limits.js';
 import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
-
-/** Keys in [start, end) in byte order. `end` null: to the end. */
-export interface KeyRange {
-  readonly start: Uint8Array;
-  readonly end: Uint8Array | null;
-}
 
 /** All that the roles of a user allow together. */
 export class Grants {
@@ -22,12 +16,13 @@ export class Grants {
   constructor(roles: readonly Role[]) {
     this.roles = roles;
     const rules = roles.flatMap(({ allow }) => allow);
+    // Adjacent ranges are joined, so a range that spans two neighbouring prefixes is allowed.
     const rangesOf = (right: KeyRight): KeyRange[] =>
-      joined(
+      disjoint(
         rules.flatMap((rule) => {
           if ('cluster' in rule || !rule.rights.includes(right)) return [];
-          const start = Buffer.from('key' in rule ? rule.key : rule.prefix);
-          return [{ start, end: 'key' in rule ? keyAfter(start) : successorOfPrefix(start) }];
+          const startKey = Buffer.from('key' in rule ? rule.key : rule.prefix);
+          return [{ startKey, endKey: 'key' in rule ? keyAfter(startKey) : successorOfPrefix(startKey) }];
         }),
       );
     this.#ranges = { read: rangesOf('read'), write: rangesOf('write') };
@@ -37,18 +32,18 @@ export class Grants {
   }
 
   allowsKey(right: KeyRight, bytes: Uint8Array, start: number, length: number): boolean {
-    for (const range of this.#ranges[right]) {
-      if (compareRanges(bytes, start, length, range.start, 0, range.start.length) < 0) return false;
-      if (range.end === null || compareRanges(bytes, start, length, range.end, 0, range.end.length) < 0) return true;
+    for (const { startKey, endKey } of this.#ranges[right]) {
+      if (compareRanges(bytes, start, length, startKey, 0, startKey.length) < 0) return false;
+      if (endKey === null || compareRanges(bytes, start, length, endKey, 0, endKey.length) < 0) return true;
     }
     return false;
   }
 
-  allowsRange(right: KeyRight, { start, end }: KeyRange): boolean {
+  allowsRange(right: KeyRight, { startKey, endKey }: KeyRange): boolean {
     return this.#ranges[right].some(
       (range) =>
-        compareBytes(range.start, start) <= 0 &&
-        (range.end === null || (end !== null && compareBytes(end, range.end) <= 0)),
+        compareBytes(range.startKey, startKey) <= 0 &&
+        (range.endKey === null || (endKey !== null && compareBytes(endKey, range.endKey) <= 0)),
     );
   }
 
@@ -60,17 +55,4 @@ export class Grants {
   allowsCluster(right: ClusterRight): boolean {
     return this.#cluster.has(right) || this.#cluster.has('admin');
   }
-}
-
-/** Joins ranges that touch. So a range over two prefixes that are neighbours is allowed. */
-function joined(ranges: KeyRange[]): KeyRange[] {
-  const result: KeyRange[] = [];
-  for (const range of ranges.sort((a, b) => compareBytes(a.start, b.start))) {
-    const last = result.at(-1);
-    if (last === undefined || (last.end !== null && compareBytes(last.end, range.start) < 0)) result.push(range);
-    else if (last.end !== null && (range.end === null || compareBytes(range.end, last.end) > 0)) {
-      result[result.length - 1] = { start: last.start, end: range.end };
-    }
-  }
-  return result;
 }

@@ -1,10 +1,12 @@
 import { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
 import type { Principal } from '../../base/principal.js';
 import type { VersionView, StoredVersion } from '../../encoding/codec/versions.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
+import { firstProblem } from '../commands/write-limits.js';
 import type { QueryOptions } from '../queries/query-options.js';
 import { rangeOf } from '../queries/replica-reads.js';
 import type { NodeStatus, Readiness, Service } from '../service/service.js';
@@ -19,7 +21,6 @@ import type {
 } from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
-import type { KeyRange } from './grants.js';
 
 export interface FollowedWatch {
   readonly watch: Pick<Watch, 'isClosed' | 'end'>;
@@ -116,7 +117,7 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
   }
 
   async openScan(options: ScanOptions): Promise<Scan> {
-    const range = { start: options.startKey, end: options.endKey };
+    const range = { startKey: options.startKey, endKey: options.endKey };
     const refusal = this.identity.rangeRefusal('read', range);
     if (refusal !== null) throw refusal;
     const scan = await this.service.openScan({ user: this.identity.principal, ...options });
@@ -125,8 +126,8 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
 
   query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
     const { identity } = this;
-    const { startKey: start, endKey: end } = rangeOf(request);
-    const refusal = (): CairnError | null => identity.rangeRefusal('read', { start, end });
+    const range = rangeOf(request);
+    const refusal = (): CairnError | null => identity.rangeRefusal('read', range);
     const before = refusal();
     if (before !== null) return Promise.reject(before);
     const maySee = (prefix: Uint8Array): boolean => identity.maySeeIndex(prefix);
@@ -134,13 +135,8 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
   }
 
   async openWatch(options: WatchOptions): Promise<Watch> {
-    const refusal = (): CairnError | null => {
-      for (const { startKey, endKey } of options.ranges) {
-        const found = this.identity.rangeRefusal('read', { start: startKey, end: endKey });
-        if (found !== null) return found;
-      }
-      return null;
-    };
+    const refusal = (): CairnError | null =>
+      firstProblem(options.ranges, (range) => this.identity.rangeRefusal('read', range));
     const before = refusal();
     if (before !== null) throw before;
     const watch = await this.service.openWatch({ user: this.identity.principal, ...options });

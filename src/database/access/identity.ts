@@ -1,9 +1,9 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
-import { successorOfPrefix, type KeyRange as KeyBounds } from '../../base/key-ranges.js';
+import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { principalOf, type Principal } from '../../base/principal.js';
 import type { Service } from '../service/service.js';
-import type { Grants, KeyRange } from './grants.js';
+import type { Grants } from './grants.js';
 import { GuardedService, type FollowedWatch } from './guarded-service.js';
 import type { RateLimit } from './rate-limits.js';
 import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
@@ -62,12 +62,12 @@ export class Identity {
   /** Returns why the identity is invalid now, or null. */
   refusal(): CairnError | null {
     const { version, nowMs } = this.#source;
-    if (this.#version !== version) this.#look(version);
+    if (this.#version !== version) this.#validate(version);
     // Expiry is not cached: a clock that was wrong for a moment must not invalidate the token.
     return this.#refusal ?? (nowMs >= this.proof.expiresAtMs ? EXPIRED : null);
   }
 
-  #look(version: number): void {
+  #validate(version: number): void {
     this.#version = version;
     this.#refusal = null;
     try {
@@ -75,8 +75,7 @@ export class Identity {
       const given = this.#grants.roles.map(({ name }) => name).filter((name) => this.proof.roles?.includes(name));
       this.#principal = principalOf(this.user, given.join(' '));
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      this.#refusal = error;
+      this.#refusal = errorOrThrow(error);
     }
   }
 
@@ -96,9 +95,9 @@ export class Identity {
   }
 
   /** The key ranges that the user may write, in order. A call with several steps checks them before its first step. */
-  get writable(): KeyBounds[] {
+  get writable(): KeyRange[] {
     if (this.refusal() !== null) return [];
-    return this.#grants!.rangesOf('write').map(({ start, end }) => ({ startKey: start, endKey: end }));
+    return [...this.#grants!.rangesOf('write')];
   }
 
   /** Returns an error if the user lacks this right to the key, otherwise null. */
@@ -136,8 +135,8 @@ export class Identity {
   #isAdminOrHasRightBelow(right: KeyRight, prefix: Uint8Array): boolean {
     if (this.refusal() !== null) return false;
     const behind = successorOfPrefix(prefix);
-    const overlaps = ({ start, end }: KeyRange): boolean =>
-      (behind === null || compareBytes(start, behind) < 0) && (end === null || compareBytes(prefix, end) < 0);
+    const overlaps = ({ startKey, endKey }: KeyRange): boolean =>
+      (behind === null || compareBytes(startKey, behind) < 0) && (endKey === null || compareBytes(prefix, endKey) < 0);
     return this.#grants!.allowsCluster('admin') || this.#grants!.rangesOf(right).some(overlaps);
   }
 
@@ -156,7 +155,7 @@ export class Identity {
   }
 }
 
-function rangeText({ start, end }: KeyRange): string {
+function rangeText({ startKey: start, endKey: end }: KeyRange): string {
   if (end === null) return start.length === 0 ? 'all keys' : `all keys from ${textOf(start)} on`;
   const prefixEnd = successorOfPrefix(start);
   if (prefixEnd !== null && compareBytes(prefixEnd, end) === 0) return `all keys with the prefix ${textOf(start)}`;

@@ -36,12 +36,8 @@ export function failureOf(
   const found = current === 0 ? 'no value' : `revision ${current}`;
   // Such a condition comes from If-Match. Another node sends it with both flags.
   const hasNoRevision = revisions?.length === 0 || (exists === true && absent === true);
-  const expected =
-    revisions !== undefined
-      ? `revision ${revisions.join(' or ')}`
-      : exists === true
-        ? 'an existing key'
-        : 'an absent key';
+  const presence = exists === true ? 'an existing key' : 'an absent key';
+  const expected = revisions === undefined ? presence : `revision ${revisions.join(' or ')}`;
   const message = hasNoRevision
     ? `expected a strong tag with a revision in If-Match, found none; the key has ${found}`
     : `expected ${expected}, found ${found}`;

@@ -32,8 +32,7 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
     for (const key of keys) {
       const version = state.read(key);
       if (version === NOT_HERE) isKnown = false;
-      if (!isKnown || version === null) continue;
-      if (version.revision > upTo) continue;
+      if (!isKnown || version === null || version.revision > upTo) continue;
       applyChange(rows, state.indexes, key, null, 0, staleRowsOf(key, version), revision);
       deletedCount++;
     }

@@ -1,4 +1,4 @@
-import { equalRanges } from '../../base/bytes.js';
+import { startsWith } from '../../base/bytes.js';
 import { Index, type IndexDefinition } from './index-rows.js';
 
 /** The indexes over all keys that begin with `prefix` and with no longer prefix of an index. */
@@ -37,8 +37,4 @@ export class IndexSet {
     for (let i = 0; i < covers.length; i++) if (startsWith(key, covers[i]!.prefix)) return covers[i]!.indexes;
     return NONE;
   }
-}
-
-function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {
-  return key.length >= prefix.length && equalRanges(key, 0, prefix, 0, prefix.length);
 }

@@ -7,7 +7,7 @@ import { conditionFields, conditionOf, failureOf } from './condition.js';
 import { contentOf, copyValue, expiryOf, patchedContent } from './content.js';
 import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
-import { keyProblem, sizeProblem } from './write-limits.js';
+import { keyProblem, valueProblem } from './write-limits.js';
 
 export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   ...ONE_KEY,
@@ -16,7 +16,7 @@ export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   rights: needsReadAndWrite,
   bytes: ({ key, patch }) => key.bytes.length + patch.length,
   own: (patch) => ({ ...patch, key: copyKey(patch.key), patch: copyValue(patch.patch) }),
-  validate: ({ key, patch }, limits) => keyProblem(key) ?? sizeProblem('patch', patch, limits),
+  validate: ({ key, patch }, limits) => keyProblem(key) ?? valueProblem(patch.length, limits.maxValueBytes, 'patch'),
   readsValue: () => true,
 
   evaluate(patch, state, limits, revision, rows) {
@@ -31,15 +31,8 @@ export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
       // A patch that only renews the expiry leaves the value as it is.
       const violation = after.value === before?.value ? null : state.violation(key, after);
       if (violation !== null) return violation;
-      applyChange(
-        rows,
-        state.indexes,
-        key,
-        after,
-        expiryOf(after, revision, state.clockLag),
-        staleRowsOf(key, version),
-        revision,
-      );
+      const expiresAt = expiryOf(after, revision, state.clockLag);
+      applyChange(rows, state.indexes, key, after, expiresAt, staleRowsOf(key, version), revision);
       return { revision };
     } catch (error) {
       return errorOrThrow(error);

@@ -6,7 +6,7 @@ import { conditionFields, conditionOf, failureOf } from './condition.js';
 import { copyValue, endOf } from './content.js';
 import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
-import { keyProblem, sizeProblem } from './write-limits.js';
+import { keyProblem, valueProblem } from './write-limits.js';
 
 export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
   ...ONE_KEY,
@@ -15,7 +15,7 @@ export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
   rights: needsWrite,
   bytes: ({ key, value }) => key.bytes.length + value.length,
   own: (put) => ({ ...put, key: copyKey(put.key), value: copyValue(put.value) }),
-  validate: ({ key, value }, limits) => keyProblem(key) ?? sizeProblem('value', value, limits),
+  validate: ({ key, value }, limits) => keyProblem(key) ?? valueProblem(value.length, limits.maxValueBytes),
   readsValue: () => false,
 
   evaluate(put, state, _limits, revision, rows) {
@@ -29,15 +29,8 @@ export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
     }
     const violation = state.violation(key, put);
     if (violation !== null) return violation;
-    applyChange(
-      rows,
-      state.indexes,
-      key,
-      put,
-      endOf(expiry, revision, state.clockLag),
-      staleRowsOf(key, version),
-      revision,
-    );
+    const expiresAt = endOf(expiry, revision, state.clockLag);
+    applyChange(rows, state.indexes, key, put, expiresAt, staleRowsOf(key, version), revision);
     return { revision };
   },
 

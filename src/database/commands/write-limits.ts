@@ -14,10 +14,6 @@ export const MAX_BATCH_KEYS = 10_000;
 /** The limit for one write in one partition. It counts new rows and deleted ones. */
 export const MAX_INDEX_ROWS = 20_000;
 
-export function sizeProblem(what: string, { length }: Uint8Array, { maxValueBytes }: WriteLimits): CairnError | null {
-  return valueProblem(length, maxValueBytes, what);
-}
-
 /** HTTP clients know the limit as `limitBytes`, and clients of the binary protocol as `maxValueBytes`. */
 export function valueProblem(length: number, maxValueBytes: number, what = 'value'): CairnError | null {
   if (length <= maxValueBytes) return null;

@@ -1,6 +1,5 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { SchemaCache } from '../schemas/schema-cache.js';
 import { Pacer } from './pacer.js';
@@ -8,7 +7,6 @@ import { PartitionWork, type PartitionWorkOptions, type WorkCounts } from './par
 
 export interface IndexBuilderOptions extends Omit<PartitionWorkOptions, 'pacer' | 'counts' | 'known'> {
   readonly known: SchemaCache;
-  readonly logger: Logger;
 }
 
 export interface BuilderStats extends WorkCounts {
@@ -66,7 +64,7 @@ export class IndexBuilder {
     if (!known.hasHadIndexes) return;
     if (!this.#isWatching) for (const group of host.groups) this.#watch(group);
     this.#isWatching = true;
-    for (const group of host.groups) this.#wake(group);
+    for (const group of host.groups) void this.#run(group);
   }
 
   /** A leader serves when it has applied the first entry of its term. */
@@ -76,18 +74,15 @@ export class IndexBuilder {
       entry: (entry) => {
         if (entry.term === term) return;
         term = entry.term;
-        this.#wake(group);
+        void this.#run(group);
       },
       gap: () => undefined,
     });
   }
 
-  #wake(group: Group): void {
-    if (!this.#running.has(group.partition)) void this.#run(group);
-  }
-
   /** Outdated work ends by itself. This method then starts the work of the new term or set of indexes. */
   async #run(group: Group): Promise<void> {
+    if (this.#running.has(group.partition)) return;
     while (group.isServing && !this.#isClosed) {
       const work = new PartitionWork({ ...this.#options, pacer: this.#pacer, counts: this.#counts }, group);
       this.#running.set(group.partition, work);

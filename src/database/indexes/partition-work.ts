@@ -12,17 +12,16 @@
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
+import { keyBehind, successorOfPrefix } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import { indexStart, type Index } from '../commands/index-rows.js';
 import { hashKey, type Key } from '../commands/key.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { FLAG_CONTENT_TYPE } from '../../storage/lsm/record.js';
 import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Clock } from '../../ports/clock.js';
 import { Slice } from '../../ports/slice.js';
 import { AdoptStep } from '../schemas/adopt-step.js';
 import { idOfProgress, readProgress, type IndexProgress } from '../index-catalog/index-progress.js';
@@ -50,10 +49,7 @@ export interface WorkCounts {
   buildsResumed: number;
 }
 
-export interface PartitionWorkOptions {
-  readonly host: Pick<GroupHost, 'groups' | 'whenApplied'>;
-  readonly engine: Pick<Engine, 'scan' | 'pressure' | 'read' | 'activeMemtable' | 'oldestMemtable'>;
-  readonly clock: Clock;
+export interface PartitionWorkOptions extends ClusterContext {
   readonly known: Pick<SchemaCache, 'epoch' | 'indexes'>;
   readonly writer: Pick<Writer, 'execute'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
@@ -209,7 +205,7 @@ export class PartitionWork implements StepOwner {
         return true;
       };
       // A value that has expired by this cluster's clock may be alive at the watermark.
-      const isLast = await this.#scan(USER_DATA, startOf(task), endOfText(index.prefix), visit, 0);
+      const isLast = await this.#scan(USER_DATA, startOf(task), successorOfPrefix(index.prefix), visit, 0);
       await page.leaveOutStored(this.#group);
       // Versions that were replaced before the scan reached them have no index rows. From this revision on,
       // no such version is visible.
@@ -256,7 +252,7 @@ export class PartitionWork implements StepOwner {
   /** Lists the next page of keys or rows. */
   async #list(task: Task): Promise<void> {
     const { id, index } = task;
-    const end = index === null ? indexStart(id + 1) : endOfText(index.prefix);
+    const end = index === null ? indexStart(id + 1) : successorOfPrefix(index.prefix);
     const listed: Uint8Array[] = [];
     let bytes = 0;
     task.isListedAll = await this.#scan(index === null ? INDEXES : USER_DATA, startOf(task), end, (row) => {
@@ -314,13 +310,5 @@ export class PartitionWork implements StepOwner {
 function startOf({ id, index, progress }: Task): Uint8Array {
   const { phase, last } = progress!;
   const hasBegun = last.length > 0 && (phase === 'removing') === (index === null);
-  return hasBegun ? Buffer.concat([last, Uint8Array.of(0)]) : (index?.prefix ?? indexStart(id));
-}
-
-/** The first key behind all that begin with this UTF-8 text, which has no byte 255. */
-function endOfText(prefix: Uint8Array): Uint8Array | null {
-  if (prefix.length === 0) return null;
-  const end = copyBytes(prefix);
-  end[end.length - 1]!++;
-  return end;
+  return hasBegun ? keyBehind(last) : (index?.prefix ?? indexStart(id));
 }

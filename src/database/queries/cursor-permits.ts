@@ -20,13 +20,13 @@ const MIN_ITEMS_PER_CURSOR = 256;
 const MAX_LARGE_RANGES = 64;
 
 export class CursorPermits {
-  readonly #opening = new Semaphore(PERMITS);
-  readonly #large = new Semaphore(PERMITS);
-  readonly #largeRanges = new RecentRanges();
+  readonly opening = new Semaphore(PERMITS);
+  readonly large = new Semaphore(PERMITS);
+  readonly largeRanges = new RecentRanges();
 
   /** The permit of one scan. */
   forScan(): CursorPermit {
-    return new Permit(this.#opening, this.#large, this.#largeRanges);
+    return new Permit(this);
   }
 }
 
@@ -53,23 +53,19 @@ function areEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
 }
 
 class Permit implements CursorPermit {
-  readonly #opening: Semaphore;
-  readonly #large: Semaphore;
-  readonly #largeRanges: RecentRanges;
+  readonly #pool: CursorPermits;
   #held: Semaphore | null = null;
   /** The range of a cursor whose first read has not ended. */
   #opened: KeyRange | undefined;
   #hasLargeValues = false;
   #items = 0;
 
-  constructor(opening: Semaphore, large: Semaphore, largeRanges: RecentRanges) {
-    this.#opening = opening;
-    this.#large = large;
-    this.#largeRanges = largeRanges;
+  constructor(pool: CursorPermits) {
+    this.#pool = pool;
   }
 
   get isCursorNew(): boolean {
-    return this.#held === this.#large && this.#items < MIN_ITEMS_PER_CURSOR;
+    return this.#held === this.#pool.large && this.#items < MIN_ITEMS_PER_CURSOR;
   }
 
   acquire(range?: KeyRange): Promise<void> | null {
@@ -83,16 +79,16 @@ class Permit implements CursorPermit {
 
   renew(items: number, bytes: number): boolean {
     this.#hasLargeValues = bytes > items * MAX_SMALL_VALUE_BYTES;
-    if (this.#opened !== undefined) this.#largeRanges.set(this.#opened, this.#hasLargeValues);
+    if (this.#opened !== undefined) this.#pool.largeRanges.set(this.#opened, this.#hasLargeValues);
     this.#opened = undefined;
-    if (!this.#hasLargeValues || this.#held !== this.#large) this.release();
+    if (!this.#hasLargeValues || this.#held !== this.#pool.large) this.release();
     if (!this.#hasLargeValues) return true;
     if (this.#held === null) {
-      if (!this.#large.tryAcquire()) return false;
-      this.#hold(this.#large);
+      if (!this.#pool.large.tryAcquire()) return false;
+      this.#hold(this.#pool.large);
     }
     this.#items += items;
-    return this.isCursorNew || !this.#large.hasWaiters;
+    return this.isCursorNew || !this.#pool.large.hasWaiters;
   }
 
   release(): void {
@@ -101,8 +97,8 @@ class Permit implements CursorPermit {
   }
 
   #neededSemaphore(): Semaphore {
-    this.#hasLargeValues ||= this.#opened !== undefined && this.#largeRanges.has(this.#opened);
-    return this.#hasLargeValues ? this.#large : this.#opening;
+    this.#hasLargeValues ||= this.#opened !== undefined && this.#pool.largeRanges.has(this.#opened);
+    return this.#hasLargeValues ? this.#pool.large : this.#pool.opening;
   }
 
   /** Another scan may learn the size of the values meanwhile. */

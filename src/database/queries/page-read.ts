@@ -5,8 +5,8 @@
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
-import { featureMissing, type Features } from '../../base/versions.js';
-import type { PeerCall } from '../../replication/peers/rpc.js';
+import { featureMissing } from '../../base/versions.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { indexesOf, type Failures, type PartReads, type PartTimestamp } from '../reads/parts/part-reads.js';
 import { collectorOf, mergePartial, type Collector, type Task } from './collector.js';
@@ -15,12 +15,9 @@ import type { QueryStats } from './query-options.js';
 import { KEYS_AT_ONCE, openCandidates, type Part, type ReplicaReadsOptions } from './replica-reads.js';
 import { QUERY_STEP } from './step-rpc.js';
 
-export interface PageReadOptions extends ReplicaReadsOptions {
-  readonly nodeId: string;
+export interface PageReadOptions extends ReplicaReadsOptions, Pick<ClusterContext, 'nodeId' | 'features' | 'ask'> {
   /** Chooses the nodes. */
   readonly parts: PartReads;
-  readonly features: Features;
-  readonly ask: PeerCall;
   readonly stats: QueryStats;
 }
 

@@ -1,31 +1,21 @@
 import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
-import type { RoundTrips } from '../../replication/peers/round-trips.js';
 import type { TimeSlice } from '../../ports/slice.js';
+import type { PartReplicas, PartServerOptions } from '../reads/parts/part-server.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import type { Collector, Task } from './collector.js';
 import type { Candidates, Planner } from './plan.js';
 import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.js';
 
-export interface ReplicaReadsOptions extends ScanCandidatesOptions {
-  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
-  readonly engine: Engine;
-  readonly roundTrips: RoundTrips;
+export interface ReplicaReadsOptions extends ScanCandidatesOptions, Omit<PartServerOptions, 'pool'> {
   /** Makes a read wait for the intents of transactions. */
   readonly gate: Gate;
   readonly planner: Planner;
 }
 
 /** What is left to read of some partitions. Any replicas of them can continue with it. */
-export interface Part {
+export interface Part extends PartReplicas {
   readonly task: Task;
-  readonly revision: Revision;
-  readonly partitions: readonly number[];
-  /** For each partition the log index up to which a replica must have applied. */
-  readonly indexes: readonly number[];
   /** Empty at the start. Only the plan knows what it means. */
   readonly position: Uint8Array;
 }

@@ -61,6 +61,10 @@ interface State {
   round: Promise<Confirmed> | null;
 }
 
+function newState(generation: number): State {
+  return { generation, confirmed: null, triedMs: -Infinity, round: null };
+}
+
 /**
  * Tracks an upper bound of the staleness of this node's replicas.
  *
@@ -84,12 +88,7 @@ export class Freshness<G extends Replica> {
     this.#clock = clock;
     this.#roundTrips = roundTrips;
     this.#startedMs = clock.monotonicMs();
-    this.#states = host.groups.map(({ generation }) => ({
-      generation,
-      confirmed: null,
-      triedMs: -Infinity,
-      round: null,
-    }));
+    this.#states = host.groups.map(({ generation }) => newState(generation));
   }
 
   /**
@@ -129,7 +128,7 @@ export class Freshness<G extends Replica> {
   #stateOf({ partition, generation }: G): State {
     const state = this.#states[partition]!;
     if (state.generation === generation) return state;
-    return (this.#states[partition] = { generation, confirmed: null, triedMs: -Infinity, round: null });
+    return (this.#states[partition] = newState(generation));
   }
 
   /** The staleness of a response that is served from this state now. */

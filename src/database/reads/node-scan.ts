@@ -7,12 +7,10 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { Group } from '../../replication/groups/group.js';
-import { passLocks, readableSpaces } from './replica-checks.js';
+import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.js';
 import { CursorItem } from './cursor-item.js';
 import { InvisibleRun } from './invisible-run.js';
 import type { Scan, TakeItem } from './scan.js';
-import type { Gate } from '../transactions/lock-gate.js';
 import { Slice, type TimeSlice } from '../../ports/slice.js';
 import { keyAfter, rangeBehind } from './user-keys.js';
 
@@ -31,20 +29,10 @@ export interface CursorPermit {
   release(): void;
 }
 
-export interface NodeScanOptions {
+export interface NodeScanOptions extends ReadReplicas {
   readonly engine: Pick<Engine, 'scan' | 'keptFrom'>;
   readonly clock: Clock;
-  readonly groups: readonly Group[];
-  /**
-   * The index that each group must have applied. Checked for each new cursor, as the group may have
-   * another replica by then.
-   */
-  readonly indexes: readonly number[];
   readonly scan: PartRange;
-  /** The timestamp that the scan sees. The caller keeps it pinned until the scan is closed. */
-  readonly revision: Revision;
-  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
-  readonly gate?: Gate | undefined;
   /**
    * The caller's time slice. A read ends with the slice once it has returned an item. In a long run of
    * invisible keys, a read may end without an item.

@@ -54,12 +54,7 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     ...options.tuning?.parts,
   });
   const runServer = new RunServer({ ...options, gate });
-  const runs = new RunReads({
-    ...options,
-    parts,
-    server: runServer,
-    ask: (nodeId, request, timeoutMs) => ask(RUN, nodeId, request, timeoutMs),
-  });
+  const runs = new RunReads({ ...options, parts, server: runServer });
   serve(TIMESTAMP, (request) => {
     host.readElsewhere();
     return fences.handle(request);

@@ -8,7 +8,7 @@ import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 export interface ReadAtOptions {
   readonly clock: Clock;
   readonly timestamps: TimestampPins;
-  readonly parts: Pick<PartReads, 'deadlineMs'> | null;
+  readonly parts: Pick<PartReads, 'deadlineMs'>;
 }
 
 /**
@@ -22,7 +22,7 @@ export async function readAt<T>(
   partitions: readonly number[],
   read: (timestamp: PinnedTimestamp) => Promise<T>,
 ): Promise<T> {
-  const deadlineMs = parts?.deadlineMs() ?? 0;
+  const deadlineMs = parts.deadlineMs();
   for (;;) {
     const timestamp = await timestamps.pin(at, partitions);
     try {

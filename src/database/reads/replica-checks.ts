@@ -13,9 +13,11 @@ import { mustBeKept } from './history-gone.js';
 export interface ReadReplicas {
   readonly engine: Pick<Engine, 'keptFrom'>;
   readonly groups: readonly Group[];
-  /** The index that each group must have applied. */
+  /** The index that each group must have applied. It is checked for each cursor, as a replica may be replaced. */
   readonly indexes: readonly number[];
+  /** The timestamp that the scan sees. The caller keeps it pinned until the scan is closed. */
   readonly revision: Revision;
+  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate | undefined;
 }
 

@@ -5,7 +5,6 @@ import type { ItemSource, TakeItem } from './scan.js';
 
 const NO_BYTES = new Uint8Array(0);
 const FIRST_KEY_BYTES = 64;
-const NO_KEY = new Uint8Array(0);
 
 /** Reads items into memory of their own. */
 export async function collectItems(source: ItemSource, limit: number, maxBytes: number): Promise<StoredItem[]> {
@@ -57,7 +56,7 @@ export class LastKey {
 
   get bytes(): Uint8Array {
     // The first view of a short array makes V8 move it off the heap.
-    return this.#length === 0 ? NO_KEY : this.#buffer.subarray(0, this.#length);
+    return this.#length === 0 ? NO_BYTES : this.#buffer.subarray(0, this.#length);
   }
 }
 

@@ -31,14 +31,11 @@ export interface ReadOptions {
   readonly onStaleness?: (stalenessMs: number) => void;
 }
 
-export interface VersionsOptions {
+export interface VersionsOptions extends Pick<ReadOptions, 'caller' | 'user'> {
   /** 0 for the first page, then the revision of the last version of the previous page. */
   readonly before: Revision;
   /** The most versions of the page, which may have fewer; 0: no limit of the caller. */
   readonly limit: number;
-  readonly caller?: Caller;
-  /** The requesting user. If the read is forwarded, the other node checks the rights again. */
-  readonly user?: string;
 }
 
 export interface VersionsPage {
@@ -56,11 +53,9 @@ export interface MultiGetResult {
   readonly stalenessMs?: number;
 }
 
-export interface ScanOptions extends PartRange {
+export interface ScanOptions extends PartRange, Pick<ReadOptions, 'consistency' | 'minRevision'> {
   /** The revision to read at; 0 takes a read timestamp during the call. */
   readonly at: Revision;
-  readonly consistency?: 'stale';
-  readonly minRevision?: Revision;
   /** Takes a read timestamp of all partitions, not only of those in the range. */
   readonly everywhere?: boolean;
   /** About how many items the caller will read first. As many are read ahead from other nodes. */

@@ -58,29 +58,25 @@ export class SnapshotReads {
   get(wanted: readonly WantedKey[], at: Revision, everywhere = false, user?: string): Promise<MultiGetResult> {
     const { groups, engine, parts } = this.#options;
     const partitions = new Set(wanted.map(({ partition }) => partition));
-    return readAt(
-      this.#options,
-      at,
-      everywhere && at === 0 ? this.#allPartitions : [...partitions],
-      async (timestamp) => {
-        const { revision } = timestamp;
-        const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
-        const passing = this.#passLocks(timestamp, ownPartitions, wanted);
-        if (passing !== null) await passing;
-        // A replica may have left meanwhile. A replica that has just caught up was not checked for intents.
-        const here = wanted.filter(
-          ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
-        );
-        const elsewhere = wanted.filter((each) => !here.includes(each));
-        const reads = here.map(async (each) => {
-          each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
-        });
-        if (elsewhere.length > 0) reads.push(parts.get(timestamp, elsewhere, user));
-        await Promise.all(reads);
-        timestamp.release();
-        return { revision, versions: wanted.map(({ found }) => found) };
-      },
-    );
+    const pinned = everywhere && at === 0 ? this.#allPartitions : [...partitions];
+    return readAt(this.#options, at, pinned, async (timestamp) => {
+      const { revision } = timestamp;
+      const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
+      const passing = this.#passLocks(timestamp, ownPartitions, wanted);
+      if (passing !== null) await passing;
+      // A replica may have left meanwhile. A replica that has just caught up was not checked for intents.
+      const here = wanted.filter(
+        ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
+      );
+      const elsewhere = wanted.filter((each) => !here.includes(each));
+      const reads = here.map(async (each) => {
+        each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
+      });
+      if (elsewhere.length > 0) reads.push(parts.get(timestamp, elsewhere, user));
+      await Promise.all(reads);
+      timestamp.release();
+      return { revision, versions: wanted.map(({ found }) => found) };
+    });
   }
 
   openScan(options: ScanOptions): Promise<Scan> {

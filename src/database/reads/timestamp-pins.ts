@@ -61,9 +61,7 @@ export class TimestampPins {
     if (at !== 0 && this.#historyBegin !== null) await this.#historyBegin.check(at);
     if (this.#mirrorView?.position.isOn === true) return this.#pinAtMirror(this.#mirrorView, at, partitions);
     const timestamps = this.#leadsAlone(partitions) ? null : this.#timestamps;
-    if (at === 0 && timestamps !== null) {
-      return this.#unlessFenced(await timestamps.take(partitions), at, partitions);
-    }
+    if (at === 0 && timestamps !== null) return this.#unlessFenced(await timestamps.take(partitions), at, partitions);
     const now = this.#host.now();
     if (at > now) await this.untilPast('at', at, partitions);
     const revision = at === 0 ? now : at;
@@ -127,11 +125,6 @@ export class TimestampPins {
     throw new CairnError('invalid_request', `${name}: revision ${timestamp} is in the future; now is ${now}${times}`, {
       extra: { currentRevision: now },
     });
-  }
-
-  /** The local replica has everything that will ever be below this revision in the partition. */
-  completeUpTo(partition: number): Revision {
-    return this.#timestamps.completeUpTo(partition);
   }
 
   /**

@@ -1,4 +1,4 @@
-import { equalRanges } from '../../base/bytes.js';
+import { startsWith } from '../../base/bytes.js';
 import { CairnError, type Violation } from '../../base/errors.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { MAX_VIOLATIONS } from '../../encoding/json/schema/check-run.js';
@@ -13,32 +13,23 @@ const MAX_BYTES_HERE = 256 << 10;
 /** A schema of the set, ready to check values. */
 export class PrefixRule {
   readonly source: PrefixSchema;
-  readonly #prefix: Uint8Array;
+  readonly prefix: Uint8Array;
   #schema: Schema | null = null;
 
   constructor(source: PrefixSchema) {
     this.source = source;
-    this.#prefix = Buffer.from(source.prefix);
-  }
-
-  get prefixBytes(): number {
-    return this.#prefix.length;
-  }
-
-  covers(key: Uint8Array): boolean {
-    const { length } = this.#prefix;
-    return key.length >= length && equalRanges(key, 0, this.#prefix, 0, length);
+    this.prefix = Buffer.from(source.prefix);
   }
 
   /** `violations` null: a worker must check the value (`checkValues`). */
   check(
     { value, contentType }: ValueToStore,
-    mostSteps: number,
+    maxSteps: number,
   ): { violations: readonly Violation[] | null; steps: number } {
     if (contentType !== '') {
       return { violations: [{ path: '', message: `expected JSON, found ${contentType}` }], steps: 1 };
     }
-    if (value.length > MAX_BYTES_HERE || mostSteps <= 0) return { violations: null, steps: 0 };
+    if (value.length > MAX_BYTES_HERE || maxSteps <= 0) return { violations: null, steps: 0 };
     try {
       // Compiled at the first write, so that a start does not take longer.
       this.#schema ??= compileSchema(Buffer.from(this.source.schema));
@@ -47,20 +38,20 @@ export class PrefixRule {
       if (error instanceof CairnError) return { violations: null, steps: 0 };
       throw error;
     }
-    return this.#schema.check(new JsonText(value), mostSteps);
+    return this.#schema.check(new JsonText(value), maxSteps);
   }
 }
 
 /** The rule that applies to a key, or null. `rules` begins with the longest prefix. */
 export function ruleFor(rules: readonly PrefixRule[], key: Uint8Array): PrefixRule | null {
-  for (const rule of rules) if (rule.covers(key)) return rule;
+  for (const rule of rules) if (startsWith(key, rule.prefix)) return rule;
   return null;
 }
 
 /** Takes unchanged rules from `known`, as they are compiled. */
 export function rulesOf(schemas: readonly PrefixSchema[], known: readonly PrefixRule[] = []): PrefixRule[] {
   const rules = schemas.map((each) => known.find(({ source }) => isSame(source, each)) ?? new PrefixRule(each));
-  return rules.sort((a, b) => b.prefixBytes - a.prefixBytes);
+  return rules.sort((a, b) => b.prefix.length - a.prefix.length);
 }
 
 /** A mirror may get one version from two sources, so the version alone proves nothing. */

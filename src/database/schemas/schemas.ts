@@ -17,7 +17,7 @@ import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
 import { rulesOf } from './prefix-rule.js';
 import { SCHEMAS, type SchemaResponse, type SchemaRequest } from './requests.js';
-import { SCHEMA_SET, withoutSchema, withSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
+import { SCHEMA_SET, withoutSchema, withSchema, schemaOf, type PrefixSchema, type SchemaSet } from './schema-set.js';
 import { Trial } from './trial.js';
 
 export interface SchemasOptions extends ClusterContext {
@@ -121,9 +121,8 @@ export class Schemas {
     const { setting } = this.#options;
     switch (request.kind) {
       case 'set': {
-        const { prefix } = request;
         const set = (await setting.compareAndSwap(request.epoch, (current) => withSchema(current, request)))!;
-        return { epoch: set.epoch, version: set.schemas.find((each) => each.prefix === prefix)!.version };
+        return { epoch: set.epoch, version: schemaOf(set, request.prefix)!.version };
       }
       case 'remove': {
         let removed = false;

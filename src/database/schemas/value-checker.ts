@@ -42,9 +42,9 @@ export class ValueChecker implements ValueValidator<CheckedValues> {
   }
 
   /** `checked`: what workers have found for this write. */
-  begin(mostSteps: number, checked: CheckedValues | null): void {
+  begin(maxSteps: number, checked: CheckedValues | null): void {
     this.#checked = checked;
-    this.#stepsLeft = mostSteps;
+    this.#stepsLeft = maxSteps;
     this.#violationsLeft = MAX_VIOLATIONS;
     if (this.#unchecked.length > 0) {
       this.#unchecked = [];

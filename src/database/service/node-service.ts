@@ -4,7 +4,8 @@ import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
+import type { Reads } from '../reads/open-reads.js';
+import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
 import { partitionOf } from '../../base/placement.js';
 import { failpoint } from '../../base/failpoints.js';
 import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
@@ -12,11 +13,9 @@ import type { FoundRecord } from '../../storage/engine/point-read.js';
 import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { NO_ROUND_TRIPS, type RoundTrips } from '../../replication/peers/round-trips.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { RevisionClock } from '../../replication/groups/revision-clock.js';
 import { overtaken } from '../reads/timestamps/all-reached.js';
-import { TimestampPins } from '../reads/timestamp-pins.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import { Freshness, type Confirmed } from '../reads/freshness.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
@@ -24,8 +23,6 @@ import type { MirrorView } from '../reads/mirror-view.js';
 import { SnapshotReads } from '../reads/snapshot-reads.js';
 import { listVersions } from '../reads/key-versions.js';
 import type { PairReads } from '../reads/pairs/pair-reads.js';
-import type { PartReads } from '../reads/parts/part-reads.js';
-import type { RunReads } from '../reads/runs/run-reads.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { LocalService, NodeStatus, Readiness } from './service.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
@@ -39,20 +36,12 @@ import { shownVersion } from '../reads/read-version.js';
 import { RecordView } from '../reads/record-view.js';
 import type { TableReads } from '../reads/table-reads.js';
 
-export interface NodeServiceOptions {
+export interface NodeServiceOptions extends TimestampPinsOptions, Pick<Reads, 'pairReads' | 'parts' | 'runs'> {
   readonly nodeId: string;
-  readonly host: GroupHost;
-  readonly engine: Engine;
   readonly revisionClock: RevisionClock;
-  readonly timestamps: ReadTimestamps;
-  readonly pairReads: PairReads;
-  readonly parts: PartReads;
-  readonly runs: RunReads;
   readonly historyBegin: HistoryBegin;
-  readonly mirrorView?: MirrorView;
   readonly writer: Writer;
   readonly transactions: Transactions;
-  readonly clock: Clock;
   /** Default: none. */
   readonly roundTrips?: RoundTrips;
   /** Returns why the node cannot authorize requests, or null. */
@@ -82,52 +71,37 @@ export class NodeService implements LocalService {
   readonly nodeId: string;
   readonly found = new RecordView();
   triedPartition = 0;
+  readonly #options: NodeServiceOptions;
   readonly #host: GroupHost;
   readonly #engine: Engine;
-  readonly #revisionClock: RevisionClock;
-  readonly #clock: Clock;
   readonly #roundTrips: RoundTrips;
   readonly #groups: readonly Group[];
   readonly #writer: Writer;
   readonly #transactions: Transactions;
   readonly #pins: TimestampPins;
   readonly #snapshotReads: SnapshotReads;
-  readonly #historyBegin: HistoryBegin;
   readonly #mirrorView: MirrorView | undefined;
   readonly #freshness: Freshness<Group>;
   readonly #pairReads: PairReads;
-  readonly #accessProblem: () => CairnError | null;
-  readonly #status: () => NodeStatus;
   #draining = false;
   /** When every partition was last known to have a leader. */
   #lastLedMs = -Infinity;
 
   constructor(options: NodeServiceOptions) {
     this.nodeId = options.nodeId;
+    this.#options = options;
     this.#host = options.host;
     this.#engine = options.engine;
-    this.#revisionClock = options.revisionClock;
-    this.#clock = options.clock;
     this.#roundTrips = options.roundTrips ?? NO_ROUND_TRIPS;
     this.#groups = options.host.groups;
     this.#transactions = options.transactions;
     this.#writer = options.writer;
     this.#pins = new TimestampPins(options);
-    this.#snapshotReads = new SnapshotReads({
-      groups: this.#groups,
-      engine: options.engine,
-      clock: options.clock,
-      timestamps: this.#pins,
-      parts: options.parts,
-      runs: options.runs,
-      gate: options.transactions.gate,
-    });
-    this.#historyBegin = options.historyBegin;
+    const { gate } = options.transactions;
+    this.#snapshotReads = new SnapshotReads({ ...options, groups: this.#groups, timestamps: this.#pins, gate });
     this.#mirrorView = options.mirrorView;
     this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips);
     this.#pairReads = options.pairReads;
-    this.#accessProblem = options.accessProblem;
-    this.#status = options.status;
   }
 
   get partitionCount(): number {
@@ -149,7 +123,7 @@ export class NodeService implements LocalService {
       if (isAbsentAt(hit.bytes, hit.start, at)) {
         const expiry = recordExpiresAt(hit.bytes, hit.start);
         // A write from before the expiry that found the key may not be applied yet.
-        const isDecided = expiry <= this.#pins.completeUpTo(partition);
+        const isDecided = expiry <= this.#options.timestamps.completeUpTo(partition);
         const bytes = key.subarray(start, start + length);
         if (!isDecided && group.findUnapplied(USER_DATA, { bytes, hash })) return 'blocked';
         return expiry === 0 || this.#relyNow(at) ? 'absent' : 'blocked';
@@ -171,14 +145,14 @@ export class NodeService implements LocalService {
   readonly #getWithRound = (key: Key): Promise<StoredVersion | null> => this.#latest(key, LINEARIZABLE, shownVersion);
 
   async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
-    if (options.before > 1) await this.#historyBegin.check(options.before);
+    if (options.before > 1) await this.#options.historyBegin.check(options.before);
     const group = this.#groups[key.partition]!;
     const list = (revision: Revision, readAt: Revision): Promise<VersionsPage> =>
       listVersions(this.#engine, spaceOf(group.replicaId, USER_DATA), key.bytes, { revision, readAt }, options);
     const page = await (this.#mirrorView?.position.isOn === true
       ? this.#latestAtMirror(this.#mirrorView, group).then((timestamp) => list(timestamp, timestamp))
       : this.#latest(key, LINEARIZABLE, (newest, readAt) => list(newest?.revision ?? 0, readAt)));
-    return { ...page, minRevision: Math.max(page.minRevision, this.#historyBegin.revision) };
+    return { ...page, minRevision: Math.max(page.minRevision, this.#options.historyBegin.revision) };
   }
 
   /** Resolves with a new read timestamp of the source, when the local replica has everything up to it. */
@@ -214,7 +188,7 @@ export class NodeService implements LocalService {
     const passing = passLocks();
     if (passing !== null) await passing;
     const lock = isStale ? await this.#lockMet(group, bytes, now) : null;
-    const complete = isStale ? Infinity : this.#pins.completeUpTo(group.partition);
+    const complete = isStale ? Infinity : this.#options.timestamps.completeUpTo(group.partition);
     let version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
     const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
     if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
@@ -252,7 +226,7 @@ export class NodeService implements LocalService {
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
     const timeoutMs = LOCK_TIMEOUT_MS + 3 * this.#roundTrips.longestMs;
     const passing = gate.pass([group], now, isKey, LATEST, timeoutMs);
-    if (passing === null || (await succeedsWithin(this.#clock, passing, timeoutMs))) return null;
+    if (passing === null || (await succeedsWithin(this.#options.clock, passing, timeoutMs))) return null;
     return records.isRead(partition) ? records.holderOf(partition, key) : NOT_KNOWN;
   }
 
@@ -295,7 +269,7 @@ export class NodeService implements LocalService {
    */
   leaderlessPartitions(): number {
     const leaderless = this.#groups.filter((group) => this.#host.leaderOf(group) === null).length;
-    if (leaderless === 0) this.#lastLedMs = this.#clock.monotonicMs();
+    if (leaderless === 0) this.#lastLedMs = this.#options.clock.monotonicMs();
     return leaderless;
   }
 
@@ -303,9 +277,9 @@ export class NodeService implements LocalService {
     const refusal = this.#host.proposing.trouble();
     const leaderless = this.leaderlessPartitions();
     const led = this.#groups.filter((group) => group.isServing).length;
-    const isLed = this.#clock.monotonicMs() - this.#lastLedMs < ELECTION_MS;
+    const isLed = this.#options.clock.monotonicMs() - this.#lastLedMs < ELECTION_MS;
     const { missingMembers } = this.#host;
-    const accessProblem = this.#accessProblem();
+    const accessProblem = this.#options.accessProblem();
     const leaders =
       missingMembers.length > 0
         ? `a new node starts only after it has connected to each initial member: it waits for ${missingMembers.join(', ')}`
@@ -324,7 +298,7 @@ export class NodeService implements LocalService {
   }
 
   status(): NodeStatus {
-    return this.#status();
+    return this.#options.status();
   }
 
   /** From now on the node is not ready, but it still serves calls. */
@@ -337,8 +311,8 @@ export class NodeService implements LocalService {
    * durable bound, so the caller has to wait.
    */
   #relyNow(at: Revision): boolean {
-    if (at > this.#revisionClock.durableBound) return false;
-    this.#revisionClock.raise(at);
+    if (at > this.#options.revisionClock.durableBound) return false;
+    this.#options.revisionClock.raise(at);
     return true;
   }
 }

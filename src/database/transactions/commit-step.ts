@@ -93,8 +93,7 @@ export class CommitStep extends Step {
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
     const { group, state, limits, rows } = evaluation;
     const { idempotency, txn, others, cleanupQueue } = this.#options;
-    const hasOlderSchemas = others.some(({ prepared }) => prepared.schemaEpoch < state.schemaEpoch);
-    if (hasOlderSchemas) {
+    if (others.some(({ prepared }) => prepared.schemaEpoch < state.schemaEpoch)) {
       return keyLocked('the schemas have changed since a partition has checked its values');
     }
     const { retry } = txn;

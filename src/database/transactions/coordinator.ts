@@ -17,15 +17,11 @@ import { CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
-import type { Features } from '../../base/versions.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Group } from '../../replication/groups/group.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import type { RoundTrips } from '../../replication/peers/round-trips.js';
 import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Random } from '../../ports/random.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
 import { keysOf, TXN } from '../commands/txn.js';
@@ -57,17 +53,11 @@ const TIME_SHARE = 0.9;
 /** The limit for all transactions that run or wait. They stay in memory until they are answered. */
 const MAX_RUNNING_BYTES = 64 << 20;
 
-export interface CoordinatorOptions {
-  readonly host: GroupHost;
+export interface CoordinatorOptions extends ClusterContext {
   readonly writer: Writer;
   readonly records: OpenRecords;
   readonly participants: Participants;
   readonly calls: LeaderCalls;
-  readonly features: Features;
-  readonly clock: Clock;
-  readonly roundTrips: RoundTrips;
-  readonly random: Random;
-  readonly requestTimeoutMs: number;
 }
 
 /** What the attempts of one transaction have in common. */

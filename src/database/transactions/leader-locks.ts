@@ -11,14 +11,14 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { SmallMap } from '../../base/small-map.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Group } from '../../replication/groups/group.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import type { Timer } from '../../ports/clock.js';
 import type { Done } from '../commands/command.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
 import { keyLocked, type LockTable, type Verdict } from '../writes/lock-table.js';
-import { workSpecOf, type Work } from '../writes/step.js';
+import { workSpecOf, type Work, type Age } from '../writes/step.js';
 import { ATTEMPTS, isYounger, type Attempt } from './attempt.js';
-import type { Age } from '../writes/step.js';
 import type { OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 import { PendingResolves } from './pending-resolves.js';
@@ -35,10 +35,8 @@ interface Waiting {
   isOver: boolean;
 }
 
-export interface LeaderLocksOptions {
+export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs'> {
   readonly records: OpenRecords;
-  readonly clock: Clock;
-  readonly requestTimeoutMs: number;
 }
 
 /** An intent whose entry is in this leader's log and not applied. */

@@ -11,20 +11,18 @@ import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Group } from '../../replication/groups/group.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Attempt } from './attempt.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
 import type { AttemptOutcome, ResolveRequest } from './rpcs.js';
 
-export interface LockGateOptions {
+export interface LockGateOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs'> {
   readonly records: OpenRecords;
   readonly outcomes: Outcomes;
   /** Has the leader of a partition resolve an intent. */
   readonly resolve: (request: ResolveRequest) => Promise<boolean>;
-  readonly clock: Clock;
-  readonly requestTimeoutMs: number;
 }
 
 export type Gate = Pick<LockGate, 'pass'>;

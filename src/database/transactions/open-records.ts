@@ -1,16 +1,15 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import { RowReader } from '../../replication/groups/rows.js';
 import { isTombstone, recordPayloadStart } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../../replication/raft/entry.js';
 import { KEY_BYTES, keyName } from '../commands/key.js';
 import { ATTEMPTS, type Attempt } from './attempt.js';
@@ -30,11 +29,9 @@ interface Records {
   readonly waiting: Set<() => void>;
 }
 
-export interface OpenRecordsOptions {
+export interface OpenRecordsOptions extends Pick<ClusterContext, 'clock' | 'logger'> {
   readonly groups: readonly Group[];
   readonly engine: Pick<Engine, 'scan'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 const NO_BYTES = new Uint8Array(0);

@@ -1,15 +1,12 @@
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import type { PeerCall } from '../../replication/peers/rpc.js';
-import type { Clock } from '../../ports/clock.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { PartitionMap } from '../../replication/cluster/partition-map.js';
 import type { Attempt } from './attempt.js';
 import { OUTCOMES, type AttemptOutcome } from './rpcs.js';
 
-export interface OutcomesOptions {
+export interface OutcomesOptions extends Pick<ClusterContext, 'ask' | 'clock'> {
   readonly map: PartitionMap;
-  readonly ask: PeerCall;
-  readonly clock: Clock;
   /** Answers for the partitions that this node leads. */
   readonly local: (attempt: Attempt, readTimestamp: Revision) => Promise<AttemptOutcome>;
 }

@@ -8,11 +8,9 @@
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import type { Logger } from '../../base/logger.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Group } from '../../replication/groups/group.js';
-import type { RoundTrips } from '../../replication/peers/round-trips.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import type { Timer } from '../../ports/clock.js';
 import type { Done, Retry, Txn } from '../commands/command.js';
 import type { Writer } from '../writes/writer.js';
 import type { Attempt } from './attempt.js';
@@ -59,16 +57,12 @@ const RESOLVE_TIMEOUT_MS = 5_000;
 /** After this time, cleanup gets an entry of its own, if no commit has taken it along. */
 const CLEAN_UP_AFTER_MS = 500;
 
-export interface ParticipantsOptions {
-  readonly host: GroupHost;
+export interface ParticipantsOptions extends ClusterContext {
   readonly writer: Writer;
   readonly records: OpenRecords;
   readonly locks: LeaderLocks;
   readonly calls: LeaderCalls;
   readonly outcomes: Outcomes;
-  readonly clock: Clock;
-  readonly roundTrips: RoundTrips;
-  readonly logger: Logger;
 }
 
 export class Participants {

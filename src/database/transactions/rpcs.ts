@@ -19,9 +19,8 @@ import type { Retry, TxnOperation } from '../commands/command.js';
 import type { Attempt } from './attempt.js';
 import { recordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { retryFields, retryOf } from '../writes/idempotency/retry-codec.js';
-import type { Age } from '../writes/step.js';
+import { isPrepared, type PrepareStepOptions, type FoundBranch, type Vote } from './prepare-step.js';
 import type { Committed } from './resolve-step.js';
-import { isPrepared, type FoundBranch, type Vote } from './prepare-step.js';
 import { ageFields, ageOf, contentFields, contentOf } from './records.js';
 import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
 import { WRITTEN } from '../commands/txn-view.js';
@@ -30,16 +29,10 @@ import type { OperationResult } from '../commands/content.js';
 // The RPCs of two-phase commit. They have the names of proto/peer.proto: LOCK prepares, END_LOCK
 // resolves.
 
-export interface PrepareRequest {
+export interface PrepareRequest extends Pick<PrepareStepOptions, 'attempt' | 'age' | 'retry' | 'mayQueue'> {
   readonly partition: number;
-  readonly attempt: Attempt;
-  readonly age: Age;
   /** The part of the transaction in this partition. */
   readonly txn: TxnFields;
-  /** The idempotency key or session of the whole transaction, if it has one. */
-  readonly retry: Retry | undefined;
-  /** The attempt has no other intent, so it may wait for older transactions too. */
-  readonly mayQueue: boolean;
 }
 
 /** A whole transaction, for the leader of the partition that is to be its primary one. */

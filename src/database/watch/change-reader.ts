@@ -1,30 +1,21 @@
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { disjoint, type KeyRange } from '../../base/key-ranges.js';
+import { disjoint } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { keyOf, LIST_BYTES, mergeLists, type Change, type ChangeList } from './change.js';
 import type { RecentChanges } from './recent-changes.js';
-import { replicaLeft, type StoredChanges } from './stored-changes.js';
+import { replicaLeft, type StoredChanges, type StoredRequest } from './stored-changes.js';
 
-export interface ChangesRequest {
+export interface ChangesRequest extends Omit<StoredRequest, 'maxChanges'> {
   readonly partitions: readonly number[];
-  /** The ranges are sorted and do not overlap. */
-  readonly ranges: readonly KeyRange[];
-  /** Where the last list ended: its `to` and `within`. */
-  readonly after: Revision;
-  readonly within: Uint8Array | null;
-  /** Nothing more comes at or below this revision, and it was applied at the indexes below. */
-  readonly upTo: Revision;
   readonly withPrevious: boolean;
   /**
    * The caller is a node that needs `previous` with each change of a list, however large that makes
    * it.
    */
   readonly needsAllPrevious?: boolean;
-  /** The list ends after about this many bytes, but has whole revisions. */
-  readonly maxBytes: number;
   /** If all changes are in memory here, the list has only a small part of them. */
   readonly inSlices?: boolean;
   /** If all replicas are here, a list from tables has no more changes than one from memory. */

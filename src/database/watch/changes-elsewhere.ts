@@ -1,11 +1,7 @@
 import type { CairnError } from '../../base/errors.js';
 import { ALL_KEYS } from '../../base/key-ranges.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
-import type { PeerCall } from '../../replication/peers/rpc.js';
-import type { RoundTrips } from '../../replication/peers/round-trips.js';
-import type { Clock } from '../../ports/clock.js';
 import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
 import { presentGroups } from '../reads/parts/part-server.js';
 import type { Failures, PartReads } from '../reads/parts/part-reads.js';
@@ -15,15 +11,9 @@ import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
 import { CHANGES, type ChangesResponse, type ChangesPoll } from './changes-rpc.js';
 import type { OnPolled, PolledPart } from './resolved-revision.js';
 
-export interface ChangesElsewhereOptions {
-  readonly nodeId: string;
-  readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
-  readonly engine: Pick<Engine, 'historyFloor'>;
-  readonly clock: Clock;
-  readonly roundTrips: RoundTrips;
+export interface ChangesElsewhereOptions extends ClusterContext {
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
-  readonly ask: PeerCall;
 }
 
 interface ReadPart {

@@ -1,9 +1,9 @@
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { Rpc } from '../../replication/peers/rpc.js';
 import { checkIndexes } from '../../encoding/codec/part-protocol.js';
+import { versionOf } from '../commands/txn-codec.js';
 import { kindOfRecord, type Change, type ChangeList } from './change.js';
 import type { ChangesRequest } from './change-reader.js';
 
@@ -98,14 +98,8 @@ function changeOf({ revision, partition, key, record, place, previous }: ChangeF
     recordStart,
     recordLength: recordBytes.length,
     position: orNull(place),
-    ...(previous && { previous: versionOf(previous) }),
+    ...(previous && { previous: previous.revision ? versionOf(previous) : null }),
   };
-}
-
-function versionOf(fields: NonNullable<ChangeFields['previous']>): StoredVersion | null {
-  const { value, revision, expiresAtMs, contentType } = fields;
-  if (!revision) return null;
-  return { value: value ?? NO_BYTES, revision, expiresAtMs: expiresAtMs ?? 0, contentType: contentType ?? '' };
 }
 
 function orNull(bytes: Uint8Array | null | undefined): Uint8Array | null {

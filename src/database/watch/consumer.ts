@@ -8,11 +8,11 @@
 
 import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import type { Timer } from '../../ports/clock.js';
 import type { Disk } from '../../ports/disk.js';
 import type { Watches } from './watches.js';
 import { ALL_KEYS } from '../../base/key-ranges.js';
@@ -41,14 +41,12 @@ export const DEFAULT_HOLD_LIMITS: StoredHoldLimits = {
   warnMs: 3_600_000,
 };
 
-export interface ConsumersOptions {
+export interface ConsumersOptions extends Pick<ClusterContext, 'clock' | 'logger'> {
   readonly engine: Pick<Engine, 'keepFrom'>;
   readonly host: Pick<GroupHost, 'now'>;
   readonly watches: Pick<Watches, 'open'>;
   readonly disk: Pick<Disk, 'freeBytes'>;
   readonly dataDir: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 export interface ConsumerSpec extends HoldLimits {

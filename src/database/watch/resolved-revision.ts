@@ -11,8 +11,6 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
-import type { RoundTrips } from '../../replication/peers/round-trips.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Watermark } from '../reads/mirror-view.js';
 import { allReached, TIMEOUT_MS, type ReachingHost } from '../reads/timestamps/all-reached.js';
 import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
@@ -39,15 +37,13 @@ export interface PolledPart {
  */
 export type OnPolled = (part: PolledPart, isUnknown: boolean, newest: Revision) => void;
 
-export interface ResolverOptions extends ExpiryScanOptions, Pick<ReachingHost, 'host'> {
+export interface ResolverOptions extends ExpiryScanOptions, ReachingHost {
   readonly timestamps: Pick<ReadTimestamps, 'closeTimestamp' | 'completeUpTo'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
   readonly elsewhere: {
     /** Reports the keys that changed on other nodes above the resolved revision of each part. */
     poll(parts: readonly PolledPart[], upTo: Revision, changed: ChangedKey, onPolled: OnPolled): Promise<void>;
   };
-  readonly clock: Clock;
-  readonly roundTrips: RoundTrips;
 }
 
 /** A partition that the change feed follows. */

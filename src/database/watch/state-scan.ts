@@ -93,17 +93,8 @@ export class StateScan implements ItemSource {
   }
 }
 
-function copyOf({
-  key,
-  keyStart,
-  keyLength,
-  bytes,
-  start,
-  length,
-  revision,
-  expiresAtMs,
-  contentType,
-}: ItemView): ItemView {
+function copyOf(item: ItemView): ItemView {
+  const { key, keyStart, keyLength, bytes, start, length, revision, expiresAtMs, contentType } = item;
   const copy = Buffer.allocUnsafe(keyLength + length);
   copy.set(key.subarray(keyStart, keyStart + keyLength));
   copy.set(bytes.subarray(start, start + length), keyLength);

@@ -32,10 +32,13 @@ const MAX_EXPIRIES = 2_000;
 const EMPTY = new Uint8Array(0);
 
 export interface StoredRequest {
+  /** The ranges are sorted and do not overlap. */
   readonly ranges: readonly KeyRange[];
+  /** The `to` of the previous list. */
   readonly after: Revision;
-  /** As in the list before; null for all that expires after `after`. */
+  /** The `within` of the previous list. Null selects everything that expires after `after`. */
   readonly within: Uint8Array | null;
+  /** No further change can appear at or below this revision. */
   readonly upTo: Revision;
   /** The list ends after about this many bytes, but has whole revisions. */
   readonly maxBytes: number;
@@ -149,14 +152,8 @@ export class StoredChanges {
    */
   #recordInMemory({ partition, bytes, keyStart, keyLength, revision }: IndexedVersion): Uint8Array | null {
     const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
-    const found = this.#engine.lookup(
-      space,
-      bytes,
-      keyStart,
-      keyLength,
-      xxHash32(bytes, keyStart, keyLength),
-      revision,
-    );
+    const hash = xxHash32(bytes, keyStart, keyLength);
+    const found = this.#engine.lookup(space, bytes, keyStart, keyLength, hash, revision);
     const { hit } = this.#engine;
     return found === FOUND && hit.revision === revision ? hit.bytes.subarray(hit.start, hit.start + hit.length) : null;
   }
@@ -213,7 +210,7 @@ export class StoredChanges {
   }
 
   /**
-   * Calls `expire` for each key that may expire at a revision in (after, upTo], but for `most` keys
+   * Calls `expire` for each key that may expire at a revision in (after, upTo], but for `limit` keys
    * only. Returns the expiry of the next one.
    */
   async eachExpiring(

@@ -17,6 +17,8 @@ export interface Waiting {
   tick(): boolean;
 }
 
+type TopicKeys = Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isConsumer'>;
+
 /**
  * The keys that some watches have in common. Their changes are read once for all of them.
  * `published` counts the lists, so each watch knows whether it has seen the last one.
@@ -50,16 +52,7 @@ export class Topic {
   readonly #clock: Pick<Clock, 'defer'>;
   #waiting: Waiting[] = [];
 
-  constructor(
-    clock: Pick<Clock, 'defer'>,
-    name: string,
-    {
-      ranges,
-      partitions,
-      withPrevious,
-      isConsumer,
-    }: Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isConsumer'>,
-  ) {
+  constructor(clock: Pick<Clock, 'defer'>, name: string, { ranges, partitions, withPrevious, isConsumer }: TopicKeys) {
     this.#clock = clock;
     this.name = name;
     this.ranges = ranges;
@@ -97,7 +90,7 @@ export class Topic {
     const waiting = this.#waiting;
     if (waiting.length === 0) return;
     this.#waiting = [];
-    this.#some(waiting, 0, (watch) => watch.wake());
+    this.#visitInTurns(waiting, 0, (watch) => watch.wake());
   }
 
   endWaiting(refusal: CairnError): void {
@@ -111,7 +104,7 @@ export class Topic {
     const waiting = this.#waiting;
     if (waiting.length > WOKEN_AT_ONCE) {
       this.#waiting = [];
-      this.#some(waiting, 0, (watch) => {
+      this.#visitInTurns(waiting, 0, (watch) => {
         if (watch.tick()) this.#waiting.push(watch);
       });
       return;
@@ -122,9 +115,9 @@ export class Topic {
     waiting.length = kept;
   }
 
-  #some(waiting: readonly Waiting[], from: number, visit: (watch: Waiting) => void): void {
+  #visitInTurns(waiting: readonly Waiting[], from: number, visit: (watch: Waiting) => void): void {
     const end = Math.min(waiting.length, from + WOKEN_AT_ONCE);
     for (let i = from; i < end; i++) visit(waiting[i]!);
-    if (end < waiting.length) this.#clock.defer(() => this.#some(waiting, end, visit));
+    if (end < waiting.length) this.#clock.defer(() => this.#visitInTurns(waiting, end, visit));
   }
 }

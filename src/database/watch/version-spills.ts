@@ -1,9 +1,8 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import type { Timer } from '../../ports/clock.js';
 import { DiskError, type Disk } from '../../ports/disk.js';
-import type { Random } from '../../ports/random.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import { coversRanges } from './range-index.js';
 import { ScratchFile } from './scratch-file.js';
 import { coversScope, type VersionIndex, type VersionScope } from './version-index.js';
@@ -20,12 +19,9 @@ const IDLE_MS = 120_000;
 /** After a failure no pass spills for this long. */
 const PAUSE_MS = 600_000;
 
-export interface SpillOptions {
-  readonly clock: Clock;
+export interface SpillOptions extends Pick<ClusterContext, 'clock' | 'random' | 'logger'> {
   readonly disk: Disk;
   readonly dataDir: string;
-  readonly random: Random;
-  readonly logger: Logger;
 }
 
 /**

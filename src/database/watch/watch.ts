@@ -77,7 +77,7 @@ export class Watch implements Waiting {
   /** What the filter has left of the next changes of the list. Null until it has looked at them. */
   #filtered: readonly Change[] | null = null;
   /** The revision of which the client has only a part of the changes; 0 for none. */
-  #amid: Revision = 0;
+  #partialRevision: Revision = 0;
   /** Everything up to this revision was delivered. */
   #delivered: Revision;
   readonly #beganMs: number;
@@ -348,14 +348,14 @@ export class Watch implements Waiting {
     this.#delivered = next === Infinity ? list.to : next > revision ? revision : revision - 1;
     if (changes.length === 0) {
       // No change can tell the client that its last revision is whole, so a progress event does.
-      if (this.#amid > 0 && this.#delivered >= this.#amid) {
-        this.#amid = 0;
+      if (this.#partialRevision > 0 && this.#delivered >= this.#partialRevision) {
+        this.#partialRevision = 0;
         return { kind: 'progress', revision: this.#delivered };
       }
       return null;
     }
     const last = changes.at(-1)!.revision;
-    this.#amid = next > last ? 0 : last;
+    this.#partialRevision = next > last ? 0 : last;
     return { kind: 'changes', changes, isWhole: next > last };
   }
 }

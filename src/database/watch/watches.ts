@@ -11,17 +11,12 @@ import { ALL_KEYS, disjoint, without, type KeyRange } from '../../base/key-range
 import { bugPlanted } from '../../base/mutations.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { PeerCall } from '../../replication/peers/rpc.js';
-import type { RoundTrips } from '../../replication/peers/round-trips.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
+import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
 import { hashKey } from '../commands/key.js';
 import { historyGone } from '../reads/history-gone.js';
-import type { MirrorView } from '../reads/mirror-view.js';
-import { TimestampPins } from '../reads/timestamp-pins.js';
 import { keyAfter } from '../reads/user-keys.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Scan, ScanOptions } from '../reads/scan.js';
@@ -72,19 +67,11 @@ export interface WatchOptions {
   readonly user?: string;
 }
 
-export interface WatchesOptions extends Omit<StoredChangesOptions, 'groups'> {
-  readonly host: GroupHost;
-  readonly engine: Engine;
-  readonly nodeId: string;
-  readonly timestamps: ReadTimestamps;
-  readonly mirrorView?: MirrorView;
+export interface WatchesOptions extends ClusterContext, TimestampPinsOptions, Omit<StoredChangesOptions, 'groups'> {
   readonly records: OpenRecords;
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
-  readonly ask: PeerCall;
-  readonly roundTrips: RoundTrips;
   readonly openScan: (options: ScanOptions) => Promise<Scan>;
-  readonly clock: Clock;
 }
 
 const MAX_WATCHES = 100_000;
@@ -225,13 +212,8 @@ export class Watches implements WatchHost {
         this.#options.openScan(stored ? { ...scan, stored } : scan);
       if (unread.length > 0) state = await StateScan.open(unread, openScan, since, filter);
       const from = state?.revision ?? (since > 0 ? await this.#past(since, topic) : await this.#now(topic));
-      return new Watch(
-        this,
-        topic,
-        bugPlanted('watch-gap-behind-state') ? await this.#now(topic) : from,
-        state,
-        filter,
-      );
+      const after = bugPlanted('watch-gap-behind-state') ? await this.#now(topic) : from;
+      return new Watch(this, topic, after, state, filter);
     } catch (error) {
       state?.close();
       filter?.leave();

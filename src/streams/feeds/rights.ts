@@ -38,7 +38,7 @@ function isStored(known: Authenticator, user: string): boolean {
 
 export function prefixRefusal(identity: Identity, feed: Pick<Feed, 'prefix'>): CairnError | null {
   const { startKey: start, endKey: end } = rangeOf(feed);
-  return identity.rangeRefusal('read', { start, end });
+  return identity.rangeRefusal('read', { startKey: start, endKey: end });
 }
 
 /** Whether the error denies the user access, so that a retry cannot help. */

@@ -25,7 +25,7 @@ test('rights are joined from all roles, and prefixes that are neighbours count a
   const ann = access.known.identify(access.tokenOf('ann'));
   assert.equal(ann.keyRefusal('read', key('orders/7')), null);
   assert.equal(ann.keyRefusal('write', key('config')), null);
-  assert.equal(ann.rangeRefusal('read', { start: key('a1'), end: key('b9') }), null);
+  assert.equal(ann.rangeRefusal('read', { startKey: key('a1'), endKey: key('b9') }), null);
   for (const name of ['orders', 'orders0', 'config', '']) {
     const refusal = ann.keyRefusal('read', key(name));
     assert.deepEqual([refusal?.code, refusal?.extra], ['forbidden', { user: 'ann', right: 'read' }], name);
@@ -37,7 +37,7 @@ test('rights are joined from all roles, and prefixes that are neighbours count a
     ['users/', 'users0', 'all keys with the prefix "users/":'],
     ['x', 'z', 'all keys from "x" to "z":'],
   ] as const) {
-    const refusal = ann.rangeRefusal('read', { start: key(start), end: end === null ? null : key(end) });
+    const refusal = ann.rangeRefusal('read', { startKey: key(start), endKey: end === null ? null : key(end) });
     assert.equal(refusal?.code, 'forbidden');
     assert.ok(refusal.message.startsWith(`user "ann" may not read ${words}`), refusal.message);
   }

@@ -5,7 +5,7 @@
 // and that the access path admits (rule rows-are-hints). That needs no memory of the keys that were
 // seen, so it holds across steps, replicas and pages.
 
-import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
+import { compareRanges, copyBytes, startsWith } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { keyBehind } from '../../../base/key-ranges.js';
@@ -17,8 +17,8 @@ import type { Indexes } from '../../indexes/indexes.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
 import { isAbsentAt } from '../../../storage/lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
+import { CursorItem } from '../../reads/cursor-item.js';
 import { InvisibleRun } from '../../reads/invisible-run.js';
-import { RecordView } from '../../reads/record-view.js';
 import { passLocks, readableSpaces } from '../../reads/replica-checks.js';
 import { LastKey } from '../../reads/scan-items.js';
 import { indexUnreadable, type Candidates, type IndexPlan, type PlanRead } from '../plan.js';
@@ -42,12 +42,6 @@ export interface IndexCandidatesOptions {
   readonly groups: readonly { readonly replicaId: number }[];
 }
 
-class Item extends RecordView implements ItemView {
-  key: Uint8Array = new Uint8Array(0);
-  readonly keyStart = 0;
-  keyLength = 0;
-}
-
 /** Scratch, used within one call. */
 const ownRows = new IndexRows();
 
@@ -57,7 +51,7 @@ export class IndexCandidates implements Candidates {
   readonly #options: IndexCandidatesOptions;
   readonly #plan: IndexPlan;
   readonly #read: PlanRead;
-  readonly #item = new Item();
+  readonly #item = new CursorItem();
   readonly #lastRow = new LastKey();
   readonly #waiting = new WaitingRows();
   #path: AccessPath | null;
@@ -232,11 +226,7 @@ export class IndexCandidates implements Candidates {
       if (!path.meetsOtherKeys) sink.examined++;
       return false;
     }
-    if (path.meetsOtherKeys) {
-      const prefix = this.#read.range.startKey;
-      if (key.length < prefix.length || !equalRanges(key, 0, prefix, 0, prefix.length)) return false;
-    }
-    return true;
+    return !path.meetsOtherKeys || startsWith(key, this.#read.range.startKey);
   }
 
   #readsRegularRows(): boolean {
@@ -287,7 +277,7 @@ export class IndexCandidates implements Candidates {
   }
 
   /** Whether this is the first of the value's own rows that the access path admits. */
-  #countsAt({ key, keyStart, keyLength, revision }: RowLocation, item: Item): boolean {
+  #countsAt({ key, keyStart, keyLength, revision }: RowLocation, item: ItemView): boolean {
     const path = this.#path!;
     // A row that is not older than the value was written for it (rule rows-with-their-value).
     if (path.index.arrayField < 0 && revision >= item.revision) return true;

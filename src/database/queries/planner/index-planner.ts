@@ -1,7 +1,7 @@
 // Chooses between a scan and the indexes that fit a query, and says why (README.md has the steps).
 // It only ever names indexes whose prefix overlaps that of the query, which the user may read.
 
-import { equalRanges } from '../../../base/bytes.js';
+import { startsWith } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ExplanationJson, IndexDefinitionJson } from '../../../base/query-json.js';
 import type { Index } from '../../commands/index-rows.js';
@@ -68,19 +68,13 @@ export class IndexPlanner implements Planner {
   async suggest(planning: Planning): Promise<IndexDefinitionJson | null> {
     const wanted = wantedBy(planning);
     const paths = this.#options.indexes.known
-      .filter(({ prefix }) => beginsWith(wanted.prefix, prefix))
+      .filter(({ prefix }) => startsWith(wanted.prefix, prefix))
       .map((index) => new AccessPath(index, wanted))
       .filter(({ misfit }) => misfit === null);
     const unready: AccessPath[] = [];
     for (const path of paths) if (!(await this.#isReady(path.index, planning))) unready.push(path);
     const contest = contestOf(paths, planning, true);
-    return suggestIndex({
-      prefix: planning.request.prefix,
-      wanted,
-      contest,
-      unready,
-      sample: this.#sampleOf(planning),
-    });
+    return suggestIndex(planning.request.prefix, wanted, contest, unready, this.#sampleOf(planning));
   }
 
   open(index: IndexPlan, read: PlanRead): Candidates {
@@ -106,7 +100,7 @@ export class IndexPlanner implements Planner {
     if (known.length === 0) return { path: null, rejected };
     const wanted = wantedBy(planning);
     for (const index of known) {
-      if (!beginsWith(wanted.prefix, index.prefix) && !beginsWith(index.prefix, wanted.prefix)) continue;
+      if (!startsWith(wanted.prefix, index.prefix) && !startsWith(index.prefix, wanted.prefix)) continue;
       const path = accessOrReason(index, wanted, demand);
       if (typeof path === 'string') rejected.set(index, () => path);
       else if (await this.#isReady(index, planning)) paths.push(path);
@@ -124,7 +118,7 @@ export class IndexPlanner implements Planner {
     if (paths.length === 1 && (await hasFewRows(sample, paths[0]!))) return { path: paths[0]!, rejected };
     const [winner, ...losers] = await rankPlans(sample, contest);
     for (const loser of losers)
-      if (loser.path !== null) rejected.set(loser.path.index, () => whyDearer(loser, winner!));
+      if (loser.path !== null) rejected.set(loser.path.index, () => whyCostlier(loser, winner!));
     return { path: winner!.path, rejected };
   }
 
@@ -148,14 +142,10 @@ function wantedBy({ request, order }: Planning): Wanted {
   return wantedOf(Buffer.from(request.prefix), request.filter, order);
 }
 
-function beginsWith(bytes: Uint8Array, start: Uint8Array): boolean {
-  return bytes.length >= start.length && equalRanges(bytes, 0, start, 0, start.length);
-}
-
 function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean | null): AccessPath | string {
   if (demand === false) return 'the request demands a scan';
   if (typeof demand === 'string' && demand !== index.name) return `the request demands index "${demand}"`;
-  if (!beginsWith(wanted.prefix, index.prefix)) return hasOtherKeys(index);
+  if (!startsWith(wanted.prefix, index.prefix)) return hasOtherKeys(index);
   const path = new AccessPath(index, wanted);
   return path.misfit ?? path;
 }
@@ -182,7 +172,7 @@ function planOf(path: AccessPath | null, { order }: Planning): Plan {
   return { index: { name, id }, order: path.order, sortsInMemory: path.ordering !== 'whole' };
 }
 
-function whyDearer(loser: PricedPlan, winner: PricedPlan): string {
+function whyCostlier(loser: PricedPlan, winner: PricedPlan): string {
   const other = winner.path === null ? 'a scan' : `index "${winner.path.index.name}"`;
   if (loser.cost === winner.cost) return `${other} costs no more, and fits the query at least as well`;
   const costs = `${loser.isExact ? 'about' : 'at least'} ${Math.ceil(loser.cost)} against ${Math.floor(winner.cost)}`;

@@ -6,7 +6,7 @@ import type { IndexDefinitionJson } from '../../../base/query-json.js';
 import { ARRAY_SUFFIX, Index } from '../../commands/index-rows.js';
 import { PathReader } from '../../../encoding/json/filter/path-reader.js';
 import type { Path } from '../../../encoding/json/filter/path.js';
-import { MAX_INDEX_FIELDS } from '../../index-catalog/index-definitions.js';
+import { MAX_INDEX_FIELDS, meaningOf } from '../../index-catalog/index-definitions.js';
 import { AccessPath, type Wanted } from './access-path.js';
 import { idealPath, rankPlans, rowsOfValues, type Contest } from './estimates.js';
 import type { RowCount, Sample, SampledValue } from './sample.js';
@@ -19,35 +19,28 @@ const MAX_COST_SHARE = 0.8;
 /** A path needs `[]` if it is an array in a larger share of the values. Fewer arrays are cheap as irregular values. */
 const MAX_IRREGULAR_SHARE = 0.1;
 
-export interface Suggesting {
-  readonly prefix: string;
-  readonly wanted: Wanted;
-  readonly contest: Contest;
-  /** The competing access paths whose indexes are still being built, and so lack rows. */
-  readonly unready: readonly AccessPath[];
-  readonly sample: Sample;
-}
-
-export async function suggestIndex({
-  prefix,
-  wanted,
-  contest,
-  unready,
-  sample,
-}: Suggesting): Promise<IndexDefinitionJson | null> {
+/** `unready` are the competing access paths whose indexes are still being built, and so lack rows. */
+export async function suggestIndex(
+  prefix: string,
+  wanted: Wanted,
+  contest: Contest,
+  unready: readonly AccessPath[],
+  sample: Sample,
+): Promise<IndexDefinitionJson | null> {
   if (idealPath(contest) !== undefined) return null;
   if (wanted.restrictions.length === 0 && !contest.isSorted) return null;
-  const imagined = new ImaginedRows();
-  const arrays = await arrayPaths(wanted, await imagined.valuesOf(sample.wide ?? sample), sample);
+  const estimated = new HypotheticalRows();
+  const arrays = await arrayPaths(wanted, await estimated.valuesOf(sample.wide ?? sample), sample);
   let best: { readonly fields: readonly string[]; readonly cost: number } | null = null;
   for (const fields of proposals(wanted, arrays)) {
     const proposal = new AccessPath(new Index({ name: '', id: 0, prefix, fields }), wanted);
-    if (proposal.misfit !== null || contest.paths.some(({ index }) => isSame(index, proposal.index))) continue;
+    const exists = contest.paths.some(({ index }) => meaningOf(index.definition) === meaningOf({ prefix, fields }));
+    if (proposal.misfit !== null || exists) continue;
     const trial: Contest = {
       ...contest,
       paths: [...contest.paths, proposal],
       countRows: (within, path, max) =>
-        path === proposal || unready.includes(path) ? imagined.count(within, path, max) : within.countRows(path, max),
+        path === proposal || unready.includes(path) ? estimated.count(within, path, max) : within.countRows(path, max),
     };
     if (idealPath(trial) === proposal) return { prefix, fields };
     const [winner, second] = await rankPlans(sample, trial);
@@ -57,17 +50,8 @@ export async function suggestIndex({
   return best === null ? null : { prefix, fields: best.fields };
 }
 
-function isSame(a: Index, b: Index): boolean {
-  return (
-    a.definition.prefix === b.definition.prefix &&
-    a.arrayField === b.arrayField &&
-    a.paths.length === b.paths.length &&
-    a.paths.every(({ canonical }, i) => canonical === b.paths[i]!.canonical)
-  );
-}
-
 /** Counts the rows that an index would have in a sample. */
-class ImaginedRows {
+class HypotheticalRows {
   /** By the scale of their sample. */
   readonly #values = new Map<number, readonly SampledValue[]>();
 

@@ -13,14 +13,10 @@ import {
   type PartRequest,
 } from '../../../encoding/codec/part-protocol.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Engine } from '../../../storage/engine/engine.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
 import { sleep } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { Gate } from '../../transactions/lock-gate.js';
-import type { ScanPool } from '../pool/scan-pool.js';
-import type { PartServer } from './part-server.js';
+import type { PartServer, PartServerOptions } from './part-server.js';
 
 export const PART: Rpc<PartRequest, PartResponse> = {
   number: peerWire.Rpc.PART,
@@ -31,22 +27,16 @@ export const PART: Rpc<PartRequest, PartResponse> = {
 /** Reads a part from another node. Rejects with a CairnError. */
 export type CallPart = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartResponse>;
 
-export interface PartReadsOptions {
+export interface PartReadsOptions extends Pick<PartServerOptions, 'engine' | 'clock' | 'gate' | 'pool'> {
   readonly nodeId: string;
   readonly host: Pick<GroupHost, 'groups'>;
-  readonly engine: Engine;
   readonly directory: Pick<LeaderCache, 'holdersOf' | 'hurry'>;
   /** Reads the local replicas. */
   readonly server: Pick<PartServer, 'handle'>;
   readonly ask: CallPart;
-  readonly clock: Clock;
   readonly requestTimeoutMs: number;
   /** The size of keys and values in one response. 256 KiB by default. */
   readonly pageBytes?: number;
-  /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
-  readonly gate?: Gate;
-  /** Reads long scans of the local replicas with workers. Without it the main thread does. */
-  readonly pool?: ScanPool;
 }
 
 /** A read timestamp, and what replicas must have applied to show it. */

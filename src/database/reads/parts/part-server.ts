@@ -3,15 +3,13 @@ import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { Semaphore } from '../../../base/semaphore.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { partitionOf } from '../../../base/placement.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { PartResponse, PartPage, PartRequest } from '../../../encoding/codec/part-protocol.js';
 import type { StoredItem } from '../../../encoding/codec/versions.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { RoundTrips } from '../../../replication/peers/round-trips.js';
-import type { Clock } from '../../../ports/clock.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { pinHistory } from '../history-gone.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
@@ -21,16 +19,16 @@ import { collectItems, countItems } from '../scan-items.js';
 import type { Gate } from '../../transactions/lock-gate.js';
 import { PinCache } from './pin-cache.js';
 
-export interface PartServerOptions {
+export interface PartServerOptions extends Pick<ClusterContext, 'engine' | 'roundTrips' | 'clock'> {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
-  readonly engine: Engine;
-  readonly clock: Clock;
-  readonly roundTrips: RoundTrips;
   /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate;
-  /** Counts with workers. Without it the main thread does. */
+  /** Runs long scans and counts in workers. If absent, the main thread runs them. */
   readonly pool?: ScanPool;
 }
+
+/** The partitions of a read, its timestamp, and the log index that each replica must have applied. */
+export type PartReplicas = Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>;
 
 /** This bounds memory: each request holds a page. Further requests are rejected with `overloaded`. */
 const MAX_CONCURRENT_READS = 256;
@@ -141,7 +139,7 @@ export class PartServer {
  */
 export async function readReplicas<T>(
   options: PartServerOptions,
-  { revision, partitions, indexes }: Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>,
+  { revision, partitions, indexes }: PartReplicas,
   read: (groups: readonly Group[]) => Promise<T>,
 ): Promise<T> {
   const groups = presentGroups(options.host.groups, partitions);

@@ -27,10 +27,6 @@ export class PinCache {
     this.#clock = clock;
   }
 
-  get count(): number {
-    return this.#pins.size;
-  }
-
   /** The caller has pinned `revision`. */
   keep(revision: Revision): void {
     const untilMs = this.#clock.monotonicMs() + KEEP_MS;

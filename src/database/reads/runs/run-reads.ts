@@ -1,14 +1,12 @@
+import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { indexesOf, type PartTimestamp, type PartReads } from '../parts/part-reads.js';
-import type { RunRequest, SortedRun } from './run-rpc.js';
+import { RUN, type RunRequest, type SortedRun } from './run-rpc.js';
 
-export interface RunReadsOptions {
-  readonly nodeId: string;
+export interface RunReadsOptions extends Pick<ClusterContext, 'nodeId' | 'ask'> {
   /** Chooses the nodes. */
   readonly parts: PartReads;
   /** Reads the local replicas. */
   readonly server: { handle(request: RunRequest): Promise<SortedRun> };
-  /** Rejects with a CairnError. */
-  readonly ask: (nodeId: string, request: RunRequest, timeoutMs: number) => Promise<SortedRun>;
 }
 
 /** The first run waits until a node has written its memtable. */
@@ -42,7 +40,7 @@ export class RunReads {
     const readRun = (nodeId: string, own: readonly number[]): Promise<SortedRun> => {
       const replicas = { revision: timestamp.revision, partitions: own, indexes: indexesOf(timestamp, own) };
       const request = { ...replicas, startKey, maxBytes: own.length * bytesEach };
-      return nodeId === self ? server.handle(request) : ask(nodeId, request, RESPONSE_MS);
+      return nodeId === self ? server.handle(request) : ask(RUN, nodeId, request, RESPONSE_MS);
     };
     return parts.fromReplicas(timestamp, partitions, readRun, NO_WAIT);
   }

@@ -1,13 +1,9 @@
-import type { Revision } from '../../../base/times.js';
 import { checkIndexes } from '../../../encoding/codec/part-protocol.js';
 import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
+import type { PartReplicas } from '../parts/part-server.js';
 
-export interface RunRequest {
-  readonly revision: Revision;
-  readonly partitions: readonly number[];
-  /** For each partition the index up to which a replica must have applied before it answers. */
-  readonly indexes: readonly number[];
+export interface RunRequest extends PartReplicas {
   readonly startKey: Uint8Array;
   /** The run ends behind this many bytes of lines. */
   readonly maxBytes: number;

@@ -1,8 +1,8 @@
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { Engine } from '../../../storage/engine/engine.js';
-import type { RoundTrips } from '../../../replication/peers/round-trips.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
+import type { Timer } from '../../../ports/clock.js';
 import type { Group } from '../../../replication/groups/group.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 
@@ -19,11 +19,9 @@ const FLOOR_CHECK_MS = 20;
 export const TIMEOUT_MS = 250;
 export const IS_BEHIND = 'not_ready';
 
-export interface ReachingHost {
+export interface ReachingHost extends Pick<ClusterContext, 'roundTrips' | 'clock'> {
   readonly host: Pick<GroupHost, 'whenReached'>;
   readonly engine: Pick<Engine, 'historyFloor'>;
-  readonly clock: Clock;
-  readonly roundTrips: RoundTrips;
 }
 
 /**

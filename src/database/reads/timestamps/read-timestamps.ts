@@ -12,11 +12,10 @@ import { bugPlanted } from '../../../base/mutations.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { Revision } from '../../../base/times.js';
 import type { TimestampResponse, TimestampRequest } from '../../../encoding/codec/timestamp-protocol.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import type { RevisionPin } from '../../../storage/engine/tree/history.js';
-import type { RoundTrips } from '../../../replication/peers/round-trips.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { Random } from '../../../ports/random.js';
 import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { sleep } from '../../../ports/backoff.js';
@@ -63,18 +62,16 @@ export interface PinnedTimestamp extends RevisionPin {
   readonly indexes: CompleteIndexes;
 }
 
-export interface ReadTimestampsOptions {
-  readonly nodeId: string;
+export interface ReadTimestampsOptions extends Pick<
+  ClusterContext,
+  'nodeId' | 'roundTrips' | 'clock' | 'random' | 'requestTimeoutMs'
+> {
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached'>;
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
   /** Serves the requests to leaders on this node. */
   readonly fences: Pick<CommitFences, 'handle'>;
   /** Calls another node. */
   readonly ask: CallNode;
-  readonly clock: Clock;
-  readonly roundTrips: RoundTrips;
-  readonly random: Random;
-  readonly requestTimeoutMs: number;
   /**
    * How long to wait for the local replicas, if other nodes can serve the read too. By default there
    * is no limit.

@@ -22,7 +22,7 @@ export interface BatchForwardingOptions extends Pick<RouterOptions, 'map' | 'ask
   /** Takes the parts that are local or are forwarded separately. */
   readonly route: CommandRoute;
   /** Called for each other part. */
-  readonly onWrite: ((partition: number) => void) | undefined;
+  readonly onWrite?: (partition: number) => void;
 }
 
 interface Part {

@@ -82,10 +82,9 @@ export class RoutedService implements Service {
     this.#local = options.local;
     this.#map = options.map;
     this.#router = new Router(options);
-    const { map, ask, clock, onWrite } = options;
-    this.#batchForwarding = new BatchForwarding({ map, ask, clock, onWrite, router: this.#router, route: this.#route });
+    this.#batchForwarding = new BatchForwarding({ ...options, router: this.#router, route: this.#route });
     this.#sharedEntries = new SharedEntries({
-      clock,
+      clock: options.clock,
       append: (partition, batch, done) => this.#append(partition, batch, done),
       write: (batch, done) => this.#writeBatch(batch, done),
     });

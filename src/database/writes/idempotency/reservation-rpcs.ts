@@ -29,15 +29,7 @@ const REQUEST: Codec<Reservation> = {
 export const CLAIM: Rpc<Reservation, null> = { number: peerWire.Rpc.CLAIM, request: REQUEST, response: NOTHING };
 
 /** Reserves the key for a write of one key, from cluster version 6 on. */
-export const WRITE_CLAIM: Rpc<Reservation, null> = {
-  number: peerWire.Rpc.WRITE_CLAIM,
-  request: REQUEST,
-  response: NOTHING,
-};
+export const WRITE_CLAIM: Rpc<Reservation, null> = { ...CLAIM, number: peerWire.Rpc.WRITE_CLAIM };
 
 /** Fails with `idempotency_key_reused` unless the partition has the record of this very request. */
-export const FIND_RECORD: Rpc<Reservation, null> = {
-  number: peerWire.Rpc.FIND_RECORD,
-  request: REQUEST,
-  response: NOTHING,
-};
+export const FIND_RECORD: Rpc<Reservation, null> = { ...CLAIM, number: peerWire.Rpc.FIND_RECORD };

@@ -1,10 +1,9 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import type { Features } from '../../../base/versions.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
 import { Backoff } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
 import { RETRIES } from '../../../storage/lsm/row-key.js';
 import { hasOneKey, type Batch, type Command, type KeyedCall, type Outcome } from '../../commands/command.js';
 import { problemOf } from '../../commands/command-table.js';
@@ -27,12 +26,10 @@ import { CLAIM, FIND_RECORD, WRITE_CLAIM, type Reservation } from './reservation
 const ATTEMPT_MS = 1000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
 
-export interface IdempotencyReservationsOptions extends WriteLimits {
+export interface IdempotencyReservationsOptions extends WriteLimits, Pick<ClusterContext, 'features' | 'clock'> {
   readonly partitionCount: number;
   readonly writer: Pick<Writer, 'execute' | 'writeAhead'>;
-  readonly features: Features;
   readonly calls: LeaderCalls;
-  readonly clock: Clock;
 }
 
 /**

@@ -180,7 +180,7 @@ async function canI({ exchange, query }: JsonCall, { accessCalls }: ManagementCa
     const start = keyBytes(key ?? prefix!);
     refusal =
       key === undefined
-        ? identity.rangeRefusal(right as KeyRight, { start, end: successorOfPrefix(start) })
+        ? identity.rangeRefusal(right as KeyRight, { startKey: start, endKey: successorOfPrefix(start) })
         : identity.keyRefusal(right as KeyRight, start);
   } else {
     const expected = `right=${KEY_RIGHTS.join('|')} with key= or prefix=, or right=${CLUSTER_RIGHTS.join('|')}`;
