@@ -23,14 +23,9 @@ export class TextValue {
 }
 
 /** Unchanged neighbours in an array or object: the children `first` to `end` - 1. */
-export class Run {
+export interface Run {
   readonly first: number;
   readonly end: number;
-
-  constructor(first: number, end: number) {
-    this.first = first;
-    this.end = end;
-  }
 }
 
 /** One element or member that an operation has accessed, changed or added. */
@@ -52,13 +47,11 @@ export interface NewName {
   readonly name: string;
   /** The name in quotes, with its colon. */
   readonly bytes: Buffer;
-  readonly start: number;
-  readonly end: number;
 }
 
 export function newName(name: string): NewName {
   const bytes = Buffer.from(`${JSON.stringify(name)}:`);
-  return { name, bytes, start: 0, end: bytes.length };
+  return { name, bytes };
 }
 
 /** An array or object as a list of pieces. */
@@ -75,7 +68,7 @@ export class Container {
     this.value = value;
     this.isArray = text.isArray(value);
     this.children = text.children(value);
-    this.pieces = this.children.length === 0 ? [] : [new Run(0, this.children.length)];
+    this.pieces = this.children.length === 0 ? [] : [{ first: 0, end: this.children.length }];
   }
 
   /** Elements or members. */
@@ -137,8 +130,8 @@ export class Container {
 
   #cutOut(position: number, { first, end }: Run, child: number): number {
     const parts: (Run | Item)[] = [new Item(child, null, this.original(child))];
-    if (first < child) parts.unshift(new Run(first, child));
-    if (child + 1 < end) parts.push(new Run(child + 1, end));
+    if (first < child) parts.unshift({ first, end: child });
+    if (child + 1 < end) parts.push({ first: child + 1, end });
     this.pieces.splice(position, 1, ...parts);
     return first < child ? position + 1 : position;
   }

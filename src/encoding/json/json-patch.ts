@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { Container, Item, newName, TextValue, type Draft } from './draft.js';
+import { Container, Item, newName, TextValue } from './draft.js';
 import { equalValues } from './equal.js';
 import { JsonText } from './json-text.js';
 import { ABSENT, REPEATED } from './member-finder.js';
@@ -39,29 +39,20 @@ export class JsonPatch {
     const document = new PatchedDocument(new TextValue(new JsonText(target), 0), maxValueBytes * READ_FACTOR);
     this.#operations.forEach((operation, index) => document.run(operation, index));
     this.readBytes = document.readBytes;
-    return patchedValue(writeDraft(document.draft, maxValueBytes), maxValueBytes);
+    return patchedValue(writeDraft(document.root.draft, maxValueBytes), maxValueBytes);
   }
 }
 
 class PatchedDocument {
   /** The whole document, as if it were an element of an array. */
-  readonly #root: Item;
+  readonly root: Item;
+  readBytes = 0;
   readonly #readLimit: number;
-  #readable: number;
   #index = 0;
 
   constructor(target: TextValue, readLimitBytes: number) {
-    this.#root = new Item(ABSENT, null, target);
+    this.root = new Item(ABSENT, null, target);
     this.#readLimit = readLimitBytes;
-    this.#readable = readLimitBytes;
-  }
-
-  get draft(): Draft {
-    return this.#root.draft;
-  }
-
-  get readBytes(): number {
-    return this.#readLimit - this.#readable;
   }
 
   run(operation: Operation, index: number): void {
@@ -95,7 +86,7 @@ class PatchedDocument {
   #add(path: Pointer, value: TextValue): void {
     const step = path.steps.at(-1);
     if (step === undefined) {
-      this.#root.draft = value;
+      this.root.draft = value;
       return;
     }
     const parent = this.#container(path, path.steps.length - 1);
@@ -129,7 +120,7 @@ class PatchedDocument {
   /** Serializes a value that earlier operations have split into pieces, so that it can be copied. */
   #asText(item: Item, path: Pointer): TextValue {
     if (item.draft instanceof TextValue) return item.draft;
-    const text = writeDraft(item.draft, this.#readable);
+    const text = writeDraft(item.draft, this.#readLimit - this.readBytes);
     if (text === null) this.#failReading(path);
     this.#spend(text.length, path);
     item.draft = new TextValue(new JsonText(text), 0);
@@ -137,20 +128,20 @@ class PatchedDocument {
   }
 
   #spend(bytes: number, path: Pointer): void {
-    if (bytes > this.#readable) this.#failReading(path);
-    this.#readable -= bytes;
+    if (bytes > this.#readLimit - this.readBytes) this.#failReading(path);
+    this.readBytes += bytes;
   }
 
   #item(path: Pointer): Item {
     const depth = path.steps.length;
-    if (depth === 0) return this.#root;
+    if (depth === 0) return this.root;
     const parent = this.#container(path, depth - 1);
     return parent.item(this.#reach(parent, path, depth - 1));
   }
 
   /** The array or object at the first `depth` steps of the path. */
   #container(path: Pointer, depth: number): Container {
-    let item = this.#root;
+    let item = this.root;
     for (let i = 0; ; i++) {
       let { draft } = item;
       if (draft instanceof TextValue) {

@@ -26,7 +26,7 @@ function write(draft: Draft, target: TextWriter): boolean {
 }
 
 function writeItem({ text, children, isArray }: Container, { child, name, draft }: Item, target: TextWriter): boolean {
-  if (name !== null && !target.copy(name.bytes, name.start, name.end)) return false;
+  if (name !== null && !target.copy(name.bytes, 0, name.bytes.length)) return false;
   if (child !== ABSENT) {
     // The white space before it, and the name of a member.
     const entry = children[child]!;

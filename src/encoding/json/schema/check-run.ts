@@ -9,20 +9,15 @@ import { pointerTo, shortened } from '../pointer.js';
 export type Check = (run: CheckRun, value: number, mark: number) => boolean;
 
 /** A schema, or a part of one that is a schema itself. */
-export class Subschema {
+export interface Subschema {
   readonly resource: Resource;
-  readonly checks: Check[] = [];
+  readonly checks: Check[];
   /** These checks need to know what the other checks have evaluated, and run only if those pass. */
-  readonly lastChecks: Check[] = [];
+  readonly lastChecks: Check[];
   /** The schemas that apply to the same value. */
-  readonly inPlace: Subschema[] = [];
+  readonly inPlace: Subschema[];
   /** True for the schema `false`. */
   readonly allowsNothing: boolean;
-
-  constructor(resource: Resource, allowsNothing: boolean) {
-    this.resource = resource;
-    this.allowsNothing = allowsNothing;
-  }
 }
 
 /** A schema resource: a schema with its own URI (`$id`), including the subschemas that have no other URI. */
@@ -137,7 +132,7 @@ export class CheckRun {
     this.#path.push(step);
     const fits = this.fits(schema, child);
     this.#path.pop();
-    if (this.#tracks) this.#isEvaluated(child, length);
+    if (this.#tracks) this.#markEvaluated(child, length);
     return fits;
   }
 
@@ -176,12 +171,12 @@ export class CheckRun {
   childProbe(schema: Subschema, child: number): boolean {
     const { length } = this.evaluated;
     const fits = this.probe(schema, child);
-    if (fits && this.#tracks) this.#isEvaluated(child, length);
+    if (fits && this.#tracks) this.#markEvaluated(child, length);
     return fits;
   }
 
   /** Discards the entries after `length`, which belong to the child's own children. */
-  #isEvaluated(child: number, length: number): void {
+  #markEvaluated(child: number, length: number): void {
     this.evaluated.length = length;
     this.evaluated.push(child);
   }
@@ -200,13 +195,9 @@ export class CheckRun {
     return this.#failAt([], expected, value, kind);
   }
 
-  failItem(index: number, expected: string, item: number): false {
-    return this.#failAt([String(index)], expected, item);
-  }
-
-  /** `value` null: the member is missing. */
-  failMember(name: string, expected: string, value: number | null): false {
-    return this.#failAt([name], expected, value);
+  /** Notes a violation of an element or member. `value` is null if the member is missing. */
+  failChild(step: string, expected: string, value: number | null): false {
+    return this.#failAt([step], expected, value);
   }
 
   #failAt(steps: readonly string[], expected: string, value: number | null, kind: Kind = 'other'): false {
@@ -218,11 +209,8 @@ export class CheckRun {
   }
 
   #pathTo(steps: readonly string[]): string {
-    return shortened(pointerTo([...this.#steps(), ...steps]));
-  }
-
-  #steps(): string[] {
-    return this.#path.map((step) => (step < 0 ? this.text.string(~step) : String(step)));
+    const current = this.#path.map((step) => (step < 0 ? this.text.string(~step) : String(step)));
+    return shortened(pointerTo([...current, ...steps]));
   }
 
   /** The start of a value, shortened for an error message. */

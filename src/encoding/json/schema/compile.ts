@@ -8,7 +8,7 @@ import { findValue } from '../find.js';
 import { JsonText } from '../json-text.js';
 import { parsePointer, pointerTo, shortened } from '../pointer.js';
 import { arrayChecks } from './array-checks.js';
-import { Subschema, type Check, type Resource } from './check-run.js';
+import type { Check, Resource, Subschema } from './check-run.js';
 import { combiningChecks, unevaluatedChecks } from './combining-checks.js';
 import { DIALECT, META_SCHEMAS } from './meta-schema.js';
 import { objectChecks } from './object-checks.js';
@@ -87,11 +87,12 @@ class Compiler {
     const { text, subschemas, isUsers } = document;
     const keywords = text.isObject(value) ? keywordsOf(text, value) : new Map<string, number>();
     const resource = this.#resourceOf(document, value, keywords, steps, outer);
-    const subschema = new Subschema(resource, text.source(value) === 'false');
+    const allowsNothing = text.source(value) === 'false';
+    const subschema: Subschema = { resource, checks: [], lastChecks: [], inPlace: [], allowsNothing };
     subschemas.set(value, subschema);
     document.positions.set(nameKey(pointerTo(steps)), value);
     if (!text.isObject(value)) {
-      if (subschema.allowsNothing) subschema.checks.push((run, position) => run.fail('no value', position));
+      if (allowsNothing) subschema.checks.push((run, position) => run.fail('no value', position));
       return subschema;
     }
     const dialect = keywords.get('$schema');

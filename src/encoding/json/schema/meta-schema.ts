@@ -91,6 +91,20 @@ const PARTS: Readonly<Record<string, Part>> = {
   content: { properties: { contentEncoding: TEXT, contentMediaType: TEXT, contentSchema: SCHEMA } },
 };
 
+/** Earlier drafts define this keyword, and schemas still use it. */
+const LEGACY: Part = { properties: { definitions: NAMED_SCHEMAS } };
+
+/** The schema of each keyword's argument. */
+const ARGUMENTS = new Map([...Object.values(PARTS), LEGACY].flatMap(({ properties }) => Object.entries(properties)));
+const KEYWORDS = [...ARGUMENTS.keys()].sort((a, b) => (a < b ? -1 : 1));
+
+/** Keywords whose argument is a schema, a list of schemas, or an object whose members are schemas. */
+export const WITH_SCHEMA = KEYWORDS.filter((keyword) => ARGUMENTS.get(keyword) === SCHEMA);
+export const WITH_LIST = KEYWORDS.filter((keyword) => ARGUMENTS.get(keyword) === SCHEMAS);
+export const WITH_NAMED = KEYWORDS.filter((keyword) => ARGUMENTS.get(keyword) === NAMED_SCHEMAS);
+/** The keywords that Cairn validates or resolves, and the annotations. `format` is reported as unchecked. */
+export const KNOWN_KEYWORDS: ReadonlySet<string> = new Set(KEYWORDS.filter((keyword) => keyword !== 'format'));
+
 const COMMON = { $schema: DIALECT, $dynamicAnchor: 'meta', type: ['object', 'boolean'] };
 
 /** The documents by URI. */
@@ -101,8 +115,7 @@ export const META_SCHEMAS: ReadonlyMap<string, object> = new Map([
       $id: DIALECT,
       ...COMMON,
       allOf: Object.keys(PARTS).map((name) => ({ $ref: `meta/${name}` })),
-      // Earlier drafts define this keyword, and schemas still use it.
-      properties: { definitions: NAMED_SCHEMAS },
+      ...LEGACY,
     },
   ],
   ...Object.entries(PARTS).map(([name, part]): [string, object] => {

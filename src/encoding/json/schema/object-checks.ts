@@ -93,7 +93,7 @@ class MemberChecks {
       return this.#memberFits(run, name, position < 0 ? null : this.#schemas[position]!);
     });
     if (found === required || (!fits && !run.isListing)) return fits;
-    isThere!.forEach((there, position) => there === 0 && run.failMember(this.#names.list[position]!, REQUIRED, null));
+    isThere!.forEach((there, position) => there === 0 && run.failChild(this.#names.list[position]!, REQUIRED, null));
     return false;
   }
 
@@ -106,7 +106,7 @@ class MemberChecks {
       if (!run.childFits(schema, name + 1, ~name)) fits = false;
     }
     if (isNamed || this.#others === null) return fits;
-    if (this.#others.allowsNothing) return run.failMember(run.text.string(name), UNKNOWN, name + 1);
+    if (this.#others.allowsNothing) return run.failChild(run.text.string(name), UNKNOWN, name + 1);
     return run.childFits(this.#others, name + 1, ~name);
   }
 }
@@ -135,7 +135,7 @@ function dependencyChecks(schema: SchemaObject): Check[] {
       for (const [name, others] of required) {
         if (!has(name)) continue;
         const expected = `a member that ${JSON.stringify(name)} requires`;
-        for (const other of others) if (!has(other)) fits = run.failMember(other, expected, null);
+        for (const other of others) if (!has(other)) fits = run.failChild(other, expected, null);
       }
       for (const [name, each] of schemas) if (has(name) && !run.fits(each, value)) fits = false;
       return fits;

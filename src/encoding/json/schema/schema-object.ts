@@ -1,6 +1,7 @@
 import { CairnError } from '../../../base/errors.js';
 import type { JsonText } from '../json-text.js';
 import type { Subschema } from './check-run.js';
+import { KNOWN_KEYWORDS, WITH_LIST, WITH_NAMED, WITH_SCHEMA } from './meta-schema.js';
 import type { Patterns } from './pattern.js';
 
 const MAX_DIGITS = 100;
@@ -87,46 +88,14 @@ export function membersOf(text: JsonText, object: number): (readonly [name: stri
   return Array.from(text.children(object), (name) => [text.string(name), name + 1]);
 }
 
-/**
- * Keywords whose argument is a schema, a list of schemas, or an object whose members are schemas.
- */
-const WITH_SCHEMA = [
-  'additionalProperties',
-  'contains',
-  'contentSchema',
-  'else',
-  'if',
-  'items',
-  'not',
-  'propertyNames',
-  'then',
-  'unevaluatedItems',
-  'unevaluatedProperties',
-];
-const WITH_LIST = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
-const WITH_NAMED = ['$defs', 'definitions', 'dependentSchemas', 'patternProperties', 'properties'];
-
-/** The keywords that Cairn validates or resolves, and the annotation keywords. */
-const KNOWN: ReadonlySet<string> = new Set([
-  ...WITH_SCHEMA,
-  ...WITH_LIST,
-  ...WITH_NAMED,
-  ...['$anchor', '$comment', '$dynamicAnchor', '$dynamicRef', '$id', '$ref', '$schema', '$vocabulary'],
-  ...['const', 'dependentRequired', 'enum', 'exclusiveMaximum', 'exclusiveMinimum', 'maxContains', 'maxItems'],
-  ...['maxLength', 'maxProperties', 'maximum', 'minContains', 'minItems', 'minLength', 'minProperties', 'minimum'],
-  ...['multipleOf', 'pattern', 'required', 'type', 'uniqueItems'],
-  ...['contentEncoding', 'contentMediaType', 'default', 'deprecated', 'description', 'examples', 'readOnly'],
-  ...['title', 'writeOnly'],
-]);
-
 /** The positions of the known keywords' arguments. */
 export function keywordsOf(text: JsonText, schema: number): Map<string, number> {
-  return new Map(membersOf(text, schema).filter(([name]) => KNOWN.has(name)));
+  return new Map(membersOf(text, schema).filter(([name]) => KNOWN_KEYWORDS.has(name)));
 }
 
 /** Names in a schema that no check looks at. */
 export function unknownKeywordsOf(text: JsonText, schema: number): string[] {
-  return membersOf(text, schema).flatMap(([name]) => (KNOWN.has(name) ? [] : [name]));
+  return membersOf(text, schema).flatMap(([name]) => (KNOWN_KEYWORDS.has(name) ? [] : [name]));
 }
 
 /** A schema within another one. */
