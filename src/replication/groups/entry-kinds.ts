@@ -1,4 +1,5 @@
-import type { EntryKind } from '../raft/entry.js';
+import type { LoggedEntry } from '../../storage/log/entry-reader.js';
+import type { Entry, EntryKind } from '../raft/entry.js';
 
 /**
  * The log stores the kind of an entry as its index here. A normal entry has rows (rows.ts), a
@@ -22,4 +23,15 @@ export const COPY_ENDS = 0x80;
 /** Undefined if this version does not know the number. */
 export function kindOfEntry(number: number): EntryKind | undefined {
   return KINDS[number & ~(COPIED | COPY_ENDS)];
+}
+
+/** Null if this version does not know the kind of an entry. */
+export function asEntries(found: readonly LoggedEntry[]): Entry[] | null {
+  const entries: Entry[] = [];
+  for (const { term, index, revision, kind, data } of found) {
+    const known = kindOfEntry(kind);
+    if (known === undefined) return null;
+    entries.push({ term, index, kind: known, revision, data });
+  }
+  return entries;
 }

@@ -7,32 +7,25 @@
 // applied in order, and then their writes are answered. The steps are in host/.
 
 import type { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import type { Log } from '../../storage/log/log.js';
 import type { ReplicaRange } from '../../storage/log/segment.js';
-import type { Clock } from '../../ports/clock.js';
+import type { Timer } from '../../ports/clock.js';
 import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.js';
-import type { MemberId } from '../raft/entry.js';
 import type { AppendMessage, Message, TailMessage } from '../raft/message.js';
-import type { Pacing } from '../raft/pacing.js';
-import type { Raft } from '../raft/raft.js';
 import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
 import type { Group } from './group.js';
 import type { RevisionClock } from './revision-clock.js';
-import type { Leaders } from './leaders.js';
 import { FencedCommits } from './host/fenced-commits.js';
 import { ClusterClocks } from './host/cluster-clocks.js';
-import { Deadlines } from './host/deadlines.js';
+import { enforceDeadlines } from './host/deadlines.js';
 import { EntryMemory } from './host/entry-memory.js';
 import { Leadership } from './host/leadership.js';
 import type { LogMonitor } from './host/log-monitor.js';
-import type { RaftTransport } from './host/raft-transport.js';
-import { ReplicaChanges } from './host/replica-changes.js';
+import { ReplicaChanges, type ReplicaChangesOptions } from './host/replica-changes.js';
 import { Ticking } from './host/ticking.js';
-import { TurnLoop } from './host/turn-loop.js';
+import { TurnLoop, type TurnLoopOptions } from './host/turn-loop.js';
 import { WriteOrigins } from './host/write-origins.js';
 import { Proposing } from './host/proposing.js';
 import type { BulkSource, SnapshotStreams } from './snapshot-streams.js';
@@ -45,38 +38,18 @@ import { settling, type Done } from './waiters.js';
 const MAX_BACKLOG_BYTES = 64 << 20;
 const NOBODY: readonly string[] = [];
 
-export interface GroupHostOptions {
+export interface GroupHostOptions extends Omit<TurnLoopOptions, 'groups'>, Pick<ReplicaChangesOptions, 'newCore'> {
   readonly nodeId: string;
   /** The group of the cluster map. */
   readonly meta: Group;
   /** The index is the partition. */
   readonly groups: readonly Group[];
-  readonly engine: Engine;
-  readonly log: Log;
   readonly logWatch: LogMonitor;
-  readonly clock: Clock;
-  readonly revisionClock: RevisionClock;
-  readonly transport: RaftTransport;
-  /** The `Pacing` that the cores of all partitions share. */
-  readonly pacing: Pacing;
-  /** See `BatchWindowsOptions`. */
-  readonly readersStayMs?: number | undefined;
-  /** Knows the leaders that other nodes report. */
-  readonly directory: Leaders;
-  readonly logger: Logger;
-  readonly onFatal: (error: Error) => void;
   readonly requestTimeoutMs: number;
   /** How often Raft's cores get a tick. */
   readonly tickMs: number;
-  /**
-   * The token of the first ReadIndex round. Earlier processes on this data directory must have used
-   * neither it nor a higher one.
-   */
-  readonly firstReadToken: number;
   /** Returns the initial members that have not recorded this data directory yet (`PeerBindings`). Default: none. */
   readonly missingMembers?: () => readonly string[];
-  /** Makes a Raft core with an empty log. */
-  readonly newCore: (group: Group, id: MemberId) => Raft;
 }
 
 /** Drives the Raft cores of all groups of the node. */
@@ -99,7 +72,7 @@ export class GroupHost {
   readonly #loop: TurnLoop;
   readonly #memory = new EntryMemory();
   readonly #fences: FencedCommits;
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: Timer;
   readonly #ticking: Ticking;
   readonly #logWatch: LogMonitor;
   readonly #missingMembers: () => readonly string[];
@@ -124,23 +97,21 @@ export class GroupHost {
     const loop = new TurnLoop({ ...options, groups, onFatal });
     this.#loop = loop;
     this.proposing = new Proposing({ engine, log, clock, loop, memory: this.#memory });
-    this.changes = new ReplicaChanges({ engine, loop, newCore: options.newCore, onFailed: onFatal });
+    this.changes = new ReplicaChanges({ engine, loop, newCore: options.newCore, onFatal });
     this.#fences = new FencedCommits(clock, loop.turns);
     this.writeOrigins = new WriteOrigins(options.groups.length, options.nodeId);
     this.leadership = new Leadership(groups, clock, loop.turns, this.writeOrigins);
-    this.#deadlines = new Deadlines(groups, clock, loop, options.requestTimeoutMs);
+    this.#deadlines = enforceDeadlines(groups, clock, loop, options.requestTimeoutMs);
     this.#missingMembers = options.missingMembers ?? (() => NOBODY);
     this.#logWatch = options.logWatch;
     this.#ticking = new Ticking({
       groups,
       clock,
-      isUnable: () => this.proposing.isUnable,
+      loop,
+      proposing: this.proposing,
       logWatch: this.#logWatch,
-      turns: loop.turns,
       leadership: this.leadership,
-      persisting: loop.persisting,
       tickMs: options.tickMs,
-      isClosed: () => this.proposing.isClosed,
       takesPart: () => this.missingMembers.length === 0,
     });
   }
@@ -159,7 +130,7 @@ export class GroupHost {
 
   /** How many entries were read back from the log for followers that were behind. */
   get loadedEntries(): number {
-    return this.#loop.loads.loaded;
+    return this.#loop.loadedEntries;
   }
 
   // --- Inputs.
@@ -397,7 +368,7 @@ export class GroupHost {
 
   /** Resolves when all writes that are unapplied now are applied. */
   whenApplied(group: Group): Promise<void> {
-    return this.#loop.applying.whenApplied(group);
+    return new Promise((resolve, reject) => this.afterUnapplied(group, settling(resolve, reject)));
   }
 
   /** Forces all later revisions above the timestamp. Resolves when that is durable; null if it already is. */
@@ -456,6 +427,6 @@ export class GroupHost {
     this.#loop.persisting.recordCommits(this.allGroups);
     this.#stopped = true;
     this.#ticking.close();
-    this.#deadlines.close();
+    this.#deadlines.cancel();
   }
 }

@@ -285,29 +285,29 @@ export class Group {
       const { entry, keyHash } = this.#pending.at(i)!;
       if (keyHash !== MANY_KEYS && keyHash !== hash) continue;
       const rows = this.#rows.open(entry.data, 0, entry.data.length, entry.revision);
-      let isShown: boolean | null = null;
+      let isFound: boolean | null = null;
       while (rows.next()) {
         const isSameKey = rows.keyLength === bytes.length && rows.namespace === namespace;
         if (isSameKey && equalRanges(entry.data, rows.keyStart, bytes, 0, bytes.length))
-          isShown = this.#show(entry, rows);
+          isFound = this.#setFound(entry, rows);
       }
-      if (isShown !== null) return isShown;
+      if (isFound !== null) return isFound;
     }
     return false;
   }
 
   #lookUp(namespace: number, { bytes, hash }: RowKey): boolean {
-    this.#takeRows();
+    this.#indexRows();
     for (let row = this.#newestRows.get(hash) ?? null; row !== null; row = row.older) {
       const { entry } = row.pending;
       const isSameKey = row.keyLength === bytes.length && row.namespace === namespace;
       if (!isSameKey || !equalRanges(entry.data, row.keyStart, bytes, 0, bytes.length)) continue;
-      return this.#show(entry, row);
+      return this.#setFound(entry, row);
     }
     return false;
   }
 
-  #show(entry: Entry, row: Pick<UnappliedRow, 'revision' | 'recordStart' | 'recordLength'>): boolean {
+  #setFound(entry: Entry, row: Pick<UnappliedRow, 'revision' | 'recordStart' | 'recordLength'>): boolean {
     // This row is applied by now, and so are all older ones.
     if (entry.index <= this.appliedIndex) return false;
     this.foundRevision = row.revision;
@@ -330,7 +330,7 @@ export class Group {
   }
 
   /** Adds the rows of entries that were appended since the last call. */
-  #takeRows(): void {
+  #indexRows(): void {
     for (; this.#indexed < this.#pending.length; this.#indexed++) {
       const pending = this.#pending.at(this.#indexed)!;
       const { data, revision: entryRevision } = pending.entry;

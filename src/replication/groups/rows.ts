@@ -159,12 +159,8 @@ export class RowWriter {
     revision: Revision,
   ): void {
     const recordLength = recordHeaderBytes(expiresAt > 0, 0) + value.length;
-    const recordStart = this.#copyKey(
-      this.#head(namespace, end - start, MANY_KEYS, recordLength, revision),
-      keys,
-      start,
-      end,
-    );
+    const keyStart = this.#head(namespace, end - start, MANY_KEYS, recordLength, revision);
+    const recordStart = this.#copyKey(keyStart, keys, start, end);
     copyInto(this.#bytes, writeRecordHeader(this.#bytes, recordStart, expiresAt, ''), value);
   }
 

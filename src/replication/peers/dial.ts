@@ -71,8 +71,7 @@ export class Dial implements SocketOwner {
 
   received(frames: PeerFrameSplitter): void {
     const { limits, self } = this.#host;
-    let fault: Refusal | null;
-    let peer: PeerIdentity | null = null;
+    let outcome: PeerIdentity | Refusal;
     try {
       if (!frames.next()) return;
       const { hello, refusal } = decodePeerFrame(frames.bytes, frames.start, frames.end);
@@ -84,23 +83,18 @@ export class Dial implements SocketOwner {
         return;
       }
       const checked = checkHello(hello, self, this.#socket!.certifiedNodes, this.#nodeId);
-      if ('code' in checked) {
-        fault = checked;
-      } else {
-        peer = checked;
-        fault = this.#host.admit(peer);
-      }
+      outcome = 'code' in checked ? checked : (this.#host.admit(checked) ?? checked);
     } catch (error) {
-      fault = refusalOf(error);
+      outcome = refusalOf(error);
     }
-    if (fault !== null) {
+    if ('code' in outcome) {
       this.#host.counters.refusedConnections++;
-      this.#warn(fault.code, fault.text);
-      this.#socket!.refuse(fault);
+      this.#warn(outcome.code, outcome.text);
+      this.#socket!.refuse(outcome);
       return;
     }
     frames.maxBodyBytes = limits.maxFrameBytes;
-    this.#finish({ socket: this.#socket!, peer: peer! });
+    this.#finish({ socket: this.#socket!, peer: outcome });
   }
 
   closed(reason: string): void {

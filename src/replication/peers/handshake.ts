@@ -38,19 +38,8 @@ export interface PeerAddress {
 }
 
 /** The other end of a connection, as its hello says. */
-export interface PeerIdentity {
-  readonly nodeId: string;
-  readonly incarnation: string;
+export interface PeerIdentity extends Omit<PeerSelf, 'clusterId' | 'wallClock'> {
   readonly purpose: Purpose;
-  readonly mapEpoch: number;
-  readonly address: PeerAddress;
-  /** Absent if it has none. */
-  readonly zone?: string;
-  /** Absent if it has no keys for encryption at rest. */
-  readonly hasKeys?: true;
-  /** The highest cluster version that it can run, and the one that it knows. */
-  readonly highestVersion: number;
-  readonly clusterVersion: number;
 }
 
 const MAX_ID_CHARS = 256;

@@ -104,8 +104,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
    * contain a moved peer's new address until other nodes have reached it there.
    */
   get dialAddress(): PeerAddress {
-    const said = this.#announcedAddress === null ? [] : [this.#announcedAddress];
-    const addresses = [...said, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
+    const announced = this.#announcedAddress === null ? [] : [this.#announcedAddress];
+    const addresses = [...announced, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
     return addresses[this.#misses % addresses.length]!;
   }
 

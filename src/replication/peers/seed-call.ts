@@ -2,17 +2,15 @@ import { CairnError } from '../../base/errors.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { decodeError } from '../../encoding/codec/client-protocol.js';
 import { decodePeerFrame, peerWire, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Connection, Network } from '../../ports/network.js';
+import type { Connection } from '../../ports/network.js';
 import { format1Problem, isRefusalOfFormat1 } from './format-1-peer.js';
 import { checkHello, helloFields, type PeerSelf, type PeerAddress } from './handshake.js';
+import type { PeerHost } from './host.js';
 import { DEFAULT_PEER_LIMITS } from './limits.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
 import type { Rpc } from './rpc.js';
 
-export interface SeedCallOptions {
-  readonly network: Network;
-  readonly clock: Clock;
+export interface SeedCallOptions extends Pick<PeerHost, 'network' | 'clock'> {
   /** A node without a cluster: its `clusterId` is ''. */
   readonly self: PeerSelf;
   readonly timeoutMs: number;

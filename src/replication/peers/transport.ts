@@ -35,21 +35,16 @@ import { newCounters, type PeerStats } from './stats.js';
 
 const NOWHERE: PeerAddress = { host: '', port: 0 };
 
-export interface PeerTransportOptions {
+export interface PeerTransportOptions extends Pick<
+  PeerSelf,
+  'nodeId' | 'clusterId' | 'incarnation' | 'zone' | 'hasKeys'
+> {
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Random;
-  readonly nodeId: string;
-  readonly clusterId: string;
-  /** The random id of the data directory. */
-  readonly incarnation: string;
   /** The hello names this epoch and this address. Without the options it names none. */
   readonly mapEpoch?: () => number;
   readonly advertised?: () => PeerAddress;
-  /** The zone in the hello; '' or absent for none. */
-  readonly zone?: string;
-  /** The hello says that the node has keys for encryption at rest. */
-  readonly hasKeys?: boolean;
   /** The versions in the hello. By default both are the highest version of this release. */
   readonly version?: { readonly highest: number; readonly current: number };
   /** Where to listen; port 0 picks a free one. */

@@ -1,8 +1,8 @@
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
 import { featuresOf, LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
-import type { PeerAddress } from '../../peers/handshake.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
+import type { Member } from './members.js';
 import { isZone, nodesWithoutZone, zonesCount, zonesOf } from './zones.js';
 
 /**
@@ -15,8 +15,7 @@ import { isZone, nodesWithoutZone, zonesCount, zonesOf } from './zones.js';
  */
 export type NodeState = 'active' | 'draining' | 'leaving' | 'lost';
 
-export interface MapNode extends PeerAddress {
-  readonly nodeId: string;
+export interface MapNode extends Member {
   /**
    * The random id of its data directory. Another directory under the same name is not this node
    * (rule new-directory-new-member).

@@ -1,12 +1,10 @@
 import { CairnError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
 import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../base/versions.js';
 import { Backoff } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Network } from '../../../ports/network.js';
-import type { Random } from '../../../ports/random.js';
 import type { PeerAddress } from '../../peers/handshake.js';
+import type { ClusterContext } from '../context.js';
 import { versionOf } from './cluster-map.js';
 import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
 import { callSeed } from '../../peers/seed-call.js';
@@ -18,10 +16,9 @@ const ANSWER_MS = 15_000;
 const FIRST_PAUSE_MS = 100;
 const LAST_PAUSE_MS = 2_000;
 
-export interface JoinClusterOptions {
+export interface JoinClusterOptions extends Pick<ClusterContext, 'nodeId' | 'clock' | 'random' | 'logger'> {
   /** Any nodes of the cluster. */
   readonly addresses: readonly PeerAddress[];
-  readonly nodeId: string;
   readonly dataDir: string;
   /** Where the others reach this node. */
   readonly own: PeerAddress;
@@ -36,9 +33,6 @@ export interface JoinClusterOptions {
   readonly known: NodeIdentity | null;
   readonly disk: SyncDisk;
   readonly network: Network;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
 }
 
 /**
@@ -80,16 +74,16 @@ async function askUntilAnswered(
 ): Promise<ClusterResponse> {
   // The node tells its client port later, when that is open.
   const { host, port } = own;
-  const question = { kind: 'join', nodeId, incarnation, host, port, clientPort: 0 } as const;
+  const request = { kind: 'join', nodeId, incarnation, host, port, clientPort: 0 } as const;
   const versions = { highestVersion, clusterVersion: LOWEST_VERSION };
   const self = { nodeId, clusterId: '', incarnation, mapEpoch: 0, address: own, zone, wallClock: 0, ...versions };
-  const attempts = new Backoff(clock, TIMEOUT_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
+  const backoff = new Backoff(clock, TIMEOUT_MS, FIRST_PAUSE_MS, LAST_PAUSE_MS);
   for (;;) {
     const reasons: string[] = [];
     for (const address of addresses) {
       try {
         const options = { network, clock, self, timeoutMs: ANSWER_MS };
-        return (await callSeed(options, address, MEMBERSHIP, question)) as ClusterResponse;
+        return (await callSeed(options, address, MEMBERSHIP, request)) as ClusterResponse;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         if (error.code === 'membership_refused') throw new CairnError('configuration', `--join: ${error.message}`);
@@ -97,11 +91,11 @@ async function askUntilAnswered(
       }
     }
     const text = reasons.join('; ');
-    if (attempts.areOver) {
+    if (backoff.areOver) {
       throw new CairnError('configuration', `--join: no node of the cluster has accepted this one: ${text}`);
     }
     logger.info({ reason: text }, 'waiting for a node of the cluster');
-    await attempts.pause();
+    await backoff.pause();
   }
 }
 

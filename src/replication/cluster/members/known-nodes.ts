@@ -1,22 +1,17 @@
-import type { Logger } from '../../../base/logger.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { isOutOfSpace } from '../../../storage/engine/retry.js';
-import type { SyncDisk } from '../../../ports/disk.js';
 import type { Contact, NodeIdentity } from './node-identity.js';
 import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity, PeerAddress } from '../../peers/handshake.js';
 import type { Refusal } from '../../peers/refusal.js';
 import { nonMemberReason, versionOf, wasRemoved, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
-import type { ClusterVersion } from './cluster-version.js';
+import type { ClusterVersion, ClusterVersionOptions } from './cluster-version.js';
 
-export interface KnownNodesOptions {
+export interface KnownNodesOptions extends Pick<ClusterVersionOptions, 'dataDir' | 'disk' | 'logger'> {
   readonly identity: NodeIdentity;
   /** The peers that were known when this data directory was created. Those without an incarnation are founders. */
   readonly contacts: readonly Contact[];
   readonly version: ClusterVersion;
-  readonly dataDir: string;
-  readonly disk: SyncDisk;
-  readonly logger: Logger;
 }
 
 /**
@@ -107,7 +102,7 @@ export class KnownNodes {
     }
     const refusal = this.#versionRefusal(peer);
     if (refusal !== null) return refusal;
-    const reason = this.#map === null ? this.#toldReason(peer) : nonMemberReason(this.#map, peer);
+    const reason = this.#map === null ? this.#nonContactReason(peer) : nonMemberReason(this.#map, peer);
     if (reason === null) return null;
     if (peer.mapEpoch <= this.mapEpoch) return { code: 'not_admitted', text: reason };
     if (peer.address.port > 0 && this.#newer.get(peer.nodeId)?.mapEpoch !== peer.mapEpoch) {
@@ -133,7 +128,7 @@ export class KnownNodes {
     return `the disk of node "${this.#options.identity.nodeId}" is full: it can't write down whom it meets`;
   }
 
-  #toldReason(peer: PeerIdentity): string | null {
+  #nonContactReason(peer: PeerIdentity): string | null {
     const contact = this.#options.contacts.find(({ nodeId }) => nodeId === peer.nodeId);
     if (contact === undefined) return `node "${peer.nodeId}" is no member of this cluster`;
     if (contact.incarnation === '') return this.#bind(peer);

@@ -1,27 +1,24 @@
-import type { Logger } from '../../../base/logger.js';
 import type { Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
 import type { LeaderCache } from './leader-cache.js';
-import type { GroupHost } from '../../groups/group-host.js';
+import type { ClusterContext } from '../context.js';
 import { storeBegin } from './bootstrap.js';
 import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { Setting } from '../settings.js';
 import { zonesCount } from './zones.js';
 
-export interface MembershipControllerOptions {
-  readonly host: GroupHost;
+export interface MembershipControllerOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
   readonly map: Setting<ClusterMap>;
   readonly replicationFactor: number;
+  /** A node that is silent for this long is marked as lost, and others take its replicas. */
   readonly deadAfterMs: number;
+  /** The initial members with their data directories, or null until this node has met all of them. */
   readonly initialMembers: () => readonly NodeDescriptor[] | null;
   /** The revision at which the data directory was made. */
   readonly createdAt: Revision | undefined;
-  readonly version: Pick<ClusterVersion, 'current' | 'has'>;
+  readonly version: ClusterVersion;
   /** Knows the partitions that have no replica here. */
   readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** The message to log about a node after a change of the map. */

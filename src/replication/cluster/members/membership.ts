@@ -5,7 +5,6 @@
 import type { ZoneStatus } from '../../../base/cluster-json.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
 import { LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
 import type { Timer } from '../../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
@@ -14,9 +13,8 @@ import type { ClusterContext } from '../context.js';
 import { everyOnMetaLeader } from '../jobs.js';
 import { RpcEndpoint } from '../leader-rpc.js';
 import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.js';
-import type { LeaderCache } from './leader-cache.js';
 import { placementOf } from './node-report.js';
-import { MembershipController } from './membership-controller.js';
+import { MembershipController, type MembershipControllerOptions } from './membership-controller.js';
 import {
   changesMap,
   mustKnow,
@@ -29,10 +27,8 @@ import {
   type NodeDescriptor,
   type RemovedNode,
 } from './cluster-map.js';
-import type { ClusterVersion } from './cluster-version.js';
-import type { Setting } from '../settings.js';
 import { movesOf, type Moves, type Placement } from './moves.js';
-import { Rebalancer } from './rebalancer.js';
+import { Rebalancer, type RebalancerOptions } from './rebalancer.js';
 import {
   MEMBERSHIP,
   type ClusterResponse,
@@ -46,32 +42,17 @@ import {
 /** How often a node checks whether something has to change. */
 const POLL_INTERVAL_MS = 500;
 const BUSY_POLL_MS = 50;
-const ASK_MS = 2_000;
+const RPC_TIMEOUT_MS = 2_000;
 /** A replica that hears no leader for this many checks asks whether it is still a member. */
 const SILENT_TICKS = 4;
 /** The data of a replica that has left stay for this long, for reads that began before. */
 const KEPT_MS = 30_000;
 
-export interface MembershipOptions extends ClusterContext, Pick<NodeZonesOptions, 'zone' | 'peers'> {
-  readonly self: RemovedNode;
+export interface MembershipOptions
+  extends ClusterContext, MembershipControllerOptions, RebalancerOptions, Pick<NodeZonesOptions, 'zone' | 'peers'> {
   readonly clusterId: string;
-  readonly partitions: number;
-  readonly replicationFactor: number;
-  readonly map: Setting<ClusterMap>;
   /** What the map should say of this node. */
   readonly descriptor: () => NodeDescriptor;
-  /**
-   * The initial members with their data directories, or null until this node has met all of them.
-   */
-  readonly initialMembers: () => readonly NodeDescriptor[] | null;
-  /** The revision at which the data directory was made. */
-  readonly createdAt: Revision | undefined;
-  readonly version: Pick<ClusterVersion, 'current' | 'has' | 'tooOldReason'>;
-  readonly isUp: (nodeId: string) => boolean;
-  /** Knows the partitions that have no replica here. */
-  readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
-  /** A node that is silent for this long is marked as lost, and others take its replicas. */
-  readonly deadAfterMs: number;
   /** This node was removed from the cluster, so its process may end. */
   readonly onRemoved: () => void;
 }
@@ -96,7 +77,9 @@ export class Membership {
 
   constructor(options: MembershipOptions) {
     this.#options = options;
-    this.#endpoint = new RpcEndpoint(options, MEMBERSHIP, ASK_MS, (request, from) => this.handle(request, from));
+    this.#endpoint = new RpcEndpoint(options, MEMBERSHIP, RPC_TIMEOUT_MS, (request, from) =>
+      this.handle(request, from),
+    );
     this.#controller = new MembershipController(options);
     this.#rebalancer = new Rebalancer(options);
   }
@@ -163,7 +146,7 @@ export class Membership {
    * node again. Rejects with `leadership_refused` if the node can't lead.
    */
   async lead(partition: number, nodeId: string): Promise<LeadResponse> {
-    const { host, isUp, self } = this.#options;
+    const { host, isUp, nodeId: self } = this.#options;
     const group = host.groups[partition];
     if (group === undefined) {
       throw new CairnError(
@@ -171,7 +154,7 @@ export class Membership {
         `expected a partition from 0 to ${host.groups.length - 1}, found ${partition}`,
       );
     }
-    const first = nodeId === self.nodeId || isUp(nodeId) ? nodeId : null;
+    const first = nodeId === self || isUp(nodeId) ? nodeId : null;
     return (await this.#endpoint.callLeader({ kind: 'lead', partition, nodeId }, group, first)) as LeadResponse;
   }
 
@@ -189,18 +172,18 @@ export class Membership {
       }
       return changeOf(request, current);
     });
-    if (map === null) throw notMet();
+    if (map === null) throw noMapYet();
     const { clusterId, partitions, replicationFactor } = this.#options;
     return { clusterId, partitions, replicationFactor, map };
   }
 
   #lead(partition: number, nodeId: string): LeadResponse {
-    const { host, self } = this.#options;
+    const { host, nodeId: self } = this.#options;
     const group = host.groups[partition];
     if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
-    if (nodeId === self.nodeId) host.leadership.keep(group);
+    if (nodeId === self) host.leadership.keep(group);
     if (!group.isServing) throw host.notServing(group);
-    if (nodeId === self.nodeId) return { leader: nodeId };
+    if (nodeId === self) return { leader: nodeId };
     if (this.map !== null) mustKnow(this.map, nodeId);
     host.leadership.give(group, nodeId);
     throw new CairnError('not_ready', `partition ${partition} is being handed to node "${nodeId}"; retry`);
@@ -219,10 +202,10 @@ export class Membership {
 
   /** Without this check, `withNode` would mistake a duplicate node id for a lost disk, and advise removing the node. */
   #refuseTakenName({ nodeId, incarnation }: RemovedNode, map: ClusterMap | null): void {
-    const { self, isUp } = this.#options;
+    const { nodeId: self, isUp } = this.#options;
     const known = map === null ? undefined : nodeOf(map, nodeId);
     if (known === undefined || known.incarnation === incarnation) return;
-    if (nodeId !== self.nodeId && !isUp(nodeId)) return;
+    if (nodeId !== self && !isUp(nodeId)) return;
     throw new CairnError('membership_refused', `node "${nodeId}" is running; choose another --node-id`);
   }
 
@@ -306,7 +289,7 @@ export class Membership {
    * the others. This is not for the meta group: other nodes refuse a node that is not in their map.
    */
   async #askWhetherGone(): Promise<void> {
-    const { host, isUp, self, logger } = this.#options;
+    const { host, isUp, nodeId: self, logger } = this.#options;
     const members: [number, MemberId][] = [];
     for (const group of host.groups) {
       const { raft } = group;
@@ -316,7 +299,7 @@ export class Membership {
       if (ticks >= SILENT_TICKS) members.push([group.groupId, raft.id]);
     }
     if (members.length === 0) return;
-    const others = (this.map?.nodes ?? []).filter(({ nodeId }) => nodeId !== self.nodeId && isUp(nodeId));
+    const others = (this.map?.nodes ?? []).filter(({ nodeId }) => nodeId !== self && isUp(nodeId));
     const answers = await Promise.all(
       others.map(({ nodeId }) => this.#endpoint.call(nodeId, { kind: 'gone', members }).catch(() => ({ gone: [] }))),
     );
@@ -349,7 +332,7 @@ export class Membership {
 }
 
 function changeOf(request: MapRequest, map: ClusterMap | null): ClusterMap | null {
-  if (map === null) throw notMet();
+  if (map === null) throw noMapYet();
   switch (request.kind) {
     case 'join':
       return withNode(map, request);
@@ -362,6 +345,6 @@ function changeOf(request: MapRequest, map: ClusterMap | null): ClusterMap | nul
   }
 }
 
-function notMet(): CairnError {
+function noMapYet(): CairnError {
   return new CairnError('unavailable', 'the nodes that the cluster begins with have not all met yet; retry');
 }

@@ -38,18 +38,18 @@ export function nextChange(
     (member) => isVoter(member) && !surplus.includes(member) && !voters.includes(member) && !mayReturn(member),
   );
   const awaited = [...promote];
-  const isCareful = goal.isByZones === true;
-  if (isCareful) {
+  const isByZones = goal.isByZones === true;
+  if (isByZones) {
     // Zones can require fewer voters than the group has, and permanent learners. A healthy member is demoted or removed
     // only in favour of healthy members (rule moves-never-weaken).
-    const areWell = (some: readonly Member[]): number => some.filter(({ id }) => isCaughtUp(id)).length;
-    if (areWell([...demote, ...surplus.filter(isVoter)]) > promote.length) awaited.push(...voters);
-    if (areWell(surplus) > 0) awaited.push(...goal.nodes.map(memberOn).filter((member) => !isVoter(member)));
+    const countHealthy = (some: readonly Member[]): number => some.filter(({ id }) => isCaughtUp(id)).length;
+    if (countHealthy([...demote, ...surplus.filter(isVoter)]) > promote.length) awaited.push(...voters);
+    if (countHealthy(surplus) > 0) awaited.push(...goal.nodes.map(memberOn).filter((member) => !isVoter(member)));
   }
   if (!awaited.every(({ id }) => isCaughtUp(id))) {
     // Unwanted learners can be removed immediately, unless they hold a copy that another member must replace first.
     const isCopy = ({ id }: Member): boolean =>
-      isCareful && goal.candidates.length < goal.nodes.length && isCaughtUp(id);
+      isByZones && goal.candidates.length < goal.nodes.length && isCaughtUp(id);
     const learners = surplus.filter((member) => !isVoter(member) && !isCopy(member));
     return learners.length > 0 ? { remove: learners.map(({ id }) => id) } : null;
   }

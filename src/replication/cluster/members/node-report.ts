@@ -38,14 +38,12 @@ export function placementOf(raft: Group['raft'], withOutgoing = false): Pick<Led
   const { configuration, configurationIndex, commitIndex, progress, id: self } = raft;
   const caughtUp = new Set(progress.filter((member) => member.caughtUp).map(({ id }) => id));
   return {
-    members: configuration.members.map(({ id, nodeId, incoming, outgoing }): ReportedMember => {
-      return {
-        nodeId,
-        role: incoming === 'none' ? 'leaving' : incoming,
-        isCaughtUp: id === self || caughtUp.has(id),
-        ...(withOutgoing && outgoing && { isOutgoing: true }),
-      };
-    }),
+    members: configuration.members.map(({ id, nodeId, incoming, outgoing }): ReportedMember => ({
+      nodeId,
+      role: incoming === 'none' ? 'leaving' : incoming,
+      isCaughtUp: id === self || caughtUp.has(id),
+      ...(withOutgoing && outgoing && { isOutgoing: true }),
+    })),
     isChanging: configuration.joint || configurationIndex > commitIndex,
   };
 }

@@ -13,7 +13,7 @@ import type { NodeIdentity } from './node-identity.js';
 import { nodeReport, REPORT } from './node-report.js';
 import { MEMBERSHIP } from './requests.js';
 import { Upgrade } from './upgrade.js';
-import { ZoneWarnings } from './zone-warnings.js';
+import { zoneWarnings } from './zone-warnings.js';
 
 /** When a node is silent for this long, other nodes get its replicas. */
 const DEAD_AFTER_MS = 5 * 60_000;
@@ -41,25 +41,24 @@ export async function openMembers(
   options: MembersOptions,
 ): Promise<{ readonly membership: Membership; readonly upgrade: Upgrade }> {
   const { nodeId, host, identity, settings, peers, version, known, zone = '', logger } = options;
-  const warnings = new ZoneWarnings(nodeId, zone, logger);
+  const warnOfZones = zoneWarnings(nodeId, zone, logger);
   const map = await settings.open(CLUSTER_MAP, (changed) => {
     known.mapChanged(changed);
     peers.refresh();
-    warnings.mapChanged(changed);
+    warnOfZones(changed);
   });
-  const self = { nodeId, incarnation: identity.incarnation };
   // Requests omit the zone while the leader may run a release without zones.
   const inZone = (name = ''): Pick<NodeDescriptor, 'zone'> =>
     name !== '' && version.has('zones') ? { zone: name } : {};
   const descriptor = (): NodeDescriptor => ({
-    ...self,
+    nodeId,
+    incarnation: identity.incarnation,
     ...options.address(),
     clientPort: options.clientPort(),
     ...inZone(zone),
   });
   const membership = new Membership({
     ...options,
-    self,
     clusterId: identity.clusterId,
     partitions: host.groups.length,
     replicationFactor: identity.replicationFactor,

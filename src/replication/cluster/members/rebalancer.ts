@@ -1,6 +1,5 @@
-import type { Logger } from '../../../base/logger.js';
 import type { Group } from '../../groups/group.js';
-import type { GroupHost } from '../../groups/group-host.js';
+import type { ClusterContext } from '../context.js';
 import type { ClusterMap } from './cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
 import type { Setting } from '../settings.js';
@@ -16,13 +15,11 @@ const MAX_MOVING = 2;
 /** 2 s. A move to a member that has not responded for longer no longer counts against MAX_MOVING. */
 const GONE_TICKS = 40;
 
-export interface RebalancerOptions {
-  readonly host: GroupHost;
+export interface RebalancerOptions extends Pick<ClusterContext, 'host' | 'logger'> {
   readonly map: Setting<ClusterMap>;
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly isUp: (nodeId: string) => boolean;
-  readonly logger: Logger;
 }
 
 /**

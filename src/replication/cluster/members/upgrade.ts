@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { LOWEST_VERSION } from '../../../base/versions.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
@@ -99,14 +99,16 @@ export class Upgrade {
     });
     // Nodes also learn the version from the map. Telling them now ensures that the operator's next call sees it.
     await Promise.all(
-      seen.nodes.map(({ nodeId }) => this.#ask(nodeId, { kind: 'learn', version }, ANSWER_MS).catch(expected)),
+      seen.nodes.map(({ nodeId }) => this.#ask(nodeId, { kind: 'learn', version }, ANSWER_MS).catch(errorOrThrow)),
     );
     return version;
   }
 
   /** The answers of all nodes of the map. */
   async #askAll({ nodes }: ClusterMap, request: UpgradeRequest): Promise<number[]> {
-    const answers = await Promise.all(nodes.map(({ nodeId }) => this.#askWithRetries(nodeId, request).catch(expected)));
+    const answers = await Promise.all(
+      nodes.map(({ nodeId }) => this.#askWithRetries(nodeId, request).catch(errorOrThrow)),
+    );
     const versions = answers.filter((answer) => typeof answer === 'number');
     if (versions.length === nodes.length || bugPlanted('version-silent-node-skipped')) return versions;
     const failures = nodes.flatMap(({ nodeId }, i) => {
@@ -135,7 +137,7 @@ export class Upgrade {
     try {
       return (await this.#endpoint.call(nodeId, request, timeoutMs)).version;
     } catch (error) {
-      if (expected(error).code !== 'not_implemented') throw error;
+      if (errorOrThrow(error).code !== 'not_implemented') throw error;
       // Release 0.1.1, which has the lowest version, does not know this RPC.
       if (request.kind === 'upgrade' || request.kind === 'highest') return LOWEST_VERSION;
       throw new CairnError('upgrade_refused', `it can run version ${LOWEST_VERSION} at most`);
@@ -145,11 +147,6 @@ export class Upgrade {
 
 function hasVersion({ version }: UpgradeResponse): boolean {
   return Number.isSafeInteger(version) && version >= LOWEST_VERSION;
-}
-
-function expected(error: unknown): CairnError {
-  if (error instanceof CairnError) return error;
-  throw error;
 }
 
 /** Rewords the errors of lost requests, because their standard messages assume a write. */

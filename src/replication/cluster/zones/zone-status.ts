@@ -36,7 +36,7 @@ export function zoneStatus(inputs: ZoneInputs): ZoneStatus {
   const nodesWithoutZone = nodes.filter(({ zone }) => zone === null).map(({ id }) => id);
   const unknownGroups = [voters.meta, ...voters.partitions].filter((sets) => sets === null).length;
   const complete = nodesWithoutZone.length === 0 ? 'active' : 'incomplete';
-  return withWords({
+  return withMessages({
     state: inputs.isUpgraded ? complete : 'needs_upgrade',
     leaderZone,
     nodesWithoutZone,
@@ -49,10 +49,13 @@ export function zoneStatus(inputs: ZoneInputs): ZoneStatus {
 
 /** A node measures only its own round trips. This adds those in the statuses of other nodes. */
 export function withRoundTripsOf(own: ZoneStatus, others: readonly ZoneStatus[]): ZoneStatus {
-  return withWords({ ...own, roundTrips: medianRoundTrips([own, ...others].flatMap(({ roundTrips }) => roundTrips)) });
+  return withMessages({
+    ...own,
+    roundTrips: medianRoundTrips([own, ...others].flatMap(({ roundTrips }) => roundTrips)),
+  });
 }
 
-function withWords(facts: ZoneFacts): ZoneStatus {
+function withMessages(facts: ZoneFacts): ZoneStatus {
   return { ...facts, summary: summaryOf(facts), warnings: warningsOf(facts) };
 }
 

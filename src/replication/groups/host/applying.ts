@@ -124,11 +124,6 @@ export class Applying {
     else this.whenReached(group, group.raft.lastIndex, this.#clock.monotonicMs(), done);
   }
 
-  /** Resolves when all writes that are unapplied now are applied. */
-  whenApplied(group: Group): Promise<void> {
-    return new Promise((resolve, reject) => this.afterUnapplied(group, settling(resolve, reject)));
-  }
-
   /** Fails all waiters with `why`, because this replica will apply no more entries. */
   forget(group: Group, why: CairnError): void {
     this.dropCommitted(group);

@@ -10,6 +10,7 @@ export const BATCH_WINDOW_MS = 10;
 export const READERS_STAY_MS = 5000;
 
 export interface BatchWindowsOptions {
+  /** The `Pacing` that the cores of all partitions share. */
   readonly pacing: Pacing;
   readonly groups: readonly Group[];
   readonly clock: Clock;

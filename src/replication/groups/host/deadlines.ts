@@ -6,45 +6,24 @@ import type { TurnLoop } from './turn-loop.js';
 const CHECK_MS = 500;
 
 /** Fails requests that exceed the request timeout. A timed-out write stays in the log, so its outcome is unknown. */
-export class Deadlines {
-  readonly #groups: readonly Group[];
-  readonly #clock: Clock;
-  readonly #loop: TurnLoop;
-  readonly #timeoutMs: number;
-  #timer: Timer;
+export function enforceDeadlines(groups: readonly Group[], clock: Clock, loop: TurnLoop, timeoutMs: number): Timer {
+  let timer = clock.setTimer(CHECK_MS, function check() {
+    failLateRequests(groups, loop, clock.monotonicMs() - timeoutMs, timeoutMs);
+    timer = clock.setTimer(CHECK_MS, check);
+  });
+  return { cancel: () => timer.cancel() };
+}
 
-  constructor(groups: readonly Group[], clock: Clock, loop: TurnLoop, timeoutMs: number) {
-    this.#groups = groups;
-    this.#clock = clock;
-    this.#loop = loop;
-    this.#timeoutMs = timeoutMs;
-    this.#timer = this.#next();
-  }
-
-  close(): void {
-    this.#timer.cancel();
-  }
-
-  #next(): Timer {
-    return this.#clock.setTimer(CHECK_MS, () => {
-      this.#check();
-      this.#timer = this.#next();
-    });
-  }
-
-  #check(): void {
-    const { bounds, applying, reads } = this.#loop;
-    const timeoutMs = this.#timeoutMs;
-    const latestMs = this.#clock.monotonicMs() - timeoutMs;
-    const message = `the disk did not sync the log within ${timeoutMs} ms; retry`;
-    bounds.failBefore(latestMs, () => new CairnError('unavailable', message));
-    for (const group of this.#groups) {
-      failLateWrites(group, latestMs, timeoutMs);
-      const text = `${group.name} got no answer from a quorum within ${timeoutMs} ms; retry`;
-      const late = (): CairnError => new CairnError('unavailable', text);
-      applying.failBefore(group, latestMs, late);
-      reads.failBefore(group, latestMs, late);
-    }
+function failLateRequests(groups: readonly Group[], loop: TurnLoop, latestMs: number, timeoutMs: number): void {
+  const { bounds, applying, reads } = loop;
+  const message = `the disk did not sync the log within ${timeoutMs} ms; retry`;
+  bounds.failBefore(latestMs, () => new CairnError('unavailable', message));
+  for (const group of groups) {
+    failLateWrites(group, latestMs, timeoutMs);
+    const text = `${group.name} got no answer from a quorum within ${timeoutMs} ms; retry`;
+    const late = (): CairnError => new CairnError('unavailable', text);
+    applying.failBefore(group, latestMs, late);
+    reads.failBefore(group, latestMs, late);
   }
 }
 

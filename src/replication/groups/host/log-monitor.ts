@@ -31,8 +31,8 @@ export class LogMonitor {
   tick(): void {
     const { isWriting, durableSequence, admission } = this.#log;
     // While the disk is full, the log waits for space.
-    const stands = isWriting && durableSequence === this.#durable && admission !== 'disk_full';
-    this.#ticks = stands ? this.#ticks + 1 : 0;
+    const isStalled = isWriting && durableSequence === this.#durable && admission !== 'disk_full';
+    this.#ticks = isStalled ? this.#ticks + 1 : 0;
     this.#durable = durableSequence;
     if (this.#ticks === LOST_TICKS) this.#onLost();
   }

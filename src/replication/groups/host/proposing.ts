@@ -1,19 +1,13 @@
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { Log } from '../../../storage/log/log.js';
-import type { Clock } from '../../../ports/clock.js';
 import type { ProposalRefusal } from '../../raft/ready.js';
 import type { EntryDone, Group } from '../group.js';
 import { RowWriter } from '../rows.js';
 import type { EntryMemory } from './entry-memory.js';
-import type { TurnLoop } from './turn-loop.js';
+import type { TurnLoop, TurnLoopOptions } from './turn-loop.js';
 
-export interface ProposingOptions {
-  readonly engine: Engine;
-  readonly log: Log;
-  readonly clock: Clock;
+export interface ProposingOptions extends Pick<TurnLoopOptions, 'engine' | 'log' | 'clock'> {
   readonly loop: TurnLoop;
   readonly memory: EntryMemory;
 }

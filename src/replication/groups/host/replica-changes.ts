@@ -1,21 +1,18 @@
 import { bugPlanted } from '../../../base/mutations.js';
 import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
-import type { Engine } from '../../../storage/engine/engine.js';
 import { encodeConfiguration } from '../../raft/configuration-codec.js';
 import { NO_CONFIGURATION } from '../../raft/configuration.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Message } from '../../raft/message.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
-import type { TurnLoop } from './turn-loop.js';
+import type { TurnLoop, TurnLoopOptions } from './turn-loop.js';
 
-export interface ReplicaChangesOptions {
-  readonly engine: Engine;
+export interface ReplicaChangesOptions extends Pick<TurnLoopOptions, 'engine' | 'onFatal'> {
   readonly loop: TurnLoop;
   /** Creates a core with an empty log: a new member, or an inactive placeholder if `id` is NO_MEMBER. */
   readonly newCore: (group: Group, id: MemberId) => Raft;
-  readonly onFailed: (error: Error) => void;
 }
 
 /**
@@ -27,7 +24,7 @@ export interface ReplicaChangesOptions {
 export class ReplicaChanges {
   readonly #options: ReplicaChangesOptions;
   /** Groups whose replica is being replaced in the manifest. */
-  readonly #coming = new Set<Group>();
+  readonly #replacing = new Set<Group>();
 
   constructor(options: ReplicaChangesOptions) {
     this.#options = options;
@@ -41,12 +38,12 @@ export class ReplicaChanges {
     // new data directory cannot assume their ids, because it lacks their votes.
     if (!isFromLeader || addedIn > message.term || addedIn === 0) return;
     if (message.to <= group.lastMemberId && !bugPlanted('membership-old-id-taken')) return;
-    if (this.#coming.has(group) || group.isInstalling) return;
-    this.#coming.add(group);
+    if (this.#replacing.has(group) || group.isInstalling) return;
+    this.#replacing.add(group);
     failpoint('cluster-replica-joining');
     this.#join(group, message.to)
-      .catch((error: unknown) => this.#options.onFailed(error instanceof Error ? error : new Error(String(error))))
-      .finally(() => this.#coming.delete(group));
+      .catch((error: unknown) => this.#options.onFatal(error instanceof Error ? error : new Error(String(error))))
+      .finally(() => this.#replacing.delete(group));
   }
 
   #join(group: Group, id: MemberId): Promise<void> {
@@ -82,13 +79,13 @@ export class ReplicaChanges {
 
   /** Drops the data of a replica that has left, durably. */
   async forget(group: Group): Promise<void> {
-    if (group.isPresent || this.#coming.has(group) || group.isInstalling) return;
+    if (group.isPresent || this.#replacing.has(group) || group.isInstalling) return;
     const member = { memberId: group.lastMemberId, hasLeft: true };
-    this.#coming.add(group);
+    this.#replacing.add(group);
     try {
       await this.#empty(group, group.raft.hardState, member, (replicaId) => group.forgotten(replicaId));
     } finally {
-      this.#coming.delete(group);
+      this.#replacing.delete(group);
     }
   }
 

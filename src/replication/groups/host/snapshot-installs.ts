@@ -27,7 +27,7 @@ export interface SnapshotInstallsOptions {
   readonly applying: Applying;
   /** Calls `ready()` of the scheduled cores. */
   readonly collect: () => void;
-  readonly onFailed: (error: Error) => void;
+  readonly onFatal: (error: Error) => void;
 }
 
 /**
@@ -87,7 +87,7 @@ export class SnapshotInstalls {
 
   /** The core has replaced its log by the snapshot. Now one manifest edit replaces the data. */
   #install({ group, request }: Writing, meta: SnapshotMeta): void {
-    const { revisionClock, turns, persisting, applying, onFailed } = this.#options;
+    const { revisionClock, turns, persisting, applying, onFatal } = this.#options;
     const install = this.#installs.get(group)!;
     const importer = install.imported;
     assert(importer !== null, 'a snapshot is installed after it was received');
@@ -125,7 +125,7 @@ export class SnapshotInstalls {
         applying.skippedTo(group, meta.index);
         turns.schedule(group);
       },
-      (error: unknown) => onFailed(error instanceof Error ? error : new Error(String(error))),
+      (error: unknown) => onFatal(error instanceof Error ? error : new Error(String(error))),
     );
   }
 }

@@ -3,9 +3,9 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
 import type { Leadership } from './leadership.js';
-import type { Persisting } from './persisting.js';
 import type { LogMonitor } from './log-monitor.js';
-import type { TurnSchedule } from './turn-schedule.js';
+import type { Proposing } from './proposing.js';
+import type { TurnLoop } from './turn-loop.js';
 
 /** How often leadership is balanced. 64 groups settle within some seconds. */
 const TICKS_PER_BALANCE = 5;
@@ -15,15 +15,11 @@ const TICKS_PER_RECORD = 20;
 export interface TickingOptions {
   readonly groups: readonly Group[];
   readonly clock: Clock;
-  /** True while the node refuses writes for lack of space or a damaged table. */
-  readonly isUnable: () => boolean;
+  readonly loop: TurnLoop;
+  readonly proposing: Proposing;
   readonly logWatch: LogMonitor;
-  readonly turns: TurnSchedule;
   readonly leadership: Leadership;
-  readonly persisting: Persisting;
   readonly tickMs: number;
-  /** True when the node takes no writes any more. Leadership then stays where it is. */
-  readonly isClosed: () => boolean;
   readonly takesPart: () => boolean;
 }
 
@@ -62,20 +58,21 @@ export class Ticking {
   }
 
   #tick(): void {
-    const { groups, isUnable, logWatch, turns, leadership, persisting, isClosed, takesPart } = this.#options;
+    const { groups, loop, proposing, logWatch, leadership, takesPart } = this.#options;
     if (!takesPart()) return;
-    if (++this.#ticks % TICKS_PER_BALANCE === 0 && !isClosed()) {
+    // Once the node accepts no more writes, leadership stays where it is.
+    if (++this.#ticks % TICKS_PER_BALANCE === 0 && !proposing.isClosed) {
       // A node that can't write hands its groups over (rule unable-leader-steps-down).
-      if (isUnable()) leadership.offerAll();
+      if (proposing.isUnable) leadership.offerAll();
       else if (logWatch.isHanging) leadership.offerStuck();
       else if (!leadership.isLeaving) leadership.balance(this.#ticks);
     }
-    if (this.#ticks % TICKS_PER_RECORD === 0) persisting.recordCommits(groups);
+    if (this.#ticks % TICKS_PER_RECORD === 0) loop.persisting.recordCommits(groups);
     for (const group of groups) {
       const { raft } = group;
       if (!group.isPresent || (group.isServing && isAlone(raft))) continue;
       raft.tick();
-      if (raft.hasReady) turns.schedule(group);
+      if (raft.hasReady) loop.turns.schedule(group);
     }
   }
 }

@@ -1,8 +1,10 @@
 import type { CairnError } from '../../../base/errors.js';
+import { failpoint } from '../../../base/failpoints.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import type { Log } from '../../../storage/log/log.js';
-import type { Ready } from '../../raft/ready.js';
+import type { LoadRequest, Ready } from '../../raft/ready.js';
+import { asEntries } from '../entry-kinds.js';
 import type { Group } from '../group.js';
 import type { RevisionClock } from '../revision-clock.js';
 import type { Leaders } from '../leaders.js';
@@ -10,7 +12,6 @@ import { SnapshotStreams } from '../snapshot-streams.js';
 import { Applying } from './applying.js';
 import { BatchWindows, type BatchWindowsOptions } from './batch-windows.js';
 import { ClockBounds } from './clock-bounds.js';
-import { EntryLoads } from './entry-loads.js';
 import { Persisting, writingOf } from './persisting.js';
 import { MemberNodes } from './member-nodes.js';
 import type { RaftTransport } from './raft-transport.js';
@@ -25,8 +26,12 @@ export interface TurnLoopOptions extends BatchWindowsOptions {
   readonly transport: RaftTransport;
   readonly logger: Logger;
   readonly onFatal: (error: Error) => void;
+  /** Knows the leaders that other nodes report. */
   readonly directory: Leaders;
-  /** The token of the first ReadIndex round. */
+  /**
+   * The token of the first ReadIndex round. Earlier processes on this data directory must have used
+   * neither it nor a higher one.
+   */
   readonly firstReadToken: number;
 }
 
@@ -42,9 +47,11 @@ export class TurnLoop {
   readonly persisting: Persisting;
   readonly applying: Applying;
   readonly reads: Reads;
-  readonly loads: EntryLoads;
   readonly installs: SnapshotInstalls;
   readonly snapshots: SnapshotStreams;
+  /** How many entries `#load` has read. */
+  loadedEntries = 0;
+  readonly #log: Log;
   readonly #transport: RaftTransport;
 
   constructor(options: TurnLoopOptions) {
@@ -54,6 +61,7 @@ export class TurnLoop {
     const bounds = new ClockBounds(revisionClock, log, clock, turns);
     const persisting = new Persisting(log, bounds, turns, () => this.pollCores());
     const applying = new Applying(groups, engine, clock);
+    this.#log = log;
     this.#transport = transport;
     this.turns = turns;
     this.windows = new BatchWindows(options, turns);
@@ -62,7 +70,6 @@ export class TurnLoop {
     this.persisting = persisting;
     this.applying = applying;
     this.reads = new Reads({ groups, clock, turns, applying, nodes, firstToken: options.firstReadToken });
-    this.loads = new EntryLoads(log, turns);
     this.installs = new SnapshotInstalls({
       groups,
       revisionClock,
@@ -70,7 +77,7 @@ export class TurnLoop {
       persisting,
       applying,
       collect: () => this.#collect(),
-      onFailed: onFatal,
+      onFatal,
     });
     this.snapshots = new SnapshotStreams({
       engine,
@@ -143,11 +150,24 @@ export class TurnLoop {
     if (ready.committed !== null) this.applying.committed(group, ready.committed.from, ready.committed.to);
     for (const read of ready.reads) this.reads.confirmed(group, read);
     for (const token of ready.refusedReads) this.reads.refused(group, token);
-    for (const request of ready.loads) this.loads.load(group, request);
+    for (const request of ready.loads) this.#load(group, request);
     for (const member of ready.snapshotsTo) {
       const directory = this.nodes.directoryOf(group, member);
       if (directory !== null) this.snapshots.send(group, member, directory);
     }
     for (const { verdict } of ready.snapshotVerdicts) this.installs.judged(group, verdict);
+  }
+
+  /** Reads entries from the log that a follower needs and that its leader no longer has in memory. */
+  #load(group: Group, { follower, from, to, maxBytes }: LoadRequest): void {
+    const { replicaId, raft } = group;
+    const termAt = (index: number): number => raft.termAt(index);
+    void this.#log.readEntries({ replicaId, from, to, maxBytes, termAt }).then((found) => {
+      const entries = found === null ? null : asEntries(found);
+      this.loadedEntries += entries?.length ?? 0;
+      failpoint('cluster-entries-loaded');
+      raft.entriesLoaded(follower, from, entries);
+      this.turns.schedule(group);
+    });
   }
 }

@@ -15,7 +15,7 @@ export class TurnSchedule {
   readonly #endTurn: () => void;
   /** Groups whose cores may have changed. */
   #groups: Group[] = [];
-  #isComing = false;
+  #isEndPending = false;
   /** True if the pending end is scheduled for the current loop turn, without a delay. */
   #isDeferred = false;
   /** The number of deferred callbacks to ignore, because `endNow` has already ended their turns. */
@@ -45,8 +45,8 @@ export class TurnSchedule {
   }
 
   #request(): void {
-    if (this.#isComing) return;
-    this.#isComing = true;
+    if (this.#isEndPending) return;
+    this.#isEndPending = true;
     this.startedMs = this.#clock.monotonicMs();
     if (this.#engine.pressure === 'slow') this.#clock.setTimer(SLOW_SEAL_DELAY_MS, this.#endTurn);
     else {
@@ -69,7 +69,7 @@ export class TurnSchedule {
 
   /** Starts the work at the end of a turn. Later requests schedule the next turn's end. */
   begin(): void {
-    this.#isComing = false;
+    this.#isEndPending = false;
     this.#isDeferred = false;
   }
 

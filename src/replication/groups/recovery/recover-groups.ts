@@ -41,8 +41,6 @@ export interface RecoveredGroup {
  * voter, otherwise those up to a logged commit index. The rest wait in memory for the group's leader.
  */
 export class GroupRecovery implements LogRecoverySink {
-  appliedCount = 0;
-  readonly #engine: Engine;
   readonly #byReplica = new Map<number, Recovering>();
 
   /** `initialReplicas` lists the founding nodes of each group, in the order of `states`. */
@@ -52,10 +50,14 @@ export class GroupRecovery implements LogRecoverySink {
     initialReplicas: readonly (readonly string[])[],
     states: readonly GroupState[],
   ) {
-    this.#engine = engine;
     for (const [i, state] of states.entries()) {
       this.#byReplica.set(state.replicaId, new Recovering(engine, nodeId, initialReplicas[i]!, state));
     }
+  }
+
+  /** The number of entries that the replay has applied. */
+  get appliedCount(): number {
+    return [...this.#byReplica.values()].reduce((sum, group) => sum + group.appliedCount, 0);
   }
 
   entry(
@@ -99,16 +101,7 @@ export class GroupRecovery implements LogRecoverySink {
     const isTrusted = group.trusts(term, index);
     if (isTrusted && entryKind === 'normal' && group.isOnlyMember && index === group.lastIndex + 1) {
       // This is the common case, and it needs no copy.
-      const namespaces = applyWrite(
-        this.#engine,
-        group.replicaId,
-        revision,
-        bytes,
-        payloadStart,
-        payloadLength,
-        MANY_KEYS,
-      );
-      if (hasNamespace(namespaces, TRANSACTIONS)) group.hasOpenTransactions = true;
+      group.applyRows(revision, bytes, payloadStart, payloadLength);
       group.appliedWithoutKeeping(term, index, revision);
     } else {
       const data = payloadLength === 0 ? NO_DATA : bytes.slice(payloadStart, payloadStart + payloadLength);
@@ -116,14 +109,10 @@ export class GroupRecovery implements LogRecoverySink {
       if (isTrusted) group.append(entry);
       else group.tailBehindDamage.add(entry);
     }
-    this.appliedCount += group.takeApplied();
   }
 
   hardState(_group: number, replicaId: number, term: number, vote: number, commit: number): void {
-    const group = this.#byReplica.get(replicaId);
-    if (group === undefined) return;
-    group.hardState(term, vote, commit);
-    this.appliedCount += group.takeApplied();
+    this.#byReplica.get(replicaId)?.hardState(term, vote, commit);
   }
 
   /** Lost entries must not count as never written (rule damaged-is-not-absent). */
@@ -166,7 +155,7 @@ class Recovering {
   #runs: TermRun[] = [];
   #entries: Entry[] = [];
   #keptBytes = 0;
-  #newlyApplied = 0;
+  appliedCount = 0;
   /**
    * Null while the log is intact. After damage, the last entry that this replica had, or an upper bound for it. That
    * entry may be readable, but a gap separates it from the recovered entries.
@@ -177,7 +166,7 @@ class Recovering {
   /** A copy of the end of the log (tail-copy.ts), as far as it was read. */
   #copy: LoggedEntry[] = [];
 
-  constructor(engine: Engine, nodeId: string, bornOn: readonly string[], state: GroupState) {
+  constructor(engine: Engine, nodeId: string, initialReplicas: readonly string[], state: GroupState) {
     this.#engine = engine;
     this.#nodeId = nodeId;
     this.groupId = state.groupId;
@@ -192,7 +181,7 @@ class Recovering {
     this.#commit = state.appliedIndex;
     this.#newest =
       state.configuration.length === 0
-        ? bootstrapConfiguration(nodeId, bornOn)
+        ? bootstrapConfiguration(nodeId, initialReplicas)
         : decodeConfiguration(state.configuration);
     // Before the first flush, use the member id of the initial configuration, even if the log later removes it.
     const initialId = this.#newest.members.find((member) => member.nodeId === nodeId)?.id ?? NO_MEMBER;
@@ -214,13 +203,6 @@ class Recovering {
 
   get isOnlyMember(): boolean {
     return this.isOnlyVoter && this.#newest.members.length === 1;
-  }
-
-  /** Returns the number of entries applied since the last call. */
-  takeApplied(): number {
-    const count = this.#newlyApplied;
-    this.#newlyApplied = 0;
-    return count;
   }
 
   /**
@@ -308,6 +290,11 @@ class Recovering {
   /** The term of an entry in memory, or 0 if the entry is not in memory. */
   #termAt(index: number): number {
     return this.#entries[index - 1 - this.#released.index]?.term ?? 0;
+  }
+
+  applyRows(revision: Revision, bytes: Uint8Array, start: number, length: number): void {
+    const namespaces = applyWrite(this.#engine, this.replicaId, revision, bytes, start, length, MANY_KEYS);
+    if (hasNamespace(namespaces, TRANSACTIONS)) this.hasOpenTransactions = true;
   }
 
   appliedWithoutKeeping(term: number, index: number, revision: Revision): void {
@@ -406,8 +393,7 @@ class Recovering {
       const entry = this.#entries[this.appliedIndex - this.#released.index]!;
       const { index, term, kind, revision, data } = entry;
       if (kind === 'normal') {
-        const namespaces = applyWrite(this.#engine, this.replicaId, revision, data, 0, data.length, MANY_KEYS);
-        if (hasNamespace(namespaces, TRANSACTIONS)) this.hasOpenTransactions = true;
+        this.applyRows(revision, data, 0, data.length);
       } else if (kind === 'config') {
         this.#applied = { index, configuration: decodeConfiguration(data) };
       }
@@ -420,7 +406,7 @@ class Recovering {
     this.appliedIndex = index;
     this.appliedTerm = term;
     this.#revision = revision;
-    this.#newlyApplied++;
+    this.appliedCount++;
   }
 
   /**

@@ -7,7 +7,7 @@ import {
   withoutNode,
   type ClusterMap,
 } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { ZoneWarnings } from '../../../../src/replication/cluster/members/zone-warnings.js';
+import { zoneWarnings } from '../../../../src/replication/cluster/members/zone-warnings.js';
 import { descriptor, unzonedMap, zonedMap } from './zoned-maps.js';
 
 const NODES = ['a1', 'b1', 'c1'];
@@ -18,8 +18,8 @@ const LED = withLeaderZone(MAP, 'c')!;
 function logged(zone: string, ...maps: ClusterMap[]): string {
   const lines: string[] = [];
   const logger: Logger = { ...SILENT_LOGGER, warn: (_, text) => void lines.push(text) };
-  const warnings = new ZoneWarnings('a1', zone, logger);
-  for (const map of maps) warnings.mapChanged(map);
+  const mapChanged = zoneWarnings('a1', zone, logger);
+  for (const map of maps) mapChanged(map);
   return lines.join('\n');
 }
 
