@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { MapRequest } from '../../../src/replication/cluster/members/requests.js';
-import { zonesCount } from '../../../src/replication/cluster/members/zones.js';
+import { zonesApply } from '../../../src/replication/cluster/members/zones.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { decodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
@@ -127,7 +127,7 @@ test('Rule zones-count-together: a rolling restart with zones moves data once, a
 
   const spread = world.replicas;
   await world.restart(world.host('n1'), '');
-  assert.ok(zonesCount(world.metaLeader()!.running!.node.membership.map!), 'a forgotten flag does not end zones');
+  assert.ok(zonesApply(world.metaLeader()!.running!.node.membership.map!), 'a forgotten flag does not end zones');
   assert.deepEqual(world.replicas, spread);
   await check();
 });

@@ -3,7 +3,7 @@ import type { Revision } from '../../../base/times.js';
 import { featuresOf, LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
 import type { Member } from './members.js';
-import { isZone, nodesWithoutZone, zonesCount, zonesOf } from './zones.js';
+import { isZone, nodesWithoutZone, zonesApply, zonesOf } from './zones.js';
 
 /**
  * The state of a node in the cluster.
@@ -150,7 +150,7 @@ export function changesMap(map: ClusterMap, node: NodeDescriptor): boolean {
 function zoneAfter(map: ClusterMap, { nodeId, zone }: NodeDescriptor): string | undefined {
   const known = nodeOf(map, nodeId)?.zone;
   if (!featuresOf(versionOf(map)).has('zones')) return known;
-  return zone ?? (zonesCount(map) ? known : undefined);
+  return zone ?? (zonesApply(map) ? known : undefined);
 }
 
 /** Sets the leader zone, or unsets it with null. */
@@ -159,7 +159,7 @@ export function withLeaderZone(map: ClusterMap, zone: string | null): ClusterMap
   const { leaderZone = null, ...rest } = map;
   if (zone === leaderZone) return null;
   if (zone === null) return { ...rest, epoch: map.epoch + 1 };
-  if (!zonesCount(map)) {
+  if (!zonesApply(map)) {
     const found = `found none for ${nodesWithoutZone(map).join(', ')}`;
     throw refusal(`a leader zone needs a zone for every node, ${found}: restart these nodes with --zone`);
   }
@@ -215,7 +215,7 @@ function refuseTakenAddress(map: ClusterMap, { nodeId, host, port }: Pick<MapNod
 }
 
 function refuseWithoutZone(map: ClusterMap, { nodeId }: NodeDescriptor): void {
-  if (!zonesCount(map)) return;
+  if (!zonesApply(map)) return;
   const zones = zonesOf(map).join(', ');
   throw refusal(`every node of this cluster has a zone (${zones}), but "${nodeId}" has none: start it with --zone`);
 }

@@ -1,7 +1,7 @@
 import type { ClusterMap, MapNode } from './cluster-map.js';
 import { placePartitions } from './ring.js';
 import { chooseVoters, oddCount } from './voters.js';
-import { zonesCount, zonesOf } from './zones.js';
+import { zonesApply, zonesOf } from './zones.js';
 
 /** Where a group's replicas belong. */
 export interface DesiredPlacement {
@@ -33,7 +33,7 @@ export interface DesiredPlacements {
 /** A pure function of the map, so that all leaders move towards the same goals. */
 export function desiredPlacementsOf(map: ClusterMap, partitions: number, replicationFactor: number): DesiredPlacements {
   const active = map.nodes.filter(({ state }) => state === 'active');
-  const isSpread = zonesCount(map) && zonesOf({ nodes: active }).length > 1;
+  const isSpread = zonesApply(map) && zonesOf({ nodes: active }).length > 1;
   const members = isSpread ? active : active.map(({ nodeId, weight }) => ({ nodeId, weight }));
   const leaders = isSpread && map.leaderZone !== undefined ? active.filter(({ zone }) => zone === map.leaderZone) : [];
   const leaderZone = leaders[0]?.zone;

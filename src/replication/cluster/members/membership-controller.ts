@@ -5,7 +5,7 @@ import { storeBegin } from './bootstrap.js';
 import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { Setting } from '../settings.js';
-import { zonesCount } from './zones.js';
+import { zonesApply } from './zones.js';
 
 export interface MembershipControllerOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
   readonly map: Setting<ClusterMap>;
@@ -68,7 +68,7 @@ export class MembershipController {
     let next = seen;
     const events: NodeEvent[] = [];
     for (const { nodeId, state } of seen.nodes) {
-      if (events.length > 0 && !zonesCount(seen)) break;
+      if (events.length > 0 && !zonesApply(seen)) break;
       if (state === 'lost' && this.#isBack(nodeId)) {
         next = withState(next, nodeId, 'active')!;
         events.push([nodeId, 'is back']);

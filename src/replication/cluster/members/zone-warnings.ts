@@ -1,6 +1,6 @@
 import type { Logger } from '../../../base/logger.js';
 import { nodeOf, type ClusterMap } from './cluster-map.js';
-import { zonesCount, zonesOf } from './zones.js';
+import { zonesApply, zonesOf } from './zones.js';
 
 /**
  * Logs zone changes caused by a restart or a removal, because they may be unintended. None of them stops the node,
@@ -9,7 +9,7 @@ import { zonesCount, zonesOf } from './zones.js';
  */
 export function zoneWarnings(nodeId: string, zone: string, logger: Logger): (map: ClusterMap) => void {
   const zoneIn = (map: ClusterMap | null): string | undefined =>
-    map !== null && zonesCount(map) ? nodeOf(map, nodeId)?.zone : undefined;
+    map !== null && zonesApply(map) ? nodeOf(map, nodeId)?.zone : undefined;
   let previous: ClusterMap | null = null;
   return (map) => {
     const [was, is] = [zoneIn(previous), zoneIn(map)];

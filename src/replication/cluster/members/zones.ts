@@ -23,7 +23,7 @@ export function isZone(value: unknown): value is string {
 }
 
 /** Whether zones are in effect. Once this is true, no change of the map makes it false. */
-export function zonesCount({ nodes, version = LOWEST_VERSION }: ZonedMap): boolean {
+export function zonesApply({ nodes, version = LOWEST_VERSION }: ZonedMap): boolean {
   if (!featuresOf(version).has('zones')) return false;
   return nodes.every(hasZone);
 }

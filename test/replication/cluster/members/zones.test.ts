@@ -15,7 +15,7 @@ import {
   desiredPlacementsOf,
   type DesiredPlacements,
 } from '../../../../src/replication/cluster/members/desired-placement.js';
-import { zonesCount } from '../../../../src/replication/cluster/members/zones.js';
+import { zonesApply } from '../../../../src/replication/cluster/members/zones.js';
 import { counts, descriptor, nodesIn, unzonedMap, zonedMap, zoneOf } from './zoned-maps.js';
 
 const SIX = nodesIn([2, 2, 2]);
@@ -75,7 +75,7 @@ test('a member that names another zone moves there, with its weight and state', 
 
 test('zones count when the last node without one is removed', () => {
   const map = withNode(unzonedMap(['a1', 'b1']), descriptor('a1', 'a'))!;
-  assert.deepEqual([map, withoutNode(map, 'b1')!].map(zonesCount), [false, true]);
+  assert.deepEqual([map, withoutNode(map, 'b1')!].map(zonesApply), [false, true]);
 });
 
 test('the leader zone must be a zone of the cluster, and zones must count', () => {
