@@ -6,6 +6,7 @@ import { describeFeatures } from './cluster/features/meetings.js';
 import { FAULTS_MS, type RunResult } from './cluster/run.js';
 import { shrink } from './cluster/shrink.js';
 import { FAULTS } from './cluster/swarm.js';
+import { mutationOf } from './mutation-option.js';
 
 const usage = (
   command: string,
@@ -60,8 +61,10 @@ interface Output {
 /** Returns the exit code. */
 export async function main(parameters: readonly string[], output: Output): Promise<number> {
   let values;
+  let mutation: Mutation | null;
   try {
     values = read(parameters);
+    mutation = mutationOf(values.mutation, output.err);
   } catch (error) {
     output.err(`${(error as Error).message}\n\n${usage(output.command)}\n`);
     return 2;
@@ -75,8 +78,7 @@ export async function main(parameters: readonly string[], output: Output): Promi
     for (const [name, what] of Object.entries(MUTATIONS)) output.out(`${name.padEnd(width)}  ${what}\n`);
     return 0;
   }
-  const { mutation } = values;
-  if (mutation !== undefined) plantMutations([mutation as Mutation]);
+  if (mutation !== null) plantMutations([mutation]);
   try {
     const single = values.replay ?? (values.seeds === undefined ? values.seed : undefined);
     return single === undefined ? await runMany(values, output) : await replay(values, single, output);
@@ -121,7 +123,7 @@ function read(parameters: readonly string[]) {
     const value = values[name] ?? 'no';
     if (value !== 'yes' && value !== 'no') throw new Error(`--${name}: expected yes or no, found "${value}"`);
   }
-  const { fault, mutation } = values;
+  const { fault } = values;
   if (fault !== undefined && !CHOSEN_FAULTS.includes(fault)) {
     throw new Error(`--fault: expected one of ${CHOSEN_FAULTS.join(', ')}; found "${fault}"`);
   }
@@ -131,9 +133,6 @@ function read(parameters: readonly string[]) {
   };
   if (fault !== undefined) imply('mirrors', fault === 'rewind' ? 'yes' : 'no');
   if (fault !== undefined && fault !== 'rewind') imply('zones', 'no');
-  if (mutation !== undefined && !Object.hasOwn(MUTATIONS, mutation)) {
-    throw new Error(`--mutation: no bug is named "${mutation}"; --list-mutations names them`);
-  }
   return values;
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Prng } from '../../src/base/prng.js';
-import { MUTATIONS } from '../../src/base/mutations.js';
+import { mutationOf } from '../../sim/mutation-option.js';
 import { Campaign } from './campaign.js';
 import { measureFailovers } from './failovers.js';
 import { FAULTS, FAULT_NAMES, type FaultName, type World } from './faults.js';
@@ -137,10 +137,7 @@ function read(parameters: readonly string[]): Wishes | null {
   if (strange !== undefined)
     throw new Error(`--faults: expected some of ${FAULT_NAMES.join(', ')}, found "${strange}"`);
   if (![3, 5].includes(number('nodes'))) throw new Error(`--nodes: expected 3 or 5, found "${values.nodes}"`);
-  const { mutation = null } = values;
-  if (mutation !== null && !Object.hasOwn(MUTATIONS, mutation)) {
-    throw new Error(`--mutation: no bug is named "${mutation}"; npm run sim -- --list-mutations names them`);
-  }
+  const mutation = mutationOf(values.mutation, (text) => process.stderr.write(text));
   const durationMs = number('minutes') * 60_000 + number('seconds') * 1000;
   return {
     durationMs: durationMs === 0 ? 60_000 : durationMs,

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { MUTATIONS } from '../../../src/base/mutations.js';
+import { mutationOf } from '../../../sim/mutation-option.js';
 import { Geography, LINKS, ZONES } from './geography.js';
 import { LOSSES, type LossName } from './losses.js';
 import type { Plan } from './scenario.js';
@@ -58,11 +58,9 @@ export function readOptions(parameters: readonly string[]): ZoneOptions | null {
     },
   });
   if (values.help === true) return null;
-  const { nodes, mutation = null } = values;
+  const { nodes } = values;
   if (!['3', '6', '9'].includes(nodes)) throw new Error(`--nodes: expected 3, 6 or 9, found "${nodes}"`);
-  if (mutation !== null && !Object.hasOwn(MUTATIONS, mutation)) {
-    throw new Error(`--mutation: no bug is named "${mutation}"; npm run sim -- --list-mutations names them`);
-  }
+  const mutation = mutationOf(values.mutation, (text) => process.stderr.write(text));
   return {
     geography: new Geography(Number(nodes) / ZONES.length, roundTripsOf(values['round-trips'])),
     hasRollingRestart: !values['no-rolling-restart'],

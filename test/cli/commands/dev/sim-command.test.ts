@@ -21,6 +21,12 @@ test('cairn sim passes its options on to the simulator, and gives its exit code'
   assert.equal(failure.replay, 'cairn sim --replay 1 --mutation raft-ack-before-durable');
 });
 
+test('a bug that only a release could plant is accepted with a warning', async () => {
+  const { code, err } = await runCli(['sim', '--list-mutations', '--mutation', 'job-owner-ignored']);
+  assert.equal(code, 0);
+  assert.match(err, /^warning: the bug "job-owner-ignored" can no longer be planted/);
+});
+
 test('the package has every module that the simulator and the command load', () => {
   const root = projectRoot();
   const { files } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { files: string[] };
