@@ -28,8 +28,8 @@ export interface PutOptions {
 
 type Bytes = string | Uint8Array;
 
-export function putOf(partitionCount: number, key: Bytes, value: Bytes, wishes: PutOptions = {}): Put {
-  const { ttlSeconds = 0, expiresAtMs = 0, contentType = '', condition = null } = wishes;
+export function putOf(partitionCount: number, key: Bytes, value: Bytes, options: PutOptions = {}): Put {
+  const { ttlSeconds = 0, expiresAtMs = 0, contentType = '', condition = null } = options;
   const expiry = { ttlSeconds, expiresAtMs };
   return {
     kind: 'put',
@@ -76,13 +76,13 @@ export function keyed(target: WriteTarget, key: string): WriteTarget {
   };
 }
 
-export function put(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutOptions = {}): Promise<Written> {
-  return write(target, putOf(target.partitionCount, key, value, wishes)).then(written);
+export function put(target: WriteTarget, key: Bytes, value: Bytes, options: PutOptions = {}): Promise<Written> {
+  return write(target, putOf(target.partitionCount, key, value, options)).then(written);
 }
 
 /** Does the same as `put` of JSON with a merge patch that is not an object. */
-export function mergeWhole(target: WriteTarget, key: Bytes, value: Bytes, wishes: PutOptions = {}): Promise<Written> {
-  const { value: patch, key: placed, expiry, condition } = putOf(target.partitionCount, key, value, wishes);
+export function mergeWhole(target: WriteTarget, key: Bytes, value: Bytes, options: PutOptions = {}): Promise<Written> {
+  const { value: patch, key: placed, expiry, condition } = putOf(target.partitionCount, key, value, options);
   return write(target, { kind: 'patch', format: 'merge', key: placed, patch, expiry, condition }).then(written);
 }
 

@@ -70,7 +70,7 @@ export class AccessChanges {
 
   constructor(options: AccessChangesOptions) {
     this.#options = options;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
+    this.#calls = new OperatorCalls({ ...options, timeoutMs: TIMEOUT_MS });
   }
 
   start(): void {

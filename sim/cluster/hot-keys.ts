@@ -39,7 +39,7 @@ export class HotKeys {
 
   constructor(options: HotKeysOptions) {
     this.#options = options;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
+    this.#calls = new OperatorCalls({ ...options, timeoutMs: TIMEOUT_MS });
   }
 
   start(): void {

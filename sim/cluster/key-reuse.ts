@@ -52,7 +52,7 @@ export class KeyReuse {
 
   constructor(options: KeyReuseOptions) {
     this.#options = options;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
+    this.#calls = new OperatorCalls({ ...options, timeoutMs: TIMEOUT_MS });
   }
 
   start(): void {

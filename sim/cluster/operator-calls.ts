@@ -12,7 +12,7 @@ export interface OperatorOptions {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   /** The operator waits for an answer so long, and then gives up. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 /** The calls of an operator, who changes settings of the cluster through any of its nodes. */
@@ -27,7 +27,7 @@ export class OperatorCalls {
 
   /** Null: the node has refused the call, or nobody knows whether it has executed it. */
   async ask<T>(call: (node: Node) => Promise<T>): Promise<T | null> {
-    const { cluster, scheduler, prng, patienceMs } = this.#options;
+    const { cluster, scheduler, prng, timeoutMs } = this.#options;
     const host = prng.pick([...cluster.hosts]);
     const { running } = host;
     if (running === null) return null;
@@ -41,11 +41,11 @@ export class OperatorCalls {
     const abandoned = async (): Promise<void> => {
       while (!isOver && host.running === running) await scheduler.sleep(RETRY_MS);
     };
-    const patience = scheduler.sleep(patienceMs).then(() => {
+    const timeout = scheduler.sleep(timeoutMs).then(() => {
       if (!isOver) this.#abandoned.push(abandoned());
       return null;
     });
-    return Promise.race([answer, patience]);
+    return Promise.race([answer, timeout]);
   }
 
   /** Resolves when no node executes an earlier call any more. */

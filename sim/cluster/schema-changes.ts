@@ -35,7 +35,7 @@ export class SchemaChanges {
 
   constructor(options: SchemaChangesOptions) {
     this.#options = options;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: TIMEOUT_MS });
+    this.#calls = new OperatorCalls({ ...options, timeoutMs: TIMEOUT_MS });
   }
 
   start(): void {

@@ -65,11 +65,11 @@ export class SimClient implements ClusterClient {
   }
 
   put(name: string, value: string, condition: Condition | null, ttlSeconds = 0): Promise<Outcome> {
-    const wishes = { ttlSeconds, condition: storeCondition(condition) };
+    const options = { ttlSeconds, condition: storeCondition(condition) };
     // A merge patch that is no object becomes the value, so it does what a put does.
     const write = this.#prng.chance(PATCHED_SHARE) ? mergeWhole : put;
     return this.#write(
-      (service) => write(service, name, JSON.stringify(value), wishes),
+      (service) => write(service, name, JSON.stringify(value), options),
       ({ revision }) => ({ kind: 'written', revision }),
     );
   }
@@ -105,7 +105,7 @@ export class SimClient implements ClusterClient {
             },
       (error: unknown): Outcome => this.#failed(error),
     );
-    return Promise.race([read, this.#patience<Outcome>({ kind: 'failed' })]);
+    return Promise.race([read, this.#timeout<Outcome>({ kind: 'failed' })]);
   }
 
   async staleGet(name: string): Promise<StaleOutcome> {
@@ -130,7 +130,7 @@ export class SimClient implements ClusterClient {
             },
       (error: unknown): StaleOutcome => this.#failed(error),
     );
-    return Promise.race([read, this.#patience<StaleOutcome>({ kind: 'failed' })]);
+    return Promise.race([read, this.#timeout<StaleOutcome>({ kind: 'failed' })]);
   }
 
   async batch(entries: readonly BatchEntry[]): Promise<readonly Outcome[]> {
@@ -161,7 +161,7 @@ export class SimClient implements ClusterClient {
       return entries.map(() => outcomeOf(error));
     });
     const unknown = entries.map((): Outcome => ({ kind: 'unknown' }));
-    return Promise.race([answered, this.#patience(unknown)]);
+    return Promise.race([answered, this.#timeout(unknown)]);
   }
 
   scan(range: ScanRange): Promise<ScanOutcome> {
@@ -177,7 +177,7 @@ export class SimClient implements ClusterClient {
           this.#failed(error);
           return null;
         });
-        return Promise.race([answer, this.#patience(null)]);
+        return Promise.race([answer, this.#timeout(null)]);
       },
       { ...range, startKey: this.#cluster.rangeStart(range.startKey) },
       this.#cluster.exportsWithWorkers && this.#prng.chance(EXPORT_SHARE),
@@ -212,7 +212,7 @@ export class SimClient implements ClusterClient {
     const isNamed = this.#prng.chance(NAMED_SHARE);
     const endMs = this.#scheduler.nowMs + TIMEOUT_MS;
     const name = this.#names.take()!;
-    let patienceMs = isNamed ? this.#prng.pick(NAMED_TIMEOUT_MS) : TIMEOUT_MS;
+    let timeoutMs = isNamed ? this.#prng.pick(NAMED_TIMEOUT_MS) : TIMEOUT_MS;
     let isUncertain = false;
     for (;;) {
       const running = this.#anyNode();
@@ -222,7 +222,7 @@ export class SimClient implements ClusterClient {
         // The call after this one may have the slot when the node gets this.
         const sent = { ...name };
         const answer = this.#ask(running, (service) => ask(isNamed ? this.#withName(service, sent) : service));
-        const late = this.#scheduler.sleep(Math.min(leftMs, patienceMs)).then(() => ({ kind: 'unknown' }) as const);
+        const late = this.#scheduler.sleep(Math.min(leftMs, timeoutMs)).then(() => ({ kind: 'unknown' }) as const);
         const outcome = await Promise.race([answer, late]);
         const isOpen = outcome.kind === 'unknown' || (outcome.kind === 'failed' && isUncertain);
         if (!isNamed || !isOpen) {
@@ -230,7 +230,7 @@ export class SimClient implements ClusterClient {
           return outcome;
         }
         isUncertain = name.repeated = true;
-        patienceMs *= 4;
+        timeoutMs *= 4;
       }
       if (!isUncertain || this.#scheduler.nowMs >= endMs) {
         this.#names.giveBack(name);
@@ -268,7 +268,7 @@ export class SimClient implements ClusterClient {
     return this.#scheduler.sleep(5).then(() => ({ kind: 'failed' }));
   }
 
-  #patience<T>(answer: T): Promise<T> {
+  #timeout<T>(answer: T): Promise<T> {
     return this.#scheduler.sleep(TIMEOUT_MS).then(() => answer);
   }
 }

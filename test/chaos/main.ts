@@ -71,30 +71,30 @@ const NEEDS_SMALL_DISK: FaultName = 'disk-full';
 export async function main(parameters: readonly string[], out: Say): Promise<number> {
   if (parameters.includes('--zones')) return zonesMain(parameters, out);
   if (parameters.includes('--standby')) return standbyMain(parameters, out);
-  let wishes;
+  let options;
   try {
-    wishes = read(parameters);
+    options = read(parameters);
   } catch (error) {
     out(`${(error as Error).message}\n\n${USAGE}\n`);
     return 2;
   }
-  if (wishes === null) {
+  if (options === null) {
     out(`${USAGE}\n`);
     return 0;
   }
-  if (wishes.grow) return runGrowth(wishes, out);
+  if (options.grow) return runGrowth(options, out);
   if (isInside()) endWithStarter();
-  else if (!wishes.relay) {
+  else if (!options.relay) {
     const obstacle = sandboxObstacle();
     if (obstacle === null) return runInside(parameters);
     out(
       `chaos: no namespaces on this machine (${obstacle}): a relay process causes network faults, and no disk gets full\n`,
     );
   }
-  return runWorld(wishes, out);
+  return runWorld(options, out);
 }
 
-interface Wishes {
+interface Options {
   readonly durationMs: number;
   readonly seed: number;
   readonly faults: readonly FaultName[];
@@ -108,7 +108,7 @@ interface Wishes {
 }
 
 /** Null when help is asked for. */
-function read(parameters: readonly string[]): Wishes | null {
+function read(parameters: readonly string[]): Options | null {
   const { values } = parseArgs({
     args: [...parameters],
     options: {
@@ -153,17 +153,17 @@ function read(parameters: readonly string[]): Wishes | null {
   };
 }
 
-async function runWorld(wishes: Wishes, out: Say): Promise<number> {
+async function runWorld(options: Options, out: Say): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'cairn-chaos-'));
   const say = withSeconds(out);
-  const prng = new Prng(wishes.seed);
-  const { nodes, clients } = wishes;
-  const hasSmallDisk = wishes.failovers === 0 && wishes.faults.includes(NEEDS_SMALL_DISK);
+  const prng = new Prng(options.seed);
+  const { nodes, clients } = options;
+  const hasSmallDisk = options.failovers === 0 && options.faults.includes(NEEDS_SMALL_DISK);
   const world = await buildWorld({ directory, nodes, clients, prng: prng.fork(), hasSmallDisk });
-  world.cluster.mutation = wishes.mutation;
+  world.cluster.mutation = options.mutation;
   let code = 1;
   try {
-    out(`chaos: seed ${wishes.seed}, ${nodes} nodes in ${directory}\nchaos: ${world.links.description}\n`);
+    out(`chaos: seed ${options.seed}, ${nodes} nodes in ${directory}\nchaos: ${world.links.description}\n`);
     const { crashed } = world.cluster;
     await Promise.race([world.cluster.startAll(), crashed]);
     const probes = new PartitionProbes(world.cluster);
@@ -172,23 +172,23 @@ async function runWorld(wishes: Wishes, out: Say): Promise<number> {
       crashed,
     ]);
     say(`all nodes run; all partitions written after ${Math.round(ready)} ms`);
-    if (wishes.failovers > 0) {
-      out(`${await Promise.race([measureFailovers(world.cluster, probes, wishes.failovers, say), crashed])}\n`);
+    if (options.failovers > 0) {
+      out(`${await Promise.race([measureFailovers(world.cluster, probes, options.failovers, say), crashed])}\n`);
       code = 0;
     } else {
-      code = await runCampaign(wishes, world, probes, prng, crashed, { out, say });
+      code = await runCampaign(options, world, probes, prng, crashed, { out, say });
     }
   } catch (error) {
-    out(brokenReport(error, directory, `--seed ${wishes.seed} --faults ${wishes.faults.join(',')}`));
+    out(brokenReport(error, directory, `--seed ${options.seed} --faults ${options.faults.join(',')}`));
   }
   await world.cluster.killAll();
-  if (code === 0 && !wishes.keep) await remove(directory, world);
+  if (code === 0 && !options.keep) await remove(directory, world);
   else keepSmallDisk(directory, world);
   return code;
 }
 
 async function runCampaign(
-  { durationMs, faults }: Wishes,
+  { durationMs, faults }: Options,
   world: World,
   probes: PartitionProbes,
   prng: Prng,
@@ -253,7 +253,7 @@ async function readAllAgain({ cluster, load }: Pick<World, 'cluster' | 'load'>, 
 }
 
 /** Uses this host's own network, as there are no network faults here. */
-async function runGrowth({ seed, clients, mutation, keep }: Wishes, out: Say): Promise<number> {
+async function runGrowth({ seed, clients, mutation, keep }: Options, out: Say): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'cairn-grow-'));
   const say = withSeconds(out);
   const prng = new Prng(seed);

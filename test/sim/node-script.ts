@@ -370,8 +370,8 @@ class NodeWorld {
   }
 
   /** The revision, or null when the write was refused or its condition did not hold. */
-  async #write(name: string, value: string, wishes: PutOptions = {}): Promise<number | null> {
-    const { error, revision } = await put(this.#service, name, value, wishes);
+  async #write(name: string, value: string, options: PutOptions = {}): Promise<number | null> {
+    const { error, revision } = await put(this.#service, name, value, options);
     if (error === null) {
       this.#noteRevision(revision);
       return revision;

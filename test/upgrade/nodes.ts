@@ -107,7 +107,7 @@ export class Nodes {
     await Promise.all(names.map((name) => this.#ready(build, name)));
   }
 
-  /** For a node that must not start. One that does is ended after the time of patience. */
+  /** For a node that must not start. If the node starts, it is ended after the timeout. */
   failToStart(build: Build, name: string): Promise<Ended> {
     return this.node(this.#serve(build, name));
   }
@@ -127,8 +127,8 @@ export class Nodes {
   }
 
   client(build: Build, token = this.token): CairnClient {
-    const patience = { deadlineMs: TIMEOUT_MS, connectTimeoutMs: 30_000 };
-    const client = new build.Client({ endpoints: this.endpoints, ...patience, ...(token !== '' && { token }) });
+    const timeout = { deadlineMs: TIMEOUT_MS, connectTimeoutMs: 30_000 };
+    const client = new build.Client({ endpoints: this.endpoints, ...timeout, ...(token !== '' && { token }) });
     this.#clients.push(client);
     return client;
   }

@@ -14,7 +14,7 @@ import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
 import { filesOf, messageOf } from './fed-json.js';
 import { GONE, type Receiver } from './receivers.js';
 
-const PATIENCE_MS = 1500;
+const TIMEOUT_MS = 1500;
 const RETRY_MS = 50;
 
 export interface FeedShape {
@@ -69,7 +69,7 @@ export class OperatedFeed {
   constructor(options: OperatedFeedOptions) {
     this.#options = options;
     this.shape = options.shape;
-    this.#calls = new OperatorCalls({ ...options, patienceMs: PATIENCE_MS * options.slowness });
+    this.#calls = new OperatorCalls({ ...options, timeoutMs: TIMEOUT_MS * options.slowness });
     options.receiver.onMessage = (body) => this.#receive(body);
   }
 

@@ -18,7 +18,7 @@ import type { Reached } from '../reached.js';
 import type { Site } from './site.js';
 
 /** A call to a process that is killed never ends. */
-const PATIENCE_MS = 4000;
+const TIMEOUT_MS = 4000;
 const PAGE_BYTES = 1 << 20;
 export const COLORS = ['red', 'green', 'blue'] as const;
 /** No fault of these runs explains such an error. */
@@ -35,7 +35,7 @@ export interface ClientWorld {
   readonly hasDamage: boolean;
 }
 
-export type Wishes = Partial<Pick<ReadOptions, 'at' | 'consistency' | 'minRevision'>>;
+export type ReadMode = Partial<Pick<ReadOptions, 'at' | 'consistency' | 'minRevision'>>;
 
 /** A read notes the age that its answer admits in `age`. */
 type Reader = (service: Service, options: ReadOptions, age: (stalenessMs: number | undefined) => void) => Promise<Read>;
@@ -52,7 +52,7 @@ export class Clients {
   }
 
   /** Resolves with null if the call is refused or gets no answer. */
-  async ask<T>(site: Site, call: (node: Node) => Promise<T>, patienceMs = PATIENCE_MS): Promise<T | null> {
+  async ask<T>(site: Site, call: (node: Node) => Promise<T>, timeoutMs = TIMEOUT_MS): Promise<T | null> {
     const { scheduler, prng, reached } = this.#world;
     const hosts = site.cluster.hosts.filter((host) => !site.avoided.includes(host));
     const awake = hosts.flatMap(({ running }) => (running?.machine.events.isPaused === false ? running : []));
@@ -60,7 +60,7 @@ export class Clients {
     const { node, machine } = prng.pick(awake);
     this.operations++;
     const answer = await new Promise<T | null>((resolve) => {
-      const timer = scheduler.schedule(patienceMs, () => resolve(null));
+      const timer = scheduler.schedule(timeoutMs, () => resolve(null));
       const refused = (error: unknown): void => {
         if (error instanceof CairnError && this.#isExplained(error)) {
           this.refusal = error;
@@ -77,8 +77,8 @@ export class Clients {
     return answer;
   }
 
-  get(site: Site, key: string, wishes: Wishes = {}): Promise<Read | null> {
-    return this.#read(site, 'get', wishes, async (service, options, age) => {
+  get(site: Site, key: string, mode: ReadMode = {}): Promise<Read | null> {
+    return this.#read(site, 'get', mode, async (service, options, age) => {
       const version = await service.get(hashKey(Buffer.from(key), service.partitionCount), {
         ...options,
         onStaleness: age,
@@ -90,8 +90,8 @@ export class Clients {
   }
 
   /** As the protocols do, this tries the path that never waits first. */
-  quickGet(site: Site, key: string, wishes: Pick<Wishes, 'consistency'> = {}): Promise<Read | null> {
-    return this.#read(site, 'quick get', wishes, async (service, options, age) => {
+  quickGet(site: Site, key: string, mode: Pick<ReadMode, 'consistency'> = {}): Promise<Read | null> {
+    return this.#read(site, 'quick get', mode, async (service, options, age) => {
       const bytes = Buffer.from(key);
       const tried = service.tryGet(bytes, 0, bytes.length, options.consistency === 'stale');
       if (tried === 'blocked') throw new CairnError('unavailable', 'the read would have to wait');
@@ -105,8 +105,8 @@ export class Clients {
     });
   }
 
-  multiGet(site: Site, keys: readonly string[], wishes: Wishes = {}): Promise<Read | null> {
-    return this.#read(site, 'multi-get', wishes, async (service, options, age) => {
+  multiGet(site: Site, keys: readonly string[], mode: ReadMode = {}): Promise<Read | null> {
+    return this.#read(site, 'multi-get', mode, async (service, options, age) => {
       const { revision, versions, stalenessMs } = await service.multiGet(
         keys.map((key) => Buffer.from(key)),
         options,
@@ -118,10 +118,10 @@ export class Clients {
   }
 
   /** Reads all keys of a prefix. */
-  read(site: Site, wishes: Wishes = {}, prefix = this.#anyPrefix()): Promise<Read | null> {
+  read(site: Site, mode: ReadMode = {}, prefix = this.#anyPrefix()): Promise<Read | null> {
     const { prng } = this.#world;
     const reverse = prng.chance(0.2);
-    return this.#read(site, 'range', wishes, async (service, options, age) => {
+    return this.#read(site, 'range', mode, async (service, options, age) => {
       const scan = await service.openScan({ ...options, ...rangeOf(prefix), reverse, keysOnly: false });
       try {
         age(scan.stalenessMs);
@@ -151,12 +151,12 @@ export class Clients {
   /** Asks for the values whose member `color` is the given one. An index of this member fits. */
   query(
     site: Site,
-    wishes: Wishes = {},
+    mode: ReadMode = {},
     prefix = this.#anyPrefix(),
     color: string = this.#world.prng.pick(COLORS),
     index?: string,
   ): Promise<Read | null> {
-    return this.#read(site, 'query', wishes, async (service, { at, ...options }, age) => {
+    return this.#read(site, 'query', mode, async (service, { at, ...options }, age) => {
       const request = parseQuery(
         Buffer.from(JSON.stringify({ prefix, filter: { color }, index, limit: 1000, ...(at > 0 && { at }) })),
       );
@@ -182,16 +182,16 @@ export class Clients {
     return this.#world.prng.pick(this.#world.prefixes);
   }
 
-  #read(site: Site, name: string, wishes: Wishes, reader: Reader): Promise<Read | null> {
+  #read(site: Site, name: string, mode: ReadMode, reader: Reader): Promise<Read | null> {
     const { scheduler, checker, reached } = this.#world;
-    const { at = 0, minRevision = 0, consistency } = wishes;
+    const { at = 0, minRevision = 0, consistency } = mode;
     const kind = at > 0 ? 'past' : (consistency ?? 'linearizable');
     return this.ask(site, async ({ service, mirror }) => {
       const invokedMs = scheduler.nowMs;
       const wasMirror = mirror.status().role !== 'source';
       const first = mirror.role.state;
       let stalenessMs = 0;
-      const read = await reader(service, { ...wishes, at }, (ms = 0) => (stalenessMs = ms));
+      const read = await reader(service, { ...mode, at }, (ms = 0) => (stalenessMs = ms));
       const isMirror = wasMirror && mirror.status().role !== 'source';
       reached.count(`${kind} ${name} of a ${isMirror ? 'mirror' : 'source'}`);
       // A mirror that restarts knows its age only by its wall clock. A source promises no age, but reads

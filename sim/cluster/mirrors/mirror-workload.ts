@@ -1,7 +1,7 @@
 import type { Prng } from '../../../src/base/prng.js';
 import { revisionToMs } from '../../../src/base/times.js';
 import { MARK } from '../../checkers/encrypted-disks.js';
-import { COLORS, type Wishes } from './clients.js';
+import { COLORS, type ReadMode } from './clients.js';
 import { ALL_PREFIXES, type MirrorWorld } from './mirror-world.js';
 import type { Site } from './site.js';
 import { UserChanges } from './user-changes.js';
@@ -13,7 +13,7 @@ const WRITERS = 3;
 const READERS = ['stale', 'stale', 'linearizable', 'bound'] as const;
 const HOT_KEYS = 3;
 const FIRST_BATCH = 10;
-const INDEX_PATIENCE_MS = 1500;
+const INDEX_TIMEOUT_MS = 1500;
 
 export interface MirrorWorkloadShape {
   /** Of each prefix. */
@@ -144,23 +144,23 @@ export class MirrorWorkload {
     const prng = this.#prng;
     const { clients, prefixes } = this.#world;
     const site = kind === 'linearizable' ? this.#anySite(0.7) : this.#anyMirror();
-    const wishes = this.#wishesOf(kind);
+    const mode = this.#modeOf(kind);
     const key = this.#someKeys(prefixes, 1)[0]!;
     switch (prng.pick(['get', 'get', 'keys', 'range', 'query', 'other'])) {
       case 'keys':
-        return clients.multiGet(site, this.#someKeys(prefixes, 6), wishes);
+        return clients.multiGet(site, this.#someKeys(prefixes, 6), mode);
       case 'range':
-        return clients.read(site, wishes);
+        return clients.read(site, mode);
       case 'query':
-        return clients.query(site, wishes);
+        return clients.query(site, mode);
       case 'other':
-        return kind === 'stale' ? clients.quickGet(site, key, wishes) : clients.versions(site, key);
+        return kind === 'stale' ? clients.quickGet(site, key, mode) : clients.versions(site, key);
       default:
-        return clients.get(site, key, wishes);
+        return clients.get(site, key, mode);
     }
   }
 
-  #wishesOf(kind: (typeof READERS)[number]): Wishes {
+  #modeOf(kind: (typeof READERS)[number]): ReadMode {
     if (kind === 'linearizable') return {};
     if (kind === 'stale' || this.#revisions.length === 0) return { consistency: 'stale' };
     if (this.#prng.chance(0.5)) return { consistency: 'stale', minRevision: this.#revisions.at(-1)! };
@@ -175,7 +175,7 @@ export class MirrorWorkload {
     await clients.ask(
       source,
       async ({ indexes }) => (isRemoval ? indexes.remove(name) : indexes.create(name, { prefix, fields: ['color'] })),
-      INDEX_PATIENCE_MS,
+      INDEX_TIMEOUT_MS,
     );
   }
 

@@ -16,7 +16,7 @@ import { Reached } from '../reached.js';
 import { ROOMY } from '../staged-cluster.js';
 import { drawSwarm, type Swarm, type SwarmLimits } from '../swarm.js';
 import type { ZoneLayout } from '../zones/zone-layout.js';
-import { Clients, type ClientWorld, type Wishes } from './clients.js';
+import { Clients, type ClientWorld, type ReadMode } from './clients.js';
 import { Site } from './site.js';
 import { Writers, type KeyWrite } from './writers.js';
 
@@ -249,8 +249,8 @@ export class MirrorWorld implements ClientWorld {
   }
 
   /** Resolves with the JSON value, or with null if the key is absent. Rejects with the refusal. */
-  async get(site: Site, key: string, wishes: Omit<Wishes, 'at'> = {}): Promise<unknown> {
-    const read = await this.#answer(() => this.clients.get(site, key, wishes));
+  async get(site: Site, key: string, mode: Omit<ReadMode, 'at'> = {}): Promise<unknown> {
+    const read = await this.#answer(() => this.clients.get(site, key, mode));
     return read.kind === 'get' && read.item !== null ? JSON.parse(read.item.value) : null;
   }
 
@@ -311,10 +311,10 @@ export class MirrorWorld implements ClientWorld {
     await this.run(this.insist('the source serves', () => clients.read(source, {}, '')));
     for (const mirror of this.mirrors) {
       const { state, revision } = mirror.status();
-      const wishes: Wishes[] = state === 'following' ? [{}] : [];
-      if (state === 'following' || (state === 'diverged' && revision > 0)) wishes.push({ consistency: 'stale' });
+      const modes: ReadMode[] = state === 'following' ? [{}] : [];
+      if (state === 'following' || (state === 'diverged' && revision > 0)) modes.push({ consistency: 'stale' });
       for (const prefix of this.prefixes) {
-        for (const each of wishes)
+        for (const each of modes)
           await this.run(this.insist('the mirror serves', () => clients.read(mirror, each, prefix)));
       }
     }

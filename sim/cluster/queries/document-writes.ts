@@ -100,8 +100,8 @@ export class DocumentWrites {
   #anyPut(key: string): BatchOperation & { readonly kind: 'put' } {
     const prng = this.#prng;
     const contentType = prng.chance(0.05) ? 'text/plain' : '';
-    const wishes = { contentType, ...this.#anyExpiry() };
-    return { ...putOf(this.#world.cluster.groups, key, anyDocument(prng), wishes), condition: null };
+    const options = { contentType, ...this.#anyExpiry() };
+    return { ...putOf(this.#world.cluster.groups, key, anyDocument(prng), options), condition: null };
   }
 
   /** An empty patch changes only the expiry. */

@@ -6,7 +6,7 @@ import { OperatorCalls } from '../operator-calls.js';
 import { anyDefinition } from './documents.js';
 import type { QueryWorld } from './query-world.js';
 
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 const RETRY_MS = 50;
 /** A build takes some milliseconds, so other faults seldom change its leader. */
 const HANDOVER_SHARE = 0.5;
@@ -28,7 +28,7 @@ export class IndexChanges {
       cluster: world.cluster,
       scheduler: world.scheduler,
       prng,
-      patienceMs: PATIENCE_MS,
+      timeoutMs: TIMEOUT_MS,
     });
   }
 

@@ -8,7 +8,7 @@ import type { Reached } from '../reached.js';
 import { arriving } from '../sim-client.js';
 import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
 
-const PATIENCE_MS = 2_500;
+const TIMEOUT_MS = 2_500;
 /** No fault explains these answers to a valid request. */
 const NEVER_RIGHT: ReadonlySet<string> = new Set(['internal', 'invalid_query', 'invalid_json', 'protocol_error']);
 
@@ -48,7 +48,7 @@ export class QueryWorld {
       this.scheduler.fail(error);
       return null;
     });
-    const answer = await Promise.race([asked, this.scheduler.sleep(PATIENCE_MS).then(() => null)]);
+    const answer = await Promise.race([asked, this.scheduler.sleep(TIMEOUT_MS).then(() => null)]);
     if (!(answer instanceof CairnError) || !NEVER_RIGHT.has(answer.code)) return answer;
     throw new InvariantViolation('valid requests', `${what} got ${answer.code}: ${answer.message}`);
   }

@@ -6,7 +6,7 @@ import { audit, expectAll, RECEIPT_PREFIX, type Transfers } from './ledger.js';
 import type { Region } from './region.js';
 import { addUser, checkReadOnly, checkSettings, type Tokens } from './settings.js';
 import { isPassing, type Tellers } from './tellers.js';
-import { PATIENCE_MS, waitFor } from './wait-for.js';
+import { TIMEOUT_MS, waitFor } from './wait-for.js';
 
 /** So many transfers show that the application works. */
 const SOME_TRANSFERS = 10;
@@ -58,7 +58,7 @@ export class Pair {
 
   /** Runs the step beside one watch, which must tell each transfer once. Returns how many it has told. */
   async watched(step: () => Promise<void>): Promise<number> {
-    const client = new CairnClient({ endpoints: this.#endpoints, token: this.#tokens.teller, deadlineMs: PATIENCE_MS });
+    const client = new CairnClient({ endpoints: this.#endpoints, token: this.#tokens.teller, deadlineMs: TIMEOUT_MS });
     const told = new Map<string, number>();
     const watch = async (): Promise<void> => {
       for await (const { type, key, revision } of client.watch({ prefix: RECEIPT_PREFIX, initial: true })) {
@@ -199,7 +199,7 @@ export class Pair {
   #watchSince(region: Region, since: number, wanted: Transfers): Promise<Transfers> {
     return region.withClient(this.#tokens.teller, async (client) => {
       const told = new Map<string, number>();
-      const [last, signal] = [Math.max(since, ...wanted.values()), AbortSignal.timeout(PATIENCE_MS)];
+      const [last, signal] = [Math.max(since, ...wanted.values()), AbortSignal.timeout(TIMEOUT_MS)];
       for await (const { type, key, revision } of client.watch({
         prefix: RECEIPT_PREFIX,
         since,

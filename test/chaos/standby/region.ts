@@ -4,7 +4,7 @@ import type { PromotionJson } from '../../../src/base/promotion-json.js';
 import { CairnClient } from '../../../src/client/index.js';
 import { call, type Answer } from '../../integration/http-call.js';
 import { ChaosViolation } from '../violation.js';
-import { PATIENCE_MS, waitFor } from './wait-for.js';
+import { TIMEOUT_MS, waitFor } from './wait-for.js';
 
 /** It keeps no connection, so no call meets one to a node that was killed. */
 const AGENT = new Agent();
@@ -64,7 +64,7 @@ export class Region {
 
   /** Runs `work` with a client that knows only this cluster. */
   async withClient<Result>(token: string, work: (client: CairnClient) => Promise<Result>): Promise<Result> {
-    const client = new CairnClient({ endpoints: this.endpoints, token, deadlineMs: PATIENCE_MS });
+    const client = new CairnClient({ endpoints: this.endpoints, token, deadlineMs: TIMEOUT_MS });
     try {
       return await work(client);
     } finally {

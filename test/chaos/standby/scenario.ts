@@ -13,7 +13,7 @@ import { setUp } from './settings.js';
 import type { Tellers } from './tellers.js';
 
 const NODES = 3;
-/** Few partitions and some patience let six nodes share a small machine. The history outlasts the run. */
+/** Few partitions and long timeouts let six nodes share a small machine. The history outlasts the run. */
 const FLAGS = ['--partitions', '4', '--request-timeout', '10s', '--history-window', '30m'];
 /** The transfers before the first switch, which show the usual pause. */
 const FIRST_TRANSFERS = 20;

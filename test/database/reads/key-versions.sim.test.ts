@@ -22,9 +22,9 @@ async function writeAndCompare(seed: number): Promise<{ oldest: number; gone: nu
   let [oldest, gone] = [0, 0];
   for (let step = 1; step <= STEPS; step++) {
     const key = prng.pick(KEYS);
-    const wishes = prng.chance(0.3) ? { ttlSeconds: prng.pick([0.02, 0.2, 60]) } : {};
+    const options = prng.chance(0.3) ? { ttlSeconds: prng.pick([0.02, 0.2, 60]) } : {};
     const isDelete = prng.chance(0.2);
-    const { revision, deleted } = await node.run(isDelete ? node.delete(key) : node.put(key, String(step), wishes));
+    const { revision, deleted } = await node.run(isDelete ? node.delete(key) : node.put(key, String(step), options));
     // A delete that finds nothing writes nothing.
     if (deleted || !isDelete) written.get(key)!.push(revision);
     await machine.scheduler.runFor(prng.below(20));

@@ -44,8 +44,8 @@ export class SimNode {
     return this.machine.scheduler.run(promise, limitMs);
   }
 
-  put(name: string, value: string, wishes: PutOptions = {}): Promise<Written> {
-    return put(new LocalOnly(this.service), name, value, wishes);
+  put(name: string, value: string, options: PutOptions = {}): Promise<Written> {
+    return put(new LocalOnly(this.service), name, value, options);
   }
 
   delete(name: string, condition: Condition | null = null): Promise<Written> {

@@ -19,8 +19,8 @@ const KEY = Buffer.from('timed');
 
 afterEach(() => plantMutations([]));
 
-async function put({ running }: Host, wishes: PutOptions): Promise<number> {
-  const { error, revision } = await write(running!.node.service, KEY, '1', wishes);
+async function put({ running }: Host, options: PutOptions): Promise<number> {
+  const { error, revision } = await write(running!.node.service, KEY, '1', options);
   if (error !== null) throw error;
   return revision;
 }

@@ -54,7 +54,7 @@ class UpgradeRun {
     const setup = queryDice && drawQuerySetup(queryDice);
     this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 }, undefined, setup);
     const { cluster, scheduler } = this.world;
-    this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), patienceMs: TIMEOUT_MS });
+    this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), timeoutMs: TIMEOUT_MS });
     this.#queries = queryDice && new QueryWorkload({ cluster, scheduler, prng: queryDice });
   }
 

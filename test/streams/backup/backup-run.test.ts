@@ -392,8 +392,8 @@ test('Rule backups-hide-no-gap: behind a gap, a node promises nothing newer unti
  * The target is away for longer than the history window, and the node is restarted meanwhile. Resolves with the
  * values of a key that are in the backup.
  */
-async function copiedAfterAbsence(wishes: Partial<NodeOptions> = {}): Promise<readonly unknown[]> {
-  const options = { historyWindowMs: 0, ...wishes };
+async function copiedAfterAbsence(overrides: Partial<NodeOptions> = {}): Promise<readonly unknown[]> {
+  const options = { historyWindowMs: 0, ...overrides };
   let kept = await keep(options);
   await kept.node.run(kept.backups.set(PLAN));
   await kept.pass(12_000);

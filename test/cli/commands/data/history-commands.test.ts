@@ -31,8 +31,8 @@ class Node {
     return ['--endpoints', `127.0.0.1:${this.#port}`];
   }
 
-  async put(value: string, wishes: PutOptions = {}): Promise<number> {
-    return (await put(this.service, 'a', value, wishes)).revision;
+  async put(value: string, options: PutOptions = {}): Promise<number> {
+    return (await put(this.service, 'a', value, options)).revision;
   }
 
   async remove(): Promise<number> {

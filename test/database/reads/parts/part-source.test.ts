@@ -11,8 +11,8 @@ import { ALL_KEYS, holdersOf, keyOf, PARTITIONS, PartWorld } from './part-world.
 
 afterEach(() => plantMutations([]));
 
-function open(world: PartWorld, reverse = false, wishes: Partial<PartRange> = {}): PartSource {
-  const range = { startKey: new Uint8Array(0), endKey: null, reverse, keysOnly: false, ...wishes };
+function open(world: PartWorld, reverse = false, options: Partial<PartRange> = {}): PartSource {
+  const range = { startKey: new Uint8Array(0), endKey: null, reverse, keysOnly: false, ...options };
   return new PartSource(world.reads, world.instant, PARTITIONS, range);
 }
 

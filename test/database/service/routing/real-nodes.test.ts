@@ -76,8 +76,8 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
   }));
 }
 
-async function put({ routed }: Member, name: string, value: string, wishes: PutOptions = {}): Promise<string> {
-  return (await writePut(routed, name, value, wishes)).code;
+async function put({ routed }: Member, name: string, value: string, options: PutOptions = {}): Promise<string> {
+  return (await writePut(routed, name, value, options)).code;
 }
 
 async function get({ routed }: Member, name: string): Promise<string | null> {

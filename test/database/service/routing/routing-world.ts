@@ -216,9 +216,9 @@ export class RoutingNode implements PartitionMap {
     return this.data;
   }
 
-  put(key: string, value: string, wishes: PutOptions = {}): Promise<Outcome> {
+  put(key: string, value: string, options: PutOptions = {}): Promise<Outcome> {
     const scratch = [Buffer.from(key), Buffer.from(value)] as const;
-    return this.#timed(put(this.routed, ...scratch, wishes), scratch);
+    return this.#timed(put(this.routed, ...scratch, options), scratch);
   }
 
   delete(key: string, condition: Condition | null = null): Promise<Outcome> {

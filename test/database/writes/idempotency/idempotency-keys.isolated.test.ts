@@ -21,8 +21,8 @@ afterEach(() => {
 });
 
 const once = (command: Command, name = 'k1'): Command => withRetry(command, name);
-const putting = (key: string, value: string, wishes: PutOptions = {}): Command =>
-  putOf(PARTITIONS, key, JSON.stringify(value), wishes);
+const putting = (key: string, value: string, options: PutOptions = {}): Command =>
+  putOf(PARTITIONS, key, JSON.stringify(value), options);
 
 async function started(seed: number, nodes: 1 | 3 = 3): Promise<{ readonly world: TxnWorld; readonly node: Host }> {
   const world = new TxnWorld(seed, nodes);

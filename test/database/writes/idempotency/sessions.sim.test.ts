@@ -27,8 +27,8 @@ class SessionWorld extends TxnWorld {
     return this.run(write(named(this.serviceOf(to), by), command));
   }
 
-  store(key: string, value: string, by: WriteName, wishes: PutOptions = {}, to?: Host): Promise<Outcome> {
-    return this.send(putOf(PARTITIONS, key, JSON.stringify(value), wishes), by, to);
+  store(key: string, value: string, by: WriteName, options: PutOptions = {}, to?: Host): Promise<Outcome> {
+    return this.send(putOf(PARTITIONS, key, JSON.stringify(value), options), by, to);
   }
 
   show(key: string): Promise<unknown> {
