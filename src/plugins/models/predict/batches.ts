@@ -8,7 +8,6 @@ import type { Model } from '../model.js';
 import { found, invalidInput, isRefusal, Refusal } from '../refusal.js';
 import { elementCount, elementsOf, shapeText, tensorOfRows, type Tensor, type Tensors } from '../tensor.js';
 import type { Row } from './features.js';
-import { groupBy } from '../../../base/group-by.js';
 
 /** Limits the padding of a batch, and the JSON of all outputs of one call. */
 const MAX_ELEMENTS = 2_000_000;
@@ -16,13 +15,23 @@ const MAX_ELEMENTS = 2_000_000;
 /** Resolves with an outcome for each row. Throws what is not the fault of one row. */
 export async function runRows(model: Model, rows: readonly Row[]): Promise<OutcomeJson[]> {
   const batches = new Batches(model);
-  const byShapes = groupBy(rows, (row) => row.map(({ shape }) => shape.join()).join(' '));
-  for (const group of byShapes.values()) {
+  for (const group of groupsOfEqualShapes(rows)) {
     for (let start = 0; start < group.length; start += batches.maxRows) {
       await batches.run(group.slice(start, start + batches.maxRows));
     }
   }
   return rows.map((row) => batches.outcomes.get(row)!);
+}
+
+function groupsOfEqualShapes(rows: readonly Row[]): Iterable<Row[]> {
+  const groups = new Map<string, Row[]>();
+  for (const row of rows) {
+    const shapes = row.map(({ shape }) => shape.join()).join(' ');
+    const group = groups.get(shapes);
+    if (group === undefined) groups.set(shapes, [row]);
+    else group.push(row);
+  }
+  return groups.values();
 }
 
 class Batches {
