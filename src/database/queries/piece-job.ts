@@ -2,7 +2,7 @@ import { compareBytes, copyBytes } from '../../base/bytes.js';
 import type { SharedScan } from '../../storage/engine/shared-scan.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import type { SyncDisk } from '../../ports/disk.js';
-import { CursorItem } from '../reads/cursor-item.js';
+import { CursorItem } from '../reads/record-view.js';
 import type { Reducer, Summary } from '../reads/pool/reductions.js';
 import { reducePiece, type ReduceScanOutput } from '../reads/pool/scan-job.js';
 import { LastKey } from '../reads/scan-items.js';

@@ -8,7 +8,7 @@ import type { Cursor } from '../../storage/lsm/cursor.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.js';
-import { CursorItem } from './cursor-item.js';
+import { CursorItem } from './record-view.js';
 import { InvisibleRun } from './invisible-run.js';
 import type { Scan, TakeItem } from './scan.js';
 import { Slice, type TimeSlice } from '../../ports/slice.js';

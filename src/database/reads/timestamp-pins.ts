@@ -1,10 +1,11 @@
 import { CairnError } from '../../base/errors.js';
 import { instantOfTime, isoTime, revisionToMs, type Revision } from '../../base/times.js';
+import type { Clock } from '../../ports/clock.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { PartReads } from './parts/part-reads.js';
 import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
 import type { HistoryBegin } from './history-begin.js';
 import { pinHistory } from './history-gone.js';
 import type { MirrorView } from './mirror-view.js';
@@ -146,5 +147,35 @@ export class TimestampPins {
     // By partition. An array, as a map would cost each scan of a few items microseconds.
     const indexes = this.#host.groups.map(({ appliedIndex }) => appliedIndex);
     return { get: (partition) => indexes[partition] };
+  }
+}
+
+export interface ReadAtOptions {
+  readonly clock: Clock;
+  readonly timestamps: TimestampPins;
+  readonly parts: Pick<PartReads, 'deadlineMs'>;
+}
+
+/**
+ * Pins `at`, or a read timestamp during this call if that is 0. `read` releases the timestamp,
+ * unless it fails. If the history at a read timestamp that was chosen here is gone on another node,
+ * this tries again with a new read timestamp.
+ */
+export async function readAt<T>(
+  { clock, timestamps, parts }: ReadAtOptions,
+  at: Revision,
+  partitions: readonly number[],
+  read: (timestamp: PinnedTimestamp) => Promise<T>,
+): Promise<T> {
+  const deadlineMs = parts.deadlineMs();
+  for (;;) {
+    const timestamp = await timestamps.pin(at, partitions);
+    try {
+      return await read(timestamp);
+    } catch (error) {
+      timestamp.release();
+      if (at !== 0 || !(error instanceof CairnError) || error.code !== 'history_gone') throw error;
+      if (clock.monotonicMs() >= deadlineMs) throw new CairnError('unavailable', error.message, { cause: error });
+    }
   }
 }

@@ -1,4 +1,5 @@
 import type { KeyIdentity } from '../../base/small-map.js';
+import type { Revision } from '../../base/times.js';
 import type { Age } from '../writes/step.js';
 
 /**
@@ -10,6 +11,12 @@ export interface Attempt {
   readonly primary: number;
   readonly term: number;
   readonly number: number;
+}
+
+/** A committed transaction. */
+export interface Committed {
+  readonly revision: Revision;
+  readonly succeeded: boolean;
 }
 
 export function isSameAttempt(a: Attempt, b: Attempt): boolean {
@@ -25,4 +32,32 @@ export const ATTEMPTS: KeyIdentity<Attempt> = {
 /** Whether `a` began after `b`. */
 export function isYounger(a: Age, b: Age): boolean {
   return (a.timestamp - b.timestamp || a.primary - b.primary || a.number - b.number) > 0;
+}
+
+/** An attempt that this node coordinates. It exists only in memory, and ends with the term. */
+export class LiveAttempt {
+  readonly attempt: Attempt;
+  readonly age: Age;
+  /** The attempt can commit only above this revision. */
+  above: Revision = 0;
+  /** It may still commit. */
+  isOpen = true;
+  /** What its commit record says. The entry of that record may not be committed yet. */
+  commitRecord: Committed | null = null;
+
+  constructor(attempt: Attempt, age: Age) {
+    this.attempt = attempt;
+    this.age = age;
+  }
+
+  /** The commit record is in the log, so the attempt can't be aborted any more. */
+  commits(commitRecord: Committed): void {
+    this.isOpen = false;
+    this.commitRecord = commitRecord;
+  }
+
+  /** From now on it can't commit. */
+  end(): void {
+    this.isOpen = false;
+  }
 }

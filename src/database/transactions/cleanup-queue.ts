@@ -1,5 +1,10 @@
 import { SmallMap } from '../../base/small-map.js';
+import type { RowWriter } from '../../replication/groups/rows.js';
+import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
+import type { Outcome } from '../commands/command.js';
+import { Step, type Evaluation } from '../writes/step.js';
 import { ATTEMPTS, type Attempt } from './attempt.js';
+import { recordKey } from './records.js';
 
 interface OfPrimary {
   readonly attempts: SmallMap<Attempt, Attempt>;
@@ -35,4 +40,23 @@ export class CleanupQueue {
   clear(primary: number): void {
     this.#byPrimary[primary] = undefined;
   }
+}
+
+/** Deletes commit records whose intents are all resolved. */
+export class CleanupStep extends Step {
+  readonly #attempts: readonly Attempt[];
+
+  constructor(attempts: readonly Attempt[]) {
+    super();
+    this.#attempts = attempts;
+  }
+
+  evaluate({ revision, rows }: Evaluation): Outcome {
+    deleteCommitRecords(this.#attempts, rows);
+    return { revision };
+  }
+}
+
+export function deleteCommitRecords(attempts: readonly Attempt[], rows: RowWriter): void {
+  for (const attempt of attempts) rows.delete(TRANSACTIONS, recordKey('decision', attempt.primary, attempt));
 }

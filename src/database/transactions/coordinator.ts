@@ -29,11 +29,10 @@ import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } 
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
 import type { Writer } from '../writes/writer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
-import { isSameAttempt, type Attempt } from './attempt.js';
+import { isSameAttempt, LiveAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
-import { LiveAttempt } from './live-attempt.js';
 import type { OpenRecords } from './open-records.js';
 import type { Participants } from './participants.js';
 import { isUnknown, prepareAll, type NotPrepared } from './prepare-all.js';

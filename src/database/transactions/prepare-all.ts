@@ -5,7 +5,7 @@ import type { TxnPart } from '../commands/txn-parts.js';
 import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { keyLocked } from '../writes/lock-table.js';
 import type { PreparedTxnPart } from './commit-step.js';
-import type { LiveAttempt } from './live-attempt.js';
+import type { LiveAttempt } from './attempt.js';
 import type { Participants } from './participants.js';
 import { isPrepared } from './prepare-step.js';
 

@@ -11,7 +11,7 @@ import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { Key } from '../commands/key.js';
 import { Step, type Evaluation } from '../writes/step.js';
-import type { Attempt } from './attempt.js';
+import type { Attempt, Committed } from './attempt.js';
 import { decodeIntent, recordKey, type Intent } from './records.js';
 import { writeChanges } from '../commands/txn-view.js';
 
@@ -19,12 +19,6 @@ import { writeChanges } from '../commands/txn-view.js';
 const MAX_JOINING_BYTES = 1024;
 /** The rows take at most this many times the bytes of the record. */
 const ROWS_PER_RECORD = 11;
-
-/** A committed transaction. */
-export interface Committed {
-  readonly revision: Revision;
-  readonly succeeded: boolean;
-}
 
 export interface ResolveStepOptions {
   readonly group: Group;

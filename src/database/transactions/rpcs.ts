@@ -16,11 +16,10 @@ import {
 import { LATEST } from '../../storage/lsm/row-key.js';
 import { NOTHING, type Rpc } from '../../replication/peers/rpc.js';
 import type { Retry, TxnOperation } from '../commands/command.js';
-import type { Attempt } from './attempt.js';
+import type { Attempt, Committed } from './attempt.js';
 import { recordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { retryFields, retryOf } from '../writes/idempotency/retry-codec.js';
 import { isPrepared, type PrepareStepOptions, type FoundBranch, type Vote } from './prepare-step.js';
-import type { Committed } from './resolve-step.js';
 import { ageFields, ageOf, contentFields, contentOf } from './records.js';
 import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
 import { WRITTEN } from '../commands/txn-view.js';

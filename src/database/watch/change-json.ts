@@ -1,7 +1,7 @@
 import type { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 import { writeListItem, writeValueMembers } from '../../encoding/codec/items/list-item.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
-import { CursorItem } from '../reads/cursor-item.js';
+import { CursorItem } from '../reads/record-view.js';
 import type { Change } from './change.js';
 
 /** Shows a change as a list item, so that `writeListItem` can encode it. */

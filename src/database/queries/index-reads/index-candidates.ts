@@ -17,7 +17,7 @@ import type { Indexes } from '../../indexes/indexes.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
 import { isAbsentAt } from '../../../storage/lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
-import { CursorItem } from '../../reads/cursor-item.js';
+import { CursorItem } from '../../reads/record-view.js';
 import { InvisibleRun } from '../../reads/invisible-run.js';
 import { passLocks, readableSpaces } from '../../reads/replica-checks.js';
 import { LastKey } from '../../reads/scan-items.js';

@@ -11,8 +11,7 @@ import { recordExpiresAt } from '../../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import type { OpenRecords } from '../../transactions/open-records.js';
 import { shownVersion } from '../read-version.js';
-import { CONFIRM } from './confirm-rpc.js';
-import { confirmTerms } from './confirm-terms.js';
+import { CONFIRM, confirmTerms } from './confirm-rpc.js';
 import { PairRounds } from './pair-rounds.js';
 
 const SLAB_BYTES = 16 << 10;

@@ -14,8 +14,7 @@ import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { Group } from '../../../replication/groups/group.js';
 import type { Member } from '../../../replication/raft/configuration.js';
 import type { Raft } from '../../../replication/raft/raft.js';
-import { CONFIRM, NOT_CONFIRMED, type Confirmation, type TermQuestion } from './confirm-rpc.js';
-import { isPair } from './confirm-terms.js';
+import { CONFIRM, NOT_CONFIRMED, isPair, type Confirmation, type TermQuestion } from './confirm-rpc.js';
 
 /** A node that is silent for this long delays no more reads: they pass a ReadIndex round. */
 export const CONFIRM_TIMEOUT_MS = 250;

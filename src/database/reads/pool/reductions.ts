@@ -6,7 +6,7 @@ import { copyShared } from '../../../base/shared-copy.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
-import { CursorItem } from '../cursor-item.js';
+import { CursorItem } from '../record-view.js';
 import { LastKey } from '../scan-items.js';
 
 export type Reduction =

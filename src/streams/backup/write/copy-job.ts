@@ -3,7 +3,7 @@ import { copyBytes } from '../../../base/bytes.js';
 import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
 import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.js';
 import type { SyncDisk } from '../../../ports/disk.js';
-import { CursorItem } from '../../../database/reads/cursor-item.js';
+import { CursorItem } from '../../../database/reads/record-view.js';
 import type { SortedRun } from '../../../database/reads/runs/run-rpc.js';
 import type { RunJobs } from '../../../database/reads/runs/run-server.js';
 import { LineWriter } from '../format/line-writer.js';
