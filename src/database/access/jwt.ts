@@ -99,7 +99,7 @@ export function parseToken(text: string): Token {
   }
   // `crit` lists extensions that a verifier must understand. Cairn supports none.
   if ('crit' in header) throw refusedToken('expected no "crit" in its header, found one');
-  mustBeWhole(claims);
+  checkClaimTypes(claims);
   return { algorithm: alg as Token['algorithm'], keyId, claims: claims as unknown as Claims, text };
 }
 
@@ -142,7 +142,7 @@ function decode(part: string): Readonly<Record<string, unknown>> | null {
   }
 }
 
-function mustBeWhole(claims: Readonly<Record<string, unknown>>): void {
+function checkClaimTypes(claims: Readonly<Record<string, unknown>>): void {
   for (const [name, type, isRequired] of CLAIM_TYPES) {
     const value = claims[name];
     const fits = type === 'string' ? typeof value === 'string' && value !== '' : Number.isFinite(value);

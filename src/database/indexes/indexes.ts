@@ -2,18 +2,14 @@ import { errorOrThrow } from '../../base/errors.js';
 import type { IndexJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import type { Setting, Settings } from '../../replication/cluster/settings.js';
+import type { Setting } from '../../replication/cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
 import type { Group } from '../../replication/groups/group.js';
 import { indexNotFound, parseIndexDefinition } from '../index-catalog/index-definitions.js';
-import type { SchemaCache } from '../schemas/schema-cache.js';
 import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
-import type { LeaderLocks } from '../transactions/leader-locks.js';
-import type { OpenRecords } from '../transactions/open-records.js';
 import type { Writer } from '../writes/writer.js';
-import { IndexBuilder, type BuilderStats } from './index-builder.js';
+import { IndexBuilder, type BuilderStats, type IndexBuilderOptions } from './index-builder.js';
 import { ReplicaIndexes } from './replica-indexes.js';
 import { INDEX_PROGRESS, type ProgressRequest, type ProgressResponse } from './requests.js';
 
@@ -22,13 +18,9 @@ export interface IndexTuning {
   readonly stepKeys?: number;
 }
 
-export interface IndexesOptions extends ClusterContext, IndexTuning {
+export interface IndexesOptions extends Omit<IndexBuilderOptions, 'replicas' | 'stepKeys'>, IndexTuning {
   readonly setting: Setting<SchemaSet>;
-  readonly known: SchemaCache;
   readonly writer: Writer;
-  readonly records: OpenRecords;
-  readonly locks: LeaderLocks;
-  readonly settings: Pick<Settings, 'role'>;
 }
 
 export interface IndexStats extends BuilderStats {

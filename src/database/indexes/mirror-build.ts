@@ -36,15 +36,15 @@ const CONCURRENT_READS = 32;
 /** Scratch, used within one call. */
 const stored = new StoredRows();
 
-/** The next values of a build on a mirror. Make it before the scan that lists them. */
+/** The next values of a build on a mirror. Create the page before the scan that lists them. */
 export class MirrorPage {
   readonly index: Index;
   readonly values: ListedValue[] = [];
-  readonly #engine: Pick<Engine, 'read' | 'activeMemtable' | 'oldestMemtable'>;
+  readonly #engine: Engine;
   readonly #memtable: number;
   #bytes = 0;
 
-  constructor(engine: Pick<Engine, 'read' | 'activeMemtable' | 'oldestMemtable'>, index: Index) {
+  constructor(engine: Engine, index: Index) {
     this.index = index;
     this.#engine = engine;
     this.#memtable = engine.activeMemtable;

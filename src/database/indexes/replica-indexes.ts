@@ -47,8 +47,7 @@ export class ReplicaIndexes {
   }
 
   #isWhole(group: Group, id: number, at: Revision, readyAt: Revision): Eventually<boolean> {
-    if (readyAt === Infinity) return false;
-    if (readyAt > at) return false;
+    if (readyAt === Infinity || readyAt > at) return false;
     const epoch = this.adoptedEpoch(group);
     return typeof epoch === 'number' ? this.#isKept(id, epoch) : epoch.then((adopted) => this.#isKept(id, adopted));
   }

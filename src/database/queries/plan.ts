@@ -39,7 +39,7 @@ export interface Planning {
   readonly partitions: readonly number[];
   /** The replicas of these partitions that are here, and have applied all that the timestamp shows. */
   readonly groups: readonly Group[];
-  /** As in `QueryOptions`. */
+  /** Whether the user may know of an index with this prefix. If absent, all indexes are visible. */
   readonly maySee?: ((prefix: Uint8Array) => boolean) | undefined;
   /** The indexes that a replica has refused for this page. */
   readonly unreadable: ReadonlySet<string>;

@@ -90,7 +90,7 @@ export class NodeScan implements Scan {
     if (this.#slice?.isOver === true) await this.#slice.turn();
     const slice = (this.#slice ??= new Slice(this.#clock));
     const { permit } = this.#options;
-    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS && permit?.isCursorNew !== true) this.#giveUpCursor();
+    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS && permit?.isCursorNew !== true) this.#closeCursor();
     const item = this.#item;
     let count = 0;
     let bytes = 0;
@@ -132,15 +132,15 @@ export class NodeScan implements Scan {
       if (count > 0 && this.#options.slice !== undefined) break;
       await slice.turn();
     }
-    if (this.done || (!this.#closed && permit?.renew(count, bytes) === false)) this.#giveUpCursor();
-    else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#giveUpCursor());
+    if (this.done || (!this.#closed && permit?.renew(count, bytes) === false)) this.#closeCursor();
+    else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#closeCursor());
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
     this.#idle?.cancel();
-    this.#giveUpCursor();
+    this.#closeCursor();
   }
 
   #openCursor(): Cursor {
@@ -166,11 +166,11 @@ export class NodeScan implements Scan {
   }
 
   #stopBehind(key: Uint8Array): void {
-    this.#giveUpCursor();
+    this.#closeCursor();
     this.#range = rangeBehind(this.#range, key);
   }
 
-  #giveUpCursor(): void {
+  #closeCursor(): void {
     this.#options.permit?.release();
     if (this.#cursor === null) return;
     this.#range = this.rest;

@@ -17,8 +17,6 @@ import { CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
 import type { Group } from '../../replication/groups/group.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import { sleep } from '../../ports/backoff.js';
@@ -27,14 +25,12 @@ import { commandBytes } from '../commands/command-table.js';
 import { keysOf, TXN } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
-import type { Writer } from '../writes/writer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
 import { isSameAttempt, LiveAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
-import type { OpenRecords } from './open-records.js';
-import type { Participants } from './participants.js';
+import type { Participants, ParticipantsOptions } from './participants.js';
 import { isUnknown, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
 import { COORDINATE, type AttemptOutcome, type CoordinateRequest } from './rpcs.js';
@@ -52,11 +48,8 @@ const TIME_SHARE = 0.9;
 /** The limit for all transactions that run or wait. They stay in memory until they are answered. */
 const MAX_RUNNING_BYTES = 64 << 20;
 
-export interface CoordinatorOptions extends ClusterContext {
-  readonly writer: Writer;
-  readonly records: OpenRecords;
+export interface CoordinatorOptions extends ParticipantsOptions {
   readonly participants: Participants;
-  readonly calls: LeaderCalls;
 }
 
 /** What the attempts of one transaction have in common. */

@@ -151,8 +151,8 @@ export class PrepareStep extends Step {
       indexEpoch: sizes.some(({ isIndexed }) => isIndexed) ? state.schemaEpoch : 0,
       age,
       keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
-      success: lasting(success.changes, revision, state.clockLag),
-      failure: lasting(failure.changes, revision, state.clockLag),
+      success: withFixedExpiries(success.changes, revision, state.clockLag),
+      failure: withFixedExpiries(failure.changes, revision, state.clockLag),
     });
     const key = recordKey('lock', group.partition, attempt);
     // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
@@ -220,15 +220,15 @@ function resolvedSize(
   return size;
 }
 
-function lasting(changes: readonly Change[], revision: Revision, clockLag: Revision): readonly Change[] {
-  return clockLag === 0 ? changes : changes.map((change) => withEnd(change, revision, clockLag));
+function withFixedExpiries(changes: readonly Change[], revision: Revision, clockLag: Revision): readonly Change[] {
+  return clockLag === 0 ? changes : changes.map((change) => withFixedExpiry(change, revision, clockLag));
 }
 
 /**
  * Fixes the expiry now. The clock may have caught up when the intent is resolved, and then a ttl
  * that counts from the commit would be over.
  */
-function withEnd({ key, content }: Change, revision: Revision, clockLag: Revision): Change {
+function withFixedExpiry({ key, content }: Change, revision: Revision, clockLag: Revision): Change {
   if (content === null || content.expiry === null) return { key, content };
   return { key, content: { ...content, expiry: null, expiresAt: expiryOf(content, revision, clockLag) } };
 }

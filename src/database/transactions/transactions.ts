@@ -6,12 +6,9 @@ import type { LeaderLocks } from './leader-locks.js';
 import { LockGate } from './lock-gate.js';
 import type { OpenRecords } from './open-records.js';
 import { Outcomes, type OutcomesOptions } from './outcomes.js';
-import { Participants, type ParticipantsOptions } from './participants.js';
+import { Participants } from './participants.js';
 
-export type TransactionsOptions = Omit<
-  CoordinatorOptions & ParticipantsOptions & OutcomesOptions,
-  'participants' | 'outcomes' | 'local'
->;
+export type TransactionsOptions = Omit<CoordinatorOptions & OutcomesOptions, 'participants' | 'outcomes' | 'local'>;
 
 /** Puts together what two-phase commit needs on one node. */
 export class Transactions {

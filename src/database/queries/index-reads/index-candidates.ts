@@ -281,13 +281,8 @@ export class IndexCandidates implements Candidates {
     const path = this.#path!;
     // A row that is not older than the value was written for it (rule rows-with-their-value).
     if (path.index.arrayField < 0 && revision >= item.revision) return true;
-    const { bytes, count, isIrregular } = ownRows.fill(
-      path.index,
-      item.key,
-      item.bytes,
-      item.start,
-      item.start + item.length,
-    );
+    const end = item.start + item.length;
+    const { bytes, count, isIrregular } = ownRows.fill(path.index, item.key, item.bytes, item.start, end);
     for (let i = 0; i < count; i++) {
       const start = ownRows.start(i);
       if (compareRanges(bytes, start, ownRows.end(i) - start, key, keyStart, keyLength) === 0) return true;

@@ -68,7 +68,7 @@ export function priced(paths: readonly AccessPath[], counts: Counts, { limit, sc
     const cost = (keys * scale + SCAN_HANDICAP_KEYS) * (scanIsInOrder ? share : 1);
     plans.push({ path: null, cost, isExact: areKeysExact });
   }
-  return plans.sort((a, b) => a.cost - b.cost || byPromise(a.path, b.path));
+  return plans.sort((a, b) => a.cost - b.cost || byPreference(a.path, b.path));
 }
 
 function shareOf({ ordering, combinations }: AccessPath, share: number): number {
@@ -78,7 +78,7 @@ function shareOf({ ordering, combinations }: AccessPath, share: number): number 
 }
 
 /** Among plans of equal cost, prefers the plan that would win on more data. Names break the remaining ties. */
-export function byPromise(a: AccessPath | null, b: AccessPath | null): number {
+export function byPreference(a: AccessPath | null, b: AccessPath | null): number {
   if (a === null || b === null) return Number(a === null) - Number(b === null);
   const restricted = ({ allowed }: AccessPath): number => allowed.filter((keys) => keys !== null).length;
   return (

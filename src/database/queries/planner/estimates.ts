@@ -13,7 +13,7 @@ import type { FilterNode } from '../../../encoding/json/filter/filter.js';
 import { Matcher } from '../../../encoding/json/filter/matcher.js';
 import type { TimeSlice } from '../../../ports/slice.js';
 import type { AccessPath } from './access-path.js';
-import { byPromise, FEW_ROWS, priced, rowsCost, type Counts, type Demand, type PricedPlan } from './costs.js';
+import { byPreference, FEW_ROWS, priced, rowsCost, type Counts, type Demand, type PricedPlan } from './costs.js';
 import type { RowCount, Sample, SampledValue, SampledValues } from './sample.js';
 
 const FIRST_MAX_ROWS = 200;
@@ -41,7 +41,9 @@ export interface Contest extends Demand {
 /** The index that reads nothing but the page, if there is one. */
 export function idealPath({ paths, isSorted }: Pick<Contest, 'paths' | 'isSorted'>): AccessPath | undefined {
   if (!isSorted) return undefined;
-  return paths.filter((path) => path.isTight && path.ordering === 'whole' && !path.meetsOtherKeys).sort(byPromise)[0];
+  return paths
+    .filter((path) => path.isTight && path.ordering === 'whole' && !path.meetsOtherKeys)
+    .sort(byPreference)[0];
 }
 
 /**

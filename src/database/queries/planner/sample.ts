@@ -97,13 +97,8 @@ export class Sample {
         else gapRows++;
         return (count.isExact = count.irregular + count.regular < max && gapRows < GAP_ROWS_PER_ROW * max);
       };
-      await this.#walk(
-        INDEXES,
-        { startKey: start, endKey: end },
-        skipScan !== null && path.isBackward,
-        visit,
-        skipScan,
-      );
+      const isBackward = skipScan !== null && path.isBackward;
+      await this.#walk(INDEXES, { startKey: start, endKey: end }, isBackward, visit, skipScan);
       if (!count.isExact) break;
     }
     return count;

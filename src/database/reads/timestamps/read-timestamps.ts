@@ -87,7 +87,7 @@ export class ReadTimestamps {
   readonly #clock: Clock;
   readonly #rounds: SharedRounds<Confirmed>;
   /** Further attempts, by the nodes that they need. */
-  readonly #roundsAgain = new Map<string, SharedRounds<Confirmed>>();
+  readonly #retryRounds = new Map<string, SharedRounds<Confirmed>>();
   /**
    * By partition: a replica that has applied `#completeIndex` has everything that will ever be at
    * or below the revision `#complete`.
@@ -131,12 +131,12 @@ export class ReadTimestamps {
       // Throws if one of the partitions has no leader. Readers of other partitions are not
       // affected.
       const leaders = this.#leaders(partitions);
-      const round = attempt === 0 ? this.#rounds.join(partitions) : this.#again(leaders, partitions);
+      const round = attempt === 0 ? this.#rounds.join(partitions) : this.#retry(leaders, partitions);
       const { revision, indexes } = await round;
       if (revision < engine.historyFloor) throw overtaken();
       const pin = engine.pinRevision(revision);
       try {
-        const complete = await this.#bringHere(partitions, indexes, revision);
+        const complete = await this.#awaitLocalReplicas(partitions, indexes, revision);
         return { revision, release: () => pin.release(), indexes: complete };
       } catch (error) {
         pin.release();
@@ -158,7 +158,7 @@ export class ReadTimestamps {
       await this.#callLeaders(partitions, request, FENCE_MS + RESPONSE_MS, (nodeId, led, response) =>
         addIndexes(indexes, nodeId, led, response),
       );
-      return this.#bringHere(partitions, indexes, revision);
+      return this.#awaitLocalReplicas(partitions, indexes, revision);
     });
   }
 
@@ -214,23 +214,23 @@ export class ReadTimestamps {
    * The first attempt may have failed because of a leader that this read does not need. So only
    * reads that need the same leaders share the next ones.
    */
-  async #again(leaders: ReadonlyMap<string, unknown>, partitions: readonly number[]): Promise<Confirmed> {
+  async #retry(leaders: ReadonlyMap<string, unknown>, partitions: readonly number[]): Promise<Confirmed> {
     const key = [...leaders.keys()].sort((a, b) => (a < b ? -1 : 1)).join(' ');
-    let rounds = this.#roundsAgain.get(key);
+    let rounds = this.#retryRounds.get(key);
     if (rounds === undefined) {
       rounds = new SharedRounds(this.#clock, (all, onFenced) => this.#round(all, onFenced, true));
-      this.#roundsAgain.set(key, rounds);
+      this.#retryRounds.set(key, rounds);
     }
     try {
       return await rounds.join(partitions);
     } finally {
-      if (rounds.isIdle && this.#roundsAgain.get(key) === rounds) this.#roundsAgain.delete(key);
+      if (rounds.isIdle && this.#retryRounds.get(key) === rounds) this.#retryRounds.delete(key);
     }
   }
 
-  async #round(partitions: readonly number[], onFenced: () => void, isAgain: boolean): Promise<Confirmed> {
+  async #round(partitions: readonly number[], onFenced: () => void, isRetry: boolean): Promise<Confirmed> {
     const { host, engine } = this.#options;
-    if (isAgain || this.#fenceMs > FENCE_MS) {
+    if (isRetry || this.#fenceMs > FENCE_MS) {
       // Without a fence, so that writes elsewhere don't wait for a leader that is silent or can't
       // commit.
       await this.#callLeaders(partitions, { ...NO_FIELDS, step: 'close', revision: host.now() }, SETTLE_MS, () => {});
@@ -291,7 +291,7 @@ export class ReadTimestamps {
    * Waits until the local replicas have applied these indexes, but at most `replicaTimeoutMs`: other nodes
    * have the data too.
    */
-  async #bringHere(
+  async #awaitLocalReplicas(
     partitions: readonly number[],
     indexes: ReadonlyMap<number, number>,
     revision: Revision,

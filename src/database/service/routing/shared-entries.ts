@@ -31,7 +31,7 @@ export interface SharedEntriesOptions {
 }
 
 /** One batch, until all its operations have their results. */
-class Sharer {
+class PendingBatch {
   readonly batch: Batch;
   /** Where its operations begin among those of the turn. */
   readonly first: number;
@@ -99,23 +99,28 @@ export class SharedEntries {
       return;
     }
     const operations: BatchOperation[] = [];
-    const owners: Sharer[] = [];
-    const sharers = waiting.map(({ batch, done }) => {
-      const sharer = new Sharer(batch, operations.length, done);
+    const owners: PendingBatch[] = [];
+    const batches = waiting.map(({ batch, done }) => {
+      const pending = new PendingBatch(batch, operations.length, done);
       for (const operation of batch.operations) {
         operations.push(operation);
-        owners.push(sharer);
+        owners.push(pending);
       }
-      return sharer;
+      return pending;
     });
     for (const { partition, items, positions } of partsOf(operations, ({ key }) => key.partition)) {
       if (repeatedKeys(items).length === 0 && this.#append(partition, items, positions, owners)) continue;
       for (const position of positions) owners[position]!.alone.push(position - owners[position]!.first);
     }
-    for (const sharer of sharers) if (sharer.alone.length > 0) this.#writeRest(sharer);
+    for (const pending of batches) if (pending.alone.length > 0) this.#writeRest(pending);
   }
 
-  #append(partition: number, operations: BatchOperation[], positions: number[], owners: readonly Sharer[]): boolean {
+  #append(
+    partition: number,
+    operations: BatchOperation[],
+    positions: number[],
+    owners: readonly PendingBatch[],
+  ): boolean {
     return this.#options.append(partition, { kind: 'batch', operations }, (outcome) => {
       for (let i = 0; i < positions.length; i++) {
         const owner = owners[positions[i]!]!;
@@ -124,11 +129,11 @@ export class SharedEntries {
     });
   }
 
-  #writeRest(sharer: Sharer): void {
-    const { batch, alone } = sharer;
+  #writeRest(pending: PendingBatch): void {
+    const { batch, alone } = pending;
     const operations = alone.map((position) => batch.operations[position]!);
     this.#options.write({ ...batch, operations }, (outcome) => {
-      alone.forEach((position, i) => sharer.settle(position, outcome, i));
+      alone.forEach((position, i) => pending.settle(position, outcome, i));
     });
   }
 }
