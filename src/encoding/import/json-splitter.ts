@@ -5,6 +5,7 @@
 export const END = -1;
 export const OPEN_BRACKET = 0x5b;
 export const OPEN_BRACE = 0x7b;
+const TAB = 0x09;
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 export const SPACE = 0x20;
@@ -34,6 +35,8 @@ export interface Piece<Bytes = Uint8Array> {
 export abstract class JsonSplitter<Bytes extends Uint8Array> {
   /** A line ends with \n, \r\n or \r. */
   line = 1;
+  /** If false, all control characters between values count as white space. */
+  protected readonly rejectsControlCharacters: boolean = false;
   readonly #chunks: AsyncIterator<Bytes>;
   #chunk: Bytes;
   #at = 0;
@@ -171,7 +174,11 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
   /** False at the end of the chunk. */
   #skipSpace(): boolean {
     for (const chunk = this.#chunk; this.#at < chunk.length; this.#at++) {
-      if (chunk[this.#at]! > SPACE) return true;
+      const byte = chunk[this.#at]!;
+      if (byte > SPACE) return true;
+      if (this.rejectsControlCharacters && byte !== SPACE && byte !== TAB && !isLineEnd(byte)) {
+        throw this.error(this.line, `expected JSON, found the byte 0x${byte.toString(16)}`);
+      }
       this.#countLineEnd(this.#at);
     }
     return false;

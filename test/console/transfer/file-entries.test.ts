@@ -104,6 +104,14 @@ test('an error names its line, and for other formats the command', async () => {
   }
 });
 
+test('a file in which a crash has replaced lines by zero bytes is rejected', async () => {
+  const zeros = '\0'.repeat(4096);
+  for (const content of [LINE + zeros, LINE + zeros + LINE]) {
+    await assert.rejects(read(content), { message: /^Line 2: expected JSON, found the byte 0x0/ });
+  }
+  assert.equal((await read(`${LINE} \t\r\n${LINE}`)).length, 2);
+});
+
 test('the limit counts unpacked bytes', async () => {
   await assert.rejects(read(gzipSync(' '.repeat(2 << 20)), 1 << 20), /at most 1 MiB.*cairn import/);
 });
