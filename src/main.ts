@@ -148,9 +148,11 @@ export async function startNode(
     const descriptors = new DescriptorReserve(logger);
     open.push(() => descriptors.close());
     const metrics = new Metrics();
-    metrics.counter('cairn_output_lost_lines_total', 'Log lines that standard output did not take', [], () => [
-      { labels: {}, value: output.lostLines },
-    ]);
+    metrics.counterOf(
+      'cairn_output_lost_lines_total',
+      'Log lines that standard output did not take',
+      () => output.lostLines,
+    );
     let running: Node | null = null;
     let clients: ClientListeners | null = null;
     let clientPort = 0;
@@ -229,9 +231,7 @@ export async function startNode(
     const { description, reason, caveat } = httpServer;
     logger.info({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
     const help = 'With TLS: when the first certificate of this node expires, in seconds since 1970';
-    metrics.gauge('cairn_certificate_expiry_timestamp_seconds', help, [], () =>
-      tls === null ? [] : [{ labels: {}, value: tls.expiresAtMs / 1000 }],
-    );
+    metrics.gaugeOf('cairn_certificate_expiry_timestamp_seconds', help, () => (tls?.expiresAtMs ?? 0) / 1000);
     if (tls !== null) {
       tls.watch(() => served.renewCertificate());
       open.push(() => tls.close());

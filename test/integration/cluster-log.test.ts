@@ -5,7 +5,7 @@ import { afterwards, temporaryDirectory, until } from './data-directory.js';
 
 const LOST = 'partitions have no leader';
 const BACK = 'all partitions have a leader again';
-/** See `LeaderMonitor`. */
+/** See `monitorLeaders`. */
 const MAX_LINES_AN_OUTAGE = 7;
 
 /** The lines of the node's log with that message. */

@@ -72,9 +72,9 @@ export function userOf(certificate: X509Certificate): { readonly user: string } 
  * connections.
  */
 export class Certificates {
+  readonly files: CertificateFiles;
   #credentials: Credentials;
   #expiresAtMs: number;
-  readonly #files: CertificateFiles;
   readonly #rules: CertificateRules;
   /** The contents of the files at the last poll, or the reason why they could not be read. */
   #seen: string;
@@ -83,7 +83,7 @@ export class Certificates {
 
   /** Throws CairnError 'configuration' if the files don't fit. */
   constructor(files: CertificateFiles, rules: CertificateRules = {}) {
-    this.#files = files;
+    this.files = files;
     this.#rules = rules;
     const texts = optionsOf(files, rules).map(([flag, file]) => {
       try {
@@ -94,10 +94,6 @@ export class Certificates {
     });
     this.#seen = texts.join('\n');
     [this.#credentials, this.#expiresAtMs] = checked(files, rules, texts);
-  }
-
-  get files(): CertificateFiles {
-    return this.#files;
   }
 
   get credentials(): Credentials {
@@ -139,7 +135,7 @@ export class Certificates {
   async #poll({ onChanged, onProblem }: CertificateListeners): Promise<void> {
     try {
       const texts = await Promise.all(
-        optionsOf(this.#files, this.#rules).map(async ([flag, file]) => {
+        optionsOf(this.files, this.#rules).map(async ([flag, file]) => {
           if (file === '') return '';
           return readFile(file)
             .then((bytes) => decodeAsciiFormat(bytes, file))
@@ -149,7 +145,7 @@ export class Certificates {
       const seen = texts.join('\n');
       if (seen === this.#seen || this.#isClosed) return;
       this.#seen = seen;
-      [this.#credentials, this.#expiresAtMs] = checked(this.#files, this.#rules, texts);
+      [this.#credentials, this.#expiresAtMs] = checked(this.files, this.#rules, texts);
     } catch (error) {
       const problem = error as CairnError;
       if (problem.message === this.#seen) return;

@@ -82,7 +82,7 @@ export class NodeNetwork implements Network {
         server.off('error', refuse);
         // A later error is about one connection that could not be accepted. The listener goes on.
         server.on('error', ignore);
-        resolve(new NodeListener(server));
+        resolve(listenerOf(server));
       });
     });
   }
@@ -131,24 +131,15 @@ export class NodeNetwork implements Network {
   }
 }
 
-class NodeListener implements Listener {
-  readonly host: string;
-  readonly port: number;
-  readonly #server: net.Server;
-
-  constructor(server: net.Server) {
-    const address = server.address() as net.AddressInfo;
-    this.host = address.address;
-    this.port = address.port;
-    this.#server = server;
-  }
-
-  close(): Promise<void> {
+function listenerOf(server: net.Server): Listener {
+  const { address: host, port } = server.address() as net.AddressInfo;
+  const close = (): Promise<void> => {
     // `close` stops listening at once. Its callback is not awaited: it comes only when all open
     // connections have closed too.
-    this.#server.close();
+    server.close();
     return Promise.resolve();
-  }
+  };
+  return { host, port, close };
 }
 
 /**

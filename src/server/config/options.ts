@@ -33,9 +33,17 @@ export type HttpServerName = (typeof HTTP_SERVERS)[number];
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
+function portOption(flag: string, defaultText: string, help: string) {
+  return { flag, placeholder: '<port>', defaultText, help, parse: port } as const;
+}
+
+function optionalText(flag: string, help: string, placeholder: string) {
+  return { flag, placeholder, defaultText: '', help, parse: anyText } as const;
+}
+
 /** An option that names a file, and is '' when it is not given. */
 function optionalFile(flag: string, help: string, placeholder = '<file>') {
-  return { flag, placeholder, defaultText: '', help, parse: anyText, isPath: true } as const;
+  return { ...optionalText(flag, help, placeholder), isPath: true } as const;
 }
 
 /** All options, in the order of `--help`. */
@@ -62,20 +70,12 @@ export const OPTIONS = {
     help: 'address to listen on; 0.0.0.0 for all, which needs TLS, or --insecure',
     parse: host,
   },
-  advertiseHost: {
-    flag: 'advertise-host',
-    placeholder: '<host>',
-    defaultText: '',
-    help: 'host name by which other nodes and clients reach this node (default: --host)',
-    parse: anyText,
-  },
-  httpPort: {
-    flag: 'http-port',
-    placeholder: '<port>',
-    defaultText: '8080',
-    help: 'port of the HTTP API; 0 picks a free port',
-    parse: port,
-  },
+  advertiseHost: optionalText(
+    'advertise-host',
+    'host name by which other nodes and clients reach this node (default: --host)',
+    '<host>',
+  ),
+  httpPort: portOption('http-port', '8080', 'port of the HTTP API; 0 picks a free port'),
   httpServer: {
     flag: 'http-server',
     placeholder: '<server>',
@@ -84,13 +84,11 @@ export const OPTIONS = {
     parse: oneOf(HTTP_SERVERS),
     hasCommonName: true,
   },
-  managementPort: {
-    flag: 'management-port',
-    placeholder: '<port>',
-    defaultText: '8081',
-    help: 'port for the console, health checks, metrics and cluster status',
-    parse: port,
-  },
+  managementPort: portOption(
+    'management-port',
+    '8081',
+    'port for the console, health checks, metrics and cluster status',
+  ),
   managementHost: {
     flag: 'management-host',
     placeholder: '<host>',
@@ -98,20 +96,8 @@ export const OPTIONS = {
     help: 'address that the management port listens on',
     parse: host,
   },
-  clientPort: {
-    flag: 'client-port',
-    placeholder: '<port>',
-    defaultText: '9090',
-    help: 'port of the binary protocol',
-    parse: port,
-  },
-  peerPort: {
-    flag: 'peer-port',
-    placeholder: '<port>',
-    defaultText: '9091',
-    help: 'port for messages between nodes',
-    parse: port,
-  },
+  clientPort: portOption('client-port', '9090', 'port of the binary protocol'),
+  peerPort: portOption('peer-port', '9091', 'port for messages between nodes'),
   cluster: {
     flag: 'cluster',
     placeholder: '<members>',
@@ -363,27 +349,13 @@ export const OPTIONS = {
     'public keys (JWKS) of another issuer whose tokens this node accepts; needs --jwt-issuer and --jwt-audience',
     '<file|url>',
   ),
-  jwtIssuer: {
-    flag: 'jwt-issuer',
-    placeholder: '<issuer>',
-    defaultText: '',
-    help: 'required "iss" claim of tokens that --jwt-keys verifies',
-    parse: anyText,
-  },
-  jwtAudience: {
-    flag: 'jwt-audience',
-    placeholder: '<audience>',
-    defaultText: '',
-    help: 'required "aud" claim of tokens that --jwt-keys verifies',
-    parse: anyText,
-  },
-  jwtRolesClaim: {
-    flag: 'jwt-roles-claim',
-    placeholder: '<claim>',
-    defaultText: '',
-    help: 'claim that grants roles of this cluster in tokens that --jwt-keys verifies, for example roles or realm_access.roles (default: none)',
-    parse: anyText,
-  },
+  jwtIssuer: optionalText('jwt-issuer', 'required "iss" claim of tokens that --jwt-keys verifies', '<issuer>'),
+  jwtAudience: optionalText('jwt-audience', 'required "aud" claim of tokens that --jwt-keys verifies', '<audience>'),
+  jwtRolesClaim: optionalText(
+    'jwt-roles-claim',
+    'claim that grants roles of this cluster in tokens that --jwt-keys verifies, for example roles or realm_access.roles (default: none)',
+    '<claim>',
+  ),
   rateLimit: {
     flag: 'rate-limit',
     placeholder: '<requests>',

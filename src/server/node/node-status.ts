@@ -6,21 +6,16 @@ import type { LocalNode } from './local-node.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { NodeStatus } from '../../database/service/service.js';
 
-export interface NodeStatusOptions {
+interface StatusSources extends Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary' | 'dataDir' | 'peers'> {
   readonly node: LocalNode;
-  readonly dataDir: string;
-  readonly advertiseHost?: string;
-  readonly version: string;
-  readonly startedAtMs: number;
-  readonly httpLibrary: string;
-  readonly clusterVersion?: Pick<ClusterVersion, 'current' | 'highest'>;
-  readonly peers?: NodeStatus['peers'];
+  readonly advertiseHost: string;
+  readonly clusterVersion: Pick<ClusterVersion, 'current' | 'highest'>;
   /** Knows the partitions that other nodes hold. */
-  readonly directory?: Pick<LeaderCache, 'report'>;
+  readonly directory: Pick<LeaderCache, 'report'>;
 }
 
 /** What `GET /api/v1/cluster` shows: this node, and the cluster as it knows it. */
-export function nodeStatus(options: NodeStatusOptions): NodeStatus {
+export function nodeStatus(options: StatusSources): NodeStatus {
   const { encryption, engine, host, identity, log, revisionClock } = options.node;
   const { clusterVersion } = options;
   const stats = engine.stats();
@@ -30,14 +25,15 @@ export function nodeStatus(options: NodeStatusOptions): NodeStatus {
     startedAtMs: options.startedAtMs,
     httpLibrary: options.httpLibrary,
     dataDir: options.dataDir,
-    ...(options.advertiseHost === undefined ? {} : { advertiseHost: options.advertiseHost }),
+    advertiseHost: options.advertiseHost,
     clusterId: identity.clusterId,
-    ...(clusterVersion && { clusterVersion: clusterVersion.current, highestVersion: clusterVersion.highest }),
+    clusterVersion: clusterVersion.current,
+    highestVersion: clusterVersion.highest,
     revision: revisionClock.now(),
     partitions: host.groups.map((group) => ({
       partition: group.partition,
       leader: host.leaderOf(group) ?? '',
-      ...placementOf(group, options.directory?.report(group.partition) ?? null),
+      ...placementOf(group, options.directory.report(group.partition)),
       role: group.role,
       commitIndex: group.raft.commitIndex,
       appliedIndex: group.appliedIndex,
@@ -49,7 +45,7 @@ export function nodeStatus(options: NodeStatusOptions): NodeStatus {
         lagEntries: group.raft.lastIndex - match,
       })),
     })),
-    peers: options.peers ?? [],
+    peers: options.peers,
     storage: {
       memtableBytes: stats.memtableBytes,
       frozenMemtables: stats.frozenMemtables,

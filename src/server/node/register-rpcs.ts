@@ -18,6 +18,7 @@ import { COORDINATE, END_LOCK, LOCK, OUTCOMES } from '../../database/transaction
 import type { Transactions } from '../../database/transactions/transactions.js';
 import { CHANGES } from '../../database/watch/changes-rpc.js';
 import type { Watches } from '../../database/watch/watches.js';
+import { throwIf } from '../api/problem.js';
 
 export interface RpcHandlers extends ClusterContext {
   readonly localService: NodeService;
@@ -34,15 +35,12 @@ export interface RpcHandlers extends ClusterContext {
 
 /** Serves the RPCs of the data path. Settings, members and reads serve their own when they open. */
 export function registerRpcs(handlers: RpcHandlers): void {
-  const { host, clock, logger, serve, map, maxValueBytes } = handlers;
+  const { host, serve, maxValueBytes } = handlers;
   const { localService, membership, partServer, queries, transactions, claims, watches, access } = handlers;
   const calls = new ForwardedCalls({
+    ...handlers,
     local: localService,
-    map,
     access: access.known,
-    clock,
-    logger,
-    requestTimeoutMs: handlers.requestTimeoutMs,
     onWrite: (partition, through) => host.writeOrigins.cameThrough(partition, through),
     limits: { maxValueBytes },
   });
@@ -51,13 +49,11 @@ export function registerRpcs(handlers: RpcHandlers): void {
   serve(WRITE_CLAIM, claims.answer);
   serve(FIND_RECORD, claims.findRecord);
   serve(PART, async (part) => {
-    const refusal = partRefusal(access.known, part);
-    if (refusal !== null) throw refusal;
+    throwIf(partRefusal(access.known, part));
     return partServer.handle(part);
   });
   serve(QUERY_STEP, async (step) => {
-    const refusal = stepRefusal(access.known, step);
-    if (refusal !== null) throw refusal;
+    throwIf(stepRefusal(access.known, step));
     return queries.steps.handle(step);
   });
   serve(CHANGES, (request) => watches.elsewhere.handle(request));

@@ -34,7 +34,7 @@ import {
 } from '../observability/cluster-metrics.js';
 import { observeFeeds } from '../observability/feed-metrics.js';
 import { observeMirror } from '../observability/mirror-metrics.js';
-import { LeaderMonitor } from './leader-monitor.js';
+import { monitorLeaders, monitorWrites, type Monitor } from './monitors.js';
 import type { Node } from './node.js';
 import type { PluginStatus } from '../../ports/plugins.js';
 import { observePlugins } from '../observability/plugin-metrics.js';
@@ -46,7 +46,6 @@ import {
 } from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
 import { observeZones } from '../observability/zone-metrics.js';
-import { WriteMonitor } from './write-monitor.js';
 
 /** The plugins of a node, as its ports use them. */
 interface ServedPlugins extends PluginCalls, PluginStatus {
@@ -111,7 +110,7 @@ export interface ClientListeners {
 export async function serveClients(node: Node, options: ClientOptions): Promise<ClientListeners> {
   const { host, network, clock, random, logger, metrics, maxValueBytes, corsOrigins } = options;
   const { service, membership, host: groups } = node;
-  const watches = watch(node, options);
+  const monitors = startMonitors(node, options);
   observe(node, options);
   // The node prints URLs with its own host names, so those names are always allowed.
   const members = options.cluster.map((member) => member.host);
@@ -143,7 +142,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   };
   const history = historyOf(node, options);
   node.peers.serve(HISTORY, async () => ({ nodeId: service.nodeId, samples: history.samples }));
-  const open: { close(): void }[] = [...watches, slowRequestLog, history];
+  const open: { close(): void }[] = [...monitors, slowRequestLog, history];
   const close = (): void => {
     plugins?.close();
     for (const part of open.splice(0).reverse()) part.close();
@@ -242,16 +241,16 @@ function recordChange(change: RecordedChange, { audit, logger }: ClientOptions):
 }
 
 /** Logs when partitions lose their leaders, or writes are refused. */
-function watch(node: Node, { clock, logger }: ClientOptions): { close(): void }[] {
+function startMonitors(node: Node, { clock, logger }: ClientOptions): Monitor[] {
   const { host, localService, peers } = node;
-  const leaderWatch = new LeaderMonitor({
+  const leaders = monitorLeaders({
     partitions: host.groups.length,
     leaderless: () => localService.leaderlessPartitions(),
     silentNodes: () => peers.stats().peers.flatMap(({ nodeId, up }) => (up ? [] : [nodeId])),
     clock,
     logger,
   });
-  return [leaderWatch, new WriteMonitor({ refusal: () => host.proposing.trouble(), clock, logger })];
+  return [leaders, monitorWrites(() => host.proposing.trouble(), clock, logger)];
 }
 
 function historyOf(
@@ -292,7 +291,7 @@ function observe(node: Node, options: ClientOptions): void {
   if (node.feeds !== null) observeFeeds(metrics, node.identity.clusterId, node.feeds);
   observeMirror(metrics, node.identity.clusterId, () => node.mirror.status());
   observePlugins(metrics, node.identity.clusterId, options.plugins ?? null);
-  metrics.observeNode({ node, loopDelay });
+  metrics.observeNode(node, loopDelay);
   observeGroups(metrics, node.host.groups);
   observeMoves(metrics, node.membership);
   observeZones(metrics, node.identity.clusterId, () => node.membership.zones);
@@ -304,7 +303,5 @@ function observe(node: Node, options: ClientOptions): void {
 
 function observeAudit(metrics: Metrics, audit: AuditLog | null): void {
   const help = 'With --audit-log: lines that were not written, as the disk was full or too slow';
-  metrics.counter('cairn_audit_lost_lines_total', help, [], () =>
-    audit === null ? [] : [{ labels: {}, value: audit.lostLines }],
-  );
+  metrics.counterOf('cairn_audit_lost_lines_total', help, () => audit?.lostLines ?? 0);
 }

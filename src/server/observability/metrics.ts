@@ -85,53 +85,35 @@ export class Metrics {
   }
 
   /** Adds the metrics of the engine, the log, the Raft groups and the event loop. */
-  observeNode({ node, loopDelay }: { readonly node: ObservedNode; readonly loopDelay: LoopDelaySummary }): void {
-    const { engine, host, log } = node;
-    this.gaugeOf('cairn_memtable_bytes', 'Bytes used in the active memtable', () => engine.stats().memtableBytes);
-    this.gaugeOf('cairn_memtables_frozen', 'Memtables that wait for their flush', () => engine.stats().frozenMemtables);
-    this.gaugeOf(
-      'cairn_memtable_arena_bytes',
-      'Bytes allocated for all memtables',
-      () => engine.stats().memtableArenaBytes,
-    );
-    this.counterOf('cairn_flushes_total', 'Tables written by flushes', () => engine.stats().flushedTables);
-    this.counterOf('cairn_flushed_bytes_total', 'Bytes written by flushes', () => engine.stats().flushedBytes);
+  observeNode({ engine, host, log }: ObservedNode, loopDelay: LoopDelaySummary): void {
+    type Stat = Exclude<keyof ReturnType<Engine['stats']>, 'levels'>;
+    const engineGauge = (name: string, help: string, stat: Stat): void =>
+      this.gaugeOf(name, help, () => Number(engine.stats()[stat]));
+    const engineCounter = (name: string, help: string, stat: Stat): void =>
+      this.counterOf(name, help, () => Number(engine.stats()[stat]));
+    engineGauge('cairn_memtable_bytes', 'Bytes used in the active memtable', 'memtableBytes');
+    engineGauge('cairn_memtables_frozen', 'Memtables that wait for their flush', 'frozenMemtables');
+    engineGauge('cairn_memtable_arena_bytes', 'Bytes allocated for all memtables', 'memtableArenaBytes');
+    engineCounter('cairn_flushes_total', 'Tables written by flushes', 'flushedTables');
+    engineCounter('cairn_flushed_bytes_total', 'Bytes written by flushes', 'flushedBytes');
     this.gauge('cairn_level_tables', 'Tables by level', ['level'], () =>
       engine.stats().levels.map(({ files }, level) => ({ labels: { level }, value: files })),
     );
     this.gauge('cairn_level_bytes', 'Bytes of tables by level', ['level'], () =>
       engine.stats().levels.map(({ bytes }, level) => ({ labels: { level }, value: bytes })),
     );
-    this.counterOf('cairn_compactions_total', 'Compactions finished', () => engine.stats().compactions);
-    this.gaugeOf('cairn_compaction_running', '1 while a compaction runs', () =>
-      Number(engine.stats().compactionRunning),
-    );
-    this.counterOf(
-      'cairn_compaction_read_bytes_total',
-      'Bytes read by compactions',
-      () => engine.stats().compactionReadBytes,
-    );
-    this.counterOf(
-      'cairn_compaction_written_bytes_total',
-      'Bytes written by compactions',
-      () => engine.stats().compactionWrittenBytes,
-    );
-    this.gaugeOf(
+    engineCounter('cairn_compactions_total', 'Compactions finished', 'compactions');
+    engineGauge('cairn_compaction_running', '1 while a compaction runs', 'compactionRunning');
+    engineCounter('cairn_compaction_read_bytes_total', 'Bytes read by compactions', 'compactionReadBytes');
+    engineCounter('cairn_compaction_written_bytes_total', 'Bytes written by compactions', 'compactionWrittenBytes');
+    engineGauge(
       'cairn_table_meta_bytes',
       'Approximate bytes of memory for indexes and filters of open tables',
-      () => engine.stats().tableMetaBytes,
+      'tableMetaBytes',
     );
-    this.gaugeOf('cairn_block_cache_bytes', 'Bytes in the block cache', () => engine.stats().blockCacheBytes);
-    this.counterOf(
-      'cairn_block_cache_hits_total',
-      'Block reads answered by the cache',
-      () => engine.stats().blockCacheHits,
-    );
-    this.counterOf(
-      'cairn_block_cache_misses_total',
-      'Block reads that went to the disk',
-      () => engine.stats().blockCacheMisses,
-    );
+    engineGauge('cairn_block_cache_bytes', 'Bytes in the block cache', 'blockCacheBytes');
+    engineCounter('cairn_block_cache_hits_total', 'Block reads answered by the cache', 'blockCacheHits');
+    engineCounter('cairn_block_cache_misses_total', 'Block reads that went to the disk', 'blockCacheMisses');
     this.gaugeOf('cairn_log_bytes', 'Bytes of the write-ahead log on disk', () => log.sizeBytes);
     this.gaugeOf('cairn_log_segments', 'Files of the write-ahead log', () => log.segmentCount);
     this.gaugeOf(

@@ -71,10 +71,9 @@ export function observeEncryption(metrics: Metrics, status: () => EncryptionStat
     ['key'],
     () => status().neededKeys.map((key) => ({ labels: { key }, value: 1 })),
   );
-  metrics.gauge(
+  metrics.gaugeOf(
     'cairn_encryption_left_bytes',
     'Bytes of files that still have to be rewritten with the first encryption key',
-    [],
-    () => [{ labels: {}, value: status().bytesLeft }],
+    () => status().bytesLeft,
   );
 }

@@ -7,7 +7,7 @@ const MAX_REQUESTS = 100;
 /** A slow request, without its key and value: both may be personal data, and many people read logs. */
 export interface SlowRequest {
   readonly protocol: Protocol;
-  /** The label of its operation. */
+  /** The label of the operation in the metrics, for example `put`. */
   readonly kind: string;
   readonly outcome: RequestOutcome;
   /** The partition of the key; -1 when the request has no key or several. */
@@ -75,12 +75,8 @@ export class SlowRequests implements SlowRequestLog {
 }
 
 /** A slow request as `GET /api/v1/slow-requests` shows it. */
-interface RecentSlowRequest {
+interface RecentSlowRequest extends Omit<SlowRequest, 'outcome' | 'partition'> {
   readonly at: string;
-  readonly protocol: 'http' | 'tcp';
-  /** The label of the operation in the metrics, for example `put`. */
-  readonly kind: string;
-  readonly durationMs: number;
   /**
    * An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has
    * left.
@@ -88,7 +84,6 @@ interface RecentSlowRequest {
   readonly status: number | string;
   /** Null: the request has no key, or several. */
   readonly partition: number | null;
-  readonly requestId: string;
 }
 
 /**

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { LogFields, Logger } from '../../../src/base/logger.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { Prng } from '../../../src/base/prng.js';
-import { LeaderMonitor } from '../../../src/server/node/leader-monitor.js';
+import { monitorLeaders, type Monitor } from '../../../src/server/node/monitors.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
 
@@ -14,14 +14,14 @@ class World {
   readonly lines: (LogFields & { readonly level: string })[] = [];
   leaderless = 0;
   silentNodes: readonly string[] = [];
-  readonly watch: LeaderMonitor;
+  readonly watch: Monitor;
 
   constructor() {
     const take =
       (level: string): Logger['info'] =>
       (fields) =>
         void this.lines.push({ level, ...fields });
-    this.watch = new LeaderMonitor({
+    this.watch = monitorLeaders({
       partitions: PARTITIONS,
       leaderless: () => this.leaderless,
       silentNodes: () => this.silentNodes,

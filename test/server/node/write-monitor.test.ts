@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
 import { Prng } from '../../../src/base/prng.js';
-import { WriteMonitor } from '../../../src/server/node/write-monitor.js';
+import { monitorWrites } from '../../../src/server/node/monitors.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
 
@@ -20,7 +20,7 @@ class World {
       (fields, text) =>
         void this.lines.push([level, text, fields]);
     const logger = { ...SILENT_LOGGER, info: take('info'), warn: take('warn') };
-    new WriteMonitor({ refusal: () => this.refusal, clock: new SimClock(this.scheduler), logger });
+    monitorWrites(() => this.refusal, new SimClock(this.scheduler), logger);
   }
 
   async be(refusal: CairnError | null, forMs: number): Promise<void> {

@@ -30,6 +30,7 @@ import {
   results,
   revision,
   WRITE_PROBLEMS,
+  type Schema,
 } from './openapi-parts.js';
 import type { HttpOperation, Operation } from './operation.js';
 import { putProblem } from './put.js';
@@ -57,16 +58,7 @@ export const BATCH: Operation<'batch'> = {
       operationId: 'batchPut',
       parameters: [ATOMIC, IDEMPOTENCY_KEY],
       requestBody: jsonBody({ type: 'object', maxProperties: 10_000 }),
-      responses: {
-        200: ok('all stored', results(object({ revision })), LIST_HEADERS),
-        207: ok(
-          'some keys failed',
-          results(object({ revision, error: { $ref: '#/components/schemas/Problem' } }, [])),
-          LIST_HEADERS,
-        ),
-        422: KEY_REUSED,
-        ...WRITE_PROBLEMS,
-      },
+      responses: batchResponses('all stored', { revision }),
       handle: handleBatchPut,
     },
   ],
@@ -89,20 +81,22 @@ export const BATCH_DELETE: HttpOperation = {
       operationId: 'batchDelete',
       parameters: [ATOMIC, IDEMPOTENCY_KEY],
       requestBody: keyList,
-      responses: {
-        200: ok('keys absent', results(object({ deleted: boolean, revision })), LIST_HEADERS),
-        207: ok(
-          'some keys failed',
-          results(object({ deleted: boolean, revision, error: { $ref: '#/components/schemas/Problem' } }, [])),
-          LIST_HEADERS,
-        ),
-        422: KEY_REUSED,
-        ...WRITE_PROBLEMS,
-      },
+      responses: batchResponses('keys absent', { deleted: boolean, revision }),
       handle: handleBatchDelete,
     },
   ],
 };
+
+/** `result` has the members of the result for one key. */
+function batchResponses(success: string, result: Record<string, Schema>): Schema {
+  const error = { $ref: '#/components/schemas/Problem' };
+  return {
+    200: ok(success, results(object(result)), LIST_HEADERS),
+    207: ok('some keys failed', results(object({ ...result, error }, [])), LIST_HEADERS),
+    422: KEY_REUSED,
+    ...WRITE_PROBLEMS,
+  };
+}
 
 function handleBatchPut(target: AnswerTarget, _request: HttpRequest, query: Query): void {
   const isAtomic = booleanParameter(query, 'atomic');

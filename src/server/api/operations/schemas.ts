@@ -16,7 +16,7 @@ import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.j
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
-import { invalidRequest } from '../problem.js';
+import { invalidRequest, throwIf } from '../problem.js';
 import type { SchemaCalls, DataCalls } from './data-calls.js';
 import {
   array,
@@ -152,8 +152,7 @@ export const SCHEMAS: HttpOperation = {
 async function visibleSchemas({ identity }: Exchange, schemas: SchemaCalls): Promise<PrefixSchema[]> {
   const all = await schemas.list();
   // A token that has ended meanwhile must get its error, and not an empty list.
-  const refusal = identity?.refusal() ?? null;
-  if (refusal !== null) throw refusal;
+  throwIf(identity?.refusal() ?? null);
   return all.filter(({ prefix }) => identity === null || identity.maySeeSchema(keyBytes(prefix)));
 }
 

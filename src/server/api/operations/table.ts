@@ -24,12 +24,9 @@ import { DESCRIPTION } from './management/description.js';
 import { FEEDS } from './management/feeds.js';
 import { HEALTH } from './management/health.js';
 import { RECENT_HISTORY } from './management/history.js';
-import { LEADER_ZONE } from './management/leader-zone.js';
-import { MIRROR_STATUS } from './management/mirror-status.js';
-import { PROMOTION } from './management/promotion.js';
+import { MIRROR_ROLE } from './management/mirror-role.js';
 import { ROLES } from './management/roles.js';
 import { SETTINGS } from './management/settings.js';
-import { TOKEN_COOKIE } from './management/token-cookie.js';
 import { TOKENS } from './management/tokens.js';
 import { USERS } from './management/users.js';
 import { MIRROR } from './mirror.js';
@@ -77,20 +74,17 @@ const OPERATIONS = {
   rights: RIGHTS,
   login: LOGIN,
   auth: AUTH,
-  tokenCookie: TOKEN_COOKIE,
   users: USERS,
   roles: ROLES,
   tokens: TOKENS,
   console: CONSOLE,
   backup: BACKUP,
   feeds: FEEDS,
-  promotion: PROMOTION,
-  mirrorStatus: MIRROR_STATUS,
+  mirrorRole: MIRROR_ROLE,
   settings: SETTINGS,
   ports: PORTS,
   health: HEALTH,
   cluster: CLUSTER,
-  leaderZone: LEADER_ZONE,
   compact: COMPACT,
   history: RECENT_HISTORY,
   description: DESCRIPTION,

@@ -11,7 +11,7 @@ import {
 import { inList } from '../../../../database/commands/evaluate-txn.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
 import { lengthProblem } from '../../../../database/commands/txn.js';
-import { invalidRequest, prefixed } from '../../problem.js';
+import { invalidRequest, prefixed, throwIf } from '../../problem.js';
 import { JsonMembers, quoted } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
@@ -49,8 +49,7 @@ export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount:
   }
   scanner.finish();
   scanner.release();
-  const problem = lengthProblem(compares.length, success.length, failure.length);
-  if (problem !== null) throw problem;
+  throwIf(lengthProblem(compares.length, success.length, failure.length));
   return { kind: 'txn', compares, success, failure };
 }
 
@@ -66,8 +65,7 @@ function inEnvelope(enter: () => void): void {
 /** Reads a list, and adds the position of an element to its error. */
 function eachElement(scanner: JsonScanner, name: string, read: () => void): void {
   for (let position = 0; scanner.nextElement(); position++) {
-    const problem = lengthProblem(position + 1);
-    if (problem !== null) throw problem;
+    throwIf(lengthProblem(position + 1));
     try {
       read();
     } catch (error) {

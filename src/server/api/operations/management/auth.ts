@@ -1,11 +1,12 @@
 import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../../base/roles.js';
 import { CairnError } from '../../../../base/errors.js';
 import { successorOfPrefix } from '../../../../base/key-ranges.js';
-import { tokenOf } from '../../http/authentication.js';
+import { LOGIN_MS } from '../../../../database/access/auth-config.js';
+import { cookieScope, tokenCookie, tokenOf } from '../../http/authentication.js';
 import { keyBytes } from '../../http/request/key.js';
-import type { AnswerTarget } from '../../http/response/answer.js';
-import { invalidRequest } from '../../problem.js';
-import { array, boolean, integer, object, parameter, string } from '../openapi-parts.js';
+import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
+import { invalidRequest, throwIf } from '../../problem.js';
+import { array, boolean, described, integer, object, parameter, string } from '../openapi-parts.js';
 import {
   accessBody,
   answers,
@@ -105,6 +106,26 @@ export const AUTH = managementOperation(
     responses: answers(object({ user: string, allowed: boolean, reason: string }, ['user', 'allowed'])),
     answer: canI,
   }),
+  // An edge has no password hashes, so nobody can log in there. A page could send a token with each
+  // request, but an EventSource and a download can't. So this call turns a token into the cookie that
+  // a login would have set.
+  {
+    method: 'put',
+    path: `${AUTH_PATH}/cookie`,
+    right: 'user',
+    isAboutAccess: true,
+    operationId: 'setCookie',
+    description: 'Sets the token of this request as the cookie of a login, for at most 12 hours.',
+    responses: { 200: described('the cookie is set', object({ user: string })) },
+    handle(target, request) {
+      // Only a token that has been verified gets into the header.
+      const { user } = requireUser(target.identity);
+      const { guard } = target.context;
+      const cookie = tokenCookie(tokenOf(request, guard), LOGIN_MS / 1000, cookieScope(request, guard));
+      const headers = `application/json\r\nCache-Control: no-store\r\nSet-Cookie: ${cookie}`;
+      writeAnswer(target, 200, headers, JSON.stringify({ user }));
+    },
+  },
 );
 
 /** Creates the first administrator, or resets the password of an administrator. */
@@ -166,8 +187,7 @@ async function canI({ exchange, query }: JsonCall, { accessCalls }: ManagementCa
   const self = exchange.identity;
   // Only administrators may ask about the rights of other users.
   if (name !== undefined && name !== self?.user) {
-    const refusal = self?.clusterRefusal('admin') ?? null;
-    if (refusal !== null) throw refusal;
+    throwIf(self?.clusterRefusal('admin') ?? null);
   }
   const identity =
     name === undefined || name === self?.user ? requireUser(self) : accessCalls.access.known.ofUser(name);

@@ -7,6 +7,7 @@ import type { Logins } from '../../../../database/access/logins.js';
 import type { Settings } from '../../../../replication/cluster/settings.js';
 import type { Backups } from '../../../../streams/backup/backups.js';
 import type { Feeds } from '../../../../streams/feeds/feeds.js';
+import type { AuditedFields } from '../../../observability/audit-log.js';
 import type { MetricsHistory, NodeHistory } from '../../../observability/metrics-history.js';
 import type { Service } from '../../../../database/service/service.js';
 import type { RecentSlowRequests } from '../../../observability/slow-requests.js';
@@ -56,13 +57,10 @@ export interface DirectoryToken {
   used(): void;
 }
 
+export type CallerFields = Pick<AuditedFields, 'user' | 'address' | 'requestId'>;
+
 /** An audit record of a change, without secrets. With the outcome 'unknown', the change may have been stored. */
-export type RecordedChange = DescribedChange & {
-  readonly user: string | null;
-  readonly address: string;
-  readonly requestId: string;
-  readonly outcome: 'ok' | 'unknown';
-};
+export type RecordedChange = DescribedChange & CallerFields & { readonly outcome: 'ok' | 'unknown' };
 
 export type BackupCalls = Pick<Backups, 'set' | 'status'>;
 

@@ -1,5 +1,6 @@
 import { ZONE_WARNING_CODES, type ClusterStatus } from '../../../../base/cluster-json.js';
 import type { ClusterResponse } from '../../../../replication/cluster/members/requests.js';
+import { MAX_AUDITED_ID_LENGTH } from '../../admission.js';
 import { clusterStatus, askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
 import { invalidRequest } from '../../problem.js';
@@ -23,6 +24,7 @@ const PATH = '/api/v1/cluster';
 const MAX_BODY_BYTES = 4096;
 
 const zone = { ...string, description: 'absent if the node has none' };
+const zoneOrNull = { type: ['string', 'null'], description: 'null: any node may lead', examples: ['eu'] };
 const encryption = {
   ...object({
     key: { ...string, description: 'the id of the key that the node writes with, or plain' },
@@ -155,7 +157,7 @@ const MEMBER_PROBLEMS: Schema = {
 };
 export const unreachable = array(object({ id: string, reason: string }));
 
-/** Shows the nodes and partitions, and changes members, leaders and the cluster version. */
+/** Shows the nodes and partitions, and changes members, leaders, the leader zone and the cluster version. */
 export const CLUSTER = managementOperation(
   jsonRoute({
     method: 'get',
@@ -262,6 +264,23 @@ export const CLUSTER = managementOperation(
     },
     answer: async (_, { upgrade }) => ({ version: await upgrade() }),
   }),
+  jsonRoute({
+    right: 'admin',
+    method: 'put',
+    path: `${PATH}/leader-zone`,
+    operationId: 'setLeaderZone',
+    description:
+      'The nodes of this zone lead all partitions and the meta group while the zone is up. Each partition gets a replica there. The setting ends when the last node of the zone is removed.',
+    responses: {
+      200: described('stored; the leaders move within seconds', object({ epoch: integer, zone: zoneOrNull })),
+      400: problem('invalid_request, invalid_json'),
+      409: problem('membership_refused: no node is in this zone, or a node has no zone'),
+      501: problem('not_implemented: the cluster version is below 9'),
+      503: problem('unavailable: the cluster map has no leader'),
+    },
+    body: { schema: object({ zone: zoneOrNull }), maxBytes: MAX_BODY_BYTES },
+    answer: setLeaderZone,
+  }),
 );
 
 export function ownStatus({ service, members }: ManagementCalls): ClusterStatus {
@@ -291,4 +310,13 @@ async function changeLeader({ argument, members: body }: JsonCall, { members }: 
 
 function memberListOf({ map }: ClusterResponse): object {
   return { epoch: map.epoch, nodes: memberEntries(map) };
+}
+
+async function setLeaderZone({ exchange, members: body }: JsonCall, { members }: ManagementCalls): Promise<object> {
+  const zone = body.value('zone');
+  if (zone !== null && typeof zone !== 'string') throw body.wrong('zone', 'the name of a zone, or null');
+  // The zone is in the body, which the audit log does not read.
+  if (exchange.audited !== null && zone !== null) exchange.audited.names['zone'] = zone.slice(0, MAX_AUDITED_ID_LENGTH);
+  const { map } = await members.request({ kind: 'leader-zone', zone });
+  return { epoch: map.epoch, zone: map.leaderZone ?? null };
 }

@@ -7,9 +7,7 @@ import { instantOfTime, timeToMs, type Revision } from '../../../../base/times.j
 import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
 import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
 import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.js';
-import type { HttpRequest } from '../../../../ports/http.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
-import { decodePercent } from '../../http/request/key.js';
 import { described, object, problem, string, type Schema } from '../openapi-parts.js';
 import type { ManagementCalls, FeedCalls } from './calls.js';
 import {
@@ -21,7 +19,7 @@ import {
   FEED_START,
   STORED_FEED,
 } from './feed-schemas.js';
-import { jsonRoute, managementOperation, callerOf, type JsonCall } from './json-route.js';
+import { jsonRoute, managementOperation, callerOf, type JsonCall, decodedName } from './json-route.js';
 
 const PATH = '/api/v1/feeds';
 /** The largest filter, and room for the prefix and the sink. */
@@ -37,7 +35,7 @@ const ONE = {
   path: `${PATH}/{name}`,
   right: 'feeds',
   parameters: [FEED_NAME_PARAMETER],
-  argument: (request: HttpRequest) => decodePercent(request.getParameter(0) ?? '', 'the name', 'invalid_request'),
+  argument: decodedName,
 } as const;
 /** A feed goes on reading when authentication is turned on, so it needs a user as soon as there is one. */
 const CHANGE = { ...ONE, isAboutAccess: true } as const;

@@ -5,11 +5,12 @@ import type { HttpRequest } from '../../../../ports/http.js';
 import { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request/body.js';
 import { JsonMembers, readManagementMembers } from '../../http/request/json-members.js';
+import { decodePercent } from '../../http/request/key.js';
 import type { Query } from '../../http/request/query.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
 import { jsonBody, type ObjectSchema } from '../openapi-parts.js';
 import type { HttpOperation, Route } from '../operation.js';
-import type { ManagementCalls, RecordedChange } from './calls.js';
+import type { CallerFields, ManagementCalls } from './calls.js';
 
 export type ManagementRoute = Route<ManagementCalls>;
 
@@ -77,11 +78,11 @@ export function jsonRoute({ body, isPrivate, argument: argumentOf, answer, ...ro
   };
 }
 
+export function decodedName(request: HttpRequest): string {
+  return decodePercent(request.getParameter(0) ?? '', 'the name', 'invalid_request');
+}
+
 /** The fields that identify the caller in a log line about a change. */
-export function callerOf({
-  identity,
-  address,
-  requestId,
-}: AnswerTarget): Pick<RecordedChange, 'user' | 'address' | 'requestId'> {
+export function callerOf({ identity, address, requestId }: AnswerTarget): CallerFields {
   return { user: identity?.user ?? null, address, requestId };
 }

@@ -1,6 +1,5 @@
-import { decodePercent } from '../../http/request/key.js';
 import { described, inPath, integer, object, problem } from '../openapi-parts.js';
-import { jsonRoute, managementOperation } from './json-route.js';
+import { jsonRoute, managementOperation, decodedName } from './json-route.js';
 
 const MAX_BODY_BYTES = 1 << 20;
 
@@ -11,7 +10,7 @@ export const SETTINGS = managementOperation(
     method: 'put',
     path: '/api/v1/settings/{name}',
     parameters: [inPath('name')],
-    argument: (request) => decodePercent(request.getParameter(0) ?? '', 'the name', 'invalid_request'),
+    argument: decodedName,
     operationId: 'restoreSetting',
     description: 'Replaces a cluster setting by its document from a backup. Schemas and users have their own calls.',
     body: { schema: object({ document: { type: 'object' } }), maxBytes: MAX_BODY_BYTES },

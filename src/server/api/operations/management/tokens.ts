@@ -1,6 +1,7 @@
 import { LISTED, LOGGED_IN, LOGIN_MS, MAX_TOKEN_MS } from '../../../../database/access/auth-config.js';
 import { secondsOfJson } from '../../http/request/ttl.js';
 import { array, duration, inPath, object, string, time, type Schema } from '../openapi-parts.js';
+import { throwIf } from '../../problem.js';
 import {
   accessBody,
   answers,
@@ -104,8 +105,7 @@ async function revokeToken({ exchange, argument: id }: JsonCall, { accessCalls }
   accessCalls.access.refuseOnMirror();
   const identity = requireUser(exchange.identity);
   const isOwn = id === identity.proof.tokenId;
-  const notOwn = id.startsWith(LISTED) || isOwn ? null : identity.clusterRefusal('admin');
-  if (notOwn !== null) throw notOwn;
+  if (!id.startsWith(LISTED) && !isOwn) throwIf(identity.clusterRefusal('admin'));
   const { nowMs } = accessCalls.access.known;
   // A token of another issuer may live longer than a login.
   const longestMs = nowMs + (id.startsWith(LOGGED_IN) ? LOGIN_MS : MAX_TOKEN_MS);

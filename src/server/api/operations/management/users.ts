@@ -4,6 +4,7 @@ import { CairnError } from '../../../../base/errors.js';
 import { networkOf } from '../../client-address.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
 import { array, boolean, inPath, object, string, type Schema } from '../openapi-parts.js';
+import { throwIf } from '../../problem.js';
 import {
   accessBody,
   answers,
@@ -138,8 +139,7 @@ function hashOf(members: JsonMembers, identity: Identity): string | null {
   const isCheap = Number(memory) <= MAX_HASH_KIB && Number(passes) <= MAX_HASH_PASSES;
   if (!isCheap || Object.keys(password).length > 1)
     throw members.wrong('password', 'text, or {"hash": a hash of argon2id}');
-  const refusal = identity.clusterRefusal('admin');
-  if (refusal !== null) throw refusal;
+  throwIf(identity.clusterRefusal('admin'));
   return hash as string;
 }
 

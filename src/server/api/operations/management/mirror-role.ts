@@ -1,4 +1,4 @@
-import { decodePercent } from '../../http/request/key.js';
+import type { MirrorStatusJson } from '../../../../base/mirror-json.js';
 import {
   array,
   boolean,
@@ -11,9 +11,31 @@ import {
   string,
   time,
 } from '../openapi-parts.js';
-import { jsonRoute, managementOperation, callerOf } from './json-route.js';
+import type { ManagementCalls } from './calls.js';
+import { jsonRoute, managementOperation, callerOf, type JsonCall, decodedName } from './json-route.js';
 
 const MAX_BODY_BYTES = 1024;
+
+const STANDBY = object({ name: string, revision, lagSeconds: { type: 'number', minimum: 0 } });
+
+const STATUS = object(
+  {
+    role: { enum: ['source', 'edge', 'standby'] },
+    state: { enum: ['copying', 'following', 'offline', 'diverged'], description: 'of a mirror' },
+    revision,
+    stalenessMs: { ...integer, description: 'the most by which a stale read at this node is behind the source' },
+    prefixes: { ...array(string), description: 'of an edge' },
+    name: { ...string, description: 'of a standby' },
+    error: { ...string, description: 'why the mirror does not follow; needs the right metrics' },
+    warnings: { ...array(string), description: 'what needs the attention of an operator; needs the right metrics' },
+    standbys: { ...array(STANDBY), description: 'of a source; needs the right metrics' },
+    unfencedSource: {
+      ...boolean,
+      description: 'true after a forced promotion, while the old source may still take writes',
+    },
+  },
+  ['role', 'revision'],
+);
 
 const PROMOTION_ANSWER = object(
   {
@@ -27,8 +49,11 @@ const PROMOTION_ANSWER = object(
   ['role', 'forced', 'revision', 'time', 'firstRevision'],
 );
 
-/** Promotes a standby, and lets a source forget a standby or its former source. The node logs each of these calls. */
-export const PROMOTION = managementOperation(
+/**
+ * Shows whether this cluster follows another, and how far behind it is. Promotes a standby, and lets a source forget a
+ * standby or its former source. The node logs each of these changes.
+ */
+export const MIRROR_ROLE = managementOperation(
   jsonRoute({
     right: 'admin',
     method: 'post',
@@ -58,7 +83,7 @@ export const PROMOTION = managementOperation(
     operationId: 'forgetStandby',
     description: 'The source keeps no more history for this standby. One that still runs is listed again at once.',
     parameters: [inPath('name', string, 'the name that the standby has from --standby')],
-    argument: (request) => decodePercent(request.getParameter(0) ?? '', 'the name', 'invalid_request'),
+    argument: decodedName,
     responses: {
       200: described('the standby is forgotten', object({ name: string })),
       404: problem('name_not_found'),
@@ -88,4 +113,26 @@ export const PROMOTION = managementOperation(
       return { unfencedSource: false };
     },
   }),
+  jsonRoute({
+    method: 'get',
+    path: '/api/v1/mirror',
+    right: 'user',
+    operationId: 'mirrorStatus',
+    description: 'The node answers from what it knows, also while the source is unreachable.',
+    responses: { 200: described('role, state and lag; `revision` is the watermark of a mirror', STATUS) },
+    answer: async (call, calls) => statusFor(call, calls),
+  }),
 );
+
+/**
+ * Every user may see which keys a mirror has, and how stale they are. Errors name the addresses of the source, so
+ * errors, warnings and standbys need the right `metrics`.
+ */
+function statusFor({ exchange }: JsonCall, { mirror }: ManagementCalls): MirrorStatusJson {
+  const status = mirror.status();
+  if ((exchange.identity?.clusterRefusal('metrics') ?? null) === null) {
+    return status.role === 'source' ? { ...status, standbys: status.standbys ?? [] } : status;
+  }
+  const { error: _error, warnings: _warnings, standbys: _standbys, ...shown } = status;
+  return shown;
+}
