@@ -131,3 +131,16 @@ export function missingRight(right: 'write' | 'admin', what: string): AuthError 
   const text = `this user may not ${what}: none of its roles allows it. Nothing was written`;
   return new AuthError('forbidden', text, 'refused', { extra: { right } });
 }
+
+/** Runs code that validates the user's input, and turns its CairnError into a UsageError. */
+export function asUsage<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throwAsUsage(error);
+  }
+}
+
+export function throwAsUsage(error: unknown): never {
+  throw error instanceof CairnError ? new UsageError(error.message, { cause: error }) : error;
+}

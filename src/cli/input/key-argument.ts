@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { fromBase64 } from '../../encoding/codec/base64.js';
 import {
   addConnectionOptions,
@@ -8,6 +8,7 @@ import {
 } from '../connect/connection-options.js';
 import { UsageError } from '../exit-code.js';
 import type { OutputFormat } from '../terminal/output.js';
+import { ttlOrNever } from './numbers.js';
 
 /** The options of every command for one key. */
 export type KeyOptions = ConnectionOptions & { readonly keyBase64?: true };
@@ -26,4 +27,10 @@ export function keyOf(text: string, { keyBase64 }: KeyOptions): Buffer {
   const key = keyBase64 === true ? fromBase64(text) : Buffer.from(text, 'utf8');
   if (key === null) throw new UsageError(`expected a key in base64, found ${JSON.stringify(text)}`);
   return key;
+}
+
+/** The option of the commands that can also remove an expiry. */
+export function ttlOption(): Option {
+  const description = 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never';
+  return new Option('--ttl <duration>', description).argParser(ttlOrNever);
 }

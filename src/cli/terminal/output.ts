@@ -151,16 +151,6 @@ export function writeRecord(
   );
 }
 
-/** The answer of a command that has written a key. */
-export function writeRevision(
-  terminal: Terminal,
-  key: Uint8Array,
-  revision: number,
-  output: OutputFormat,
-): Promise<void> {
-  return writeRecord(terminal, output, { revision }, key);
-}
-
 /** When something with this revision was written. */
 export function timeOf(revision: number): string {
   return new Date(revisionToMs(revision)).toISOString();

@@ -1,7 +1,7 @@
 import type { AccessChange } from '../../../client/management/bodies.js';
-import type { Call } from '../../../client/management/calls.js';
-import { callManagement, type ManagementPort } from '../../connect/call-management.js';
-import { say, type Terminal } from '../../terminal/output.js';
+import { deleteAccess, getAccess, type Call } from '../../../client/management/calls.js';
+import { callManagement, type ManagementOptions, type ManagementPort } from '../../connect/call-management.js';
+import { say, writeRows, type Terminal } from '../../terminal/output.js';
 
 /** Changes users, roles or tokens. Tells the user if some nodes have not confirmed the change. */
 export async function changeAccess<Json extends AccessChange>(
@@ -15,4 +15,16 @@ export async function changeAccess<Json extends AccessChange>(
   const nodes = `${pending.slice(0, 10).join(', ')}${pending.length > 10 ? ` and ${pending.length - 10} others` : ''}`;
   say(terminal, `stored, but not confirmed by ${nodes}: until they hear of it, what was allowed before counts there`);
   return answer;
+}
+
+export async function deleteNamed(
+  terminal: Terminal,
+  kind: 'users' | 'roles',
+  name: string,
+  options: ManagementOptions,
+): Promise<void> {
+  // Deleting an unknown user or role succeeds, so this read is what reports a mistyped name.
+  await callManagement(options, getAccess(kind, name));
+  const answer = await changeAccess(terminal, options, deleteAccess(kind, name));
+  await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);
 }

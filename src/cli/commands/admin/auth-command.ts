@@ -9,6 +9,7 @@ import {
   addManagementOptions,
   callHttpPort,
   callManagement,
+  type HttpPort,
   type ManagementOptions,
 } from '../../connect/call-management.js';
 import { commandName } from '../../command-name.js';
@@ -20,17 +21,15 @@ import {
   type OutputOptions,
 } from '../../connect/connection-options.js';
 import { CredentialsError, EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { addTlsOption, tlsOptionsOf, type TlsOptions } from '../../connect/fetch-node.js';
+import { addTlsOption, tlsOptionsOf } from '../../connect/fetch-node.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
 import { contextNamed, readContexts, writeContexts } from '../../connect/contexts.js';
 import { changeAccess } from './access-call.js';
 
 type LoginOptions = OutputOptions &
-  TlsOptions & {
+  HttpPort & {
     readonly user: string;
-    readonly http: string;
-    readonly timeoutMs: number;
     readonly passwordFile?: string;
     readonly save?: true;
     /** The context that `http` was taken from. `takeTarget` sets this option. */
@@ -56,9 +55,7 @@ Examples:
   );
   const add = (name: string, description: string): Command =>
     addManagementOptions(auth.command(name).description(description));
-  add('status', 'show whether requests need a token, and who you are').action((options: ManagementOptions) =>
-    status(terminal, options),
-  );
+  add('status', 'show whether requests need a token, and who you are').action(status.bind(null, terminal));
   add('enable', 'let nobody in without a token').action((options: ManagementOptions) =>
     enable(terminal, options, true),
   );
@@ -69,10 +66,10 @@ Examples:
   add('can-i <right> [key]', 'tell whether you, or another user, may do something; exit code 5 if not')
     .option('--as <user>', 'ask about another user, as an administrator')
     .option('--prefix <prefix>', 'ask about all keys with this prefix')
-    .action((right: string, key: string | undefined, options: CanIOptions) => canI(terminal, right, key, options));
+    .action(canI.bind(null, terminal));
   add('replace-keys', 'end all tokens at once, those of programs too; everybody has to log in again')
     .option('--yes', 'do not ask')
-    .action((options: ManagementOptions & { readonly yes?: true }) => replaceKeys(terminal, options));
+    .action(replaceKeys.bind(null, terminal));
   auth
     .command('reset')
     .description('let `cairn init` set a new password of an administrator; needs a stopped node')
@@ -88,7 +85,7 @@ function defineLogin(login: Command, terminal: Terminal): void {
     .option('--save', 'keep the token in the context, and do not print it')
     .addOption(httpOption())
     .addOption(timeoutOption())
-    .action((options: LoginOptions) => runLogin(terminal, options));
+    .action(runLogin.bind(null, terminal));
   addOutputOption(addTlsOption(login), 'raw');
 }
 

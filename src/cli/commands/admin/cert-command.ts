@@ -46,17 +46,15 @@ Examples:
       .description(description)
       .addOption(new Option('--dir <folder>', 'folder of the keys and certificates').default('certs'))
       .option('--days <duration>', 'how long it is valid; a number is days', parseDays, days);
-  add('ca', 'make the authority of a cluster', 3650).action((options: Options) => makeCa(terminal, options));
+  add('ca', 'make the authority of a cluster', 3650).action(makeCa.bind(null, terminal));
   add('node <node>', 'make the key and the certificate of a node', 365)
     .addOption(
       new ListOption('--host <names>', 'names and addresses by which clients call the node, separated by commas'),
     )
-    .action((node: string, options: Options & { readonly host?: string }) => makeNode(terminal, node, options));
-  add('client <user>', 'make the key and the certificate of a user', 365).action((user: string, options: Options) =>
-    makeClient(terminal, user, options),
-  );
+    .action(makeNode.bind(null, terminal));
+  add('client <user>', 'make the key and the certificate of a user', 365).action(makeClient.bind(null, terminal));
   add('renew <name>', 'make a new key and certificate with the same names, for example of node-n1', 365).action(
-    (name: string, options: Options) => renew(terminal, name, options),
+    renew.bind(null, terminal),
   );
 }
 

@@ -1,26 +1,25 @@
 import { Option, type Command } from 'commander';
+import { setTimeout as after } from 'node:timers/promises';
+import type { ManagementOptions } from '../../connect/call-management.js';
 import { fetchOverview } from './cluster/fetch-status.js';
 import { defineLeaderZone } from './cluster/leader-zone.js';
 import { renderOverview, renderRaw } from './cluster/render.js';
 import { defineUpgrade } from './cluster/upgrade.js';
-import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
+import { addOutputOption, timeoutOption } from '../../connect/connection-options.js';
 import { messageOf, NotServingError } from '../../exit-code.js';
 import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.js';
 import { say, write, type Terminal } from '../../terminal/output.js';
 import { ownSequence } from '../../terminal/terminal-guard.js';
-import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
+import { addAccessOptions } from '../../connect/token-option.js';
 
-type Options = OutputOptions &
-  AccessOptions & {
-    readonly management: string;
-    readonly endpoints?: string;
-    readonly timeoutMs: number;
-    readonly partitions?: true;
-    readonly json?: true;
-    readonly watch?: true;
-    readonly interval: number;
-    readonly times?: number;
-  };
+type Options = ManagementOptions & {
+  readonly endpoints?: string;
+  readonly partitions?: true;
+  readonly json?: true;
+  readonly watch?: true;
+  readonly interval: number;
+  readonly times?: number;
+};
 
 const CLEAR_SCREEN = '\u001b[H\u001b[2J';
 
@@ -65,7 +64,7 @@ Examples:
   cairn cluster status --watch
   cairn cluster status --json | jq .withoutLeader`,
     )
-    .action((options: Options) => runStatus(terminal, options));
+    .action(runStatus.bind(null, terminal));
   addOutputOption(addAccessOptions(status), 'table');
   defineLeaderZone(cluster, terminal);
   defineUpgrade(cluster, terminal);
@@ -83,13 +82,13 @@ async function runStatus(terminal: Terminal, options: Options): Promise<void> {
       if (!(error instanceof NotServingError) || i >= times) throw error;
       say(terminal, messageOf(error));
     }
-    await new Promise((resolve) => setTimeout(resolve, Math.min(options.interval * 1000, LONGEST_TIMER_MS)));
+    await after(Math.min(options.interval * 1000, LONGEST_TIMER_MS));
   }
 }
 
 /** Prints one overview; throws when a partition has no leader. */
 async function printOverview(terminal: Terminal, options: Options, clear: string): Promise<void> {
-  const overview = await fetchOverview(options.endpoints ?? options.management, options.timeoutMs, options);
+  const overview = await fetchOverview({ ...options, management: options.endpoints ?? options.management });
   const { groups, withoutLeader } = overview;
   const output = options.json === true ? 'json' : options.output;
   if (output === 'json') await write(terminal, `${JSON.stringify(overview)}\n`);

@@ -39,22 +39,19 @@ Examples:
     .option('--tls-cert <file>', 'certificate that says which user you are')
     .option('--tls-key <file>', 'its key')
     .option('--token-file <file>', 'file with your token; each command reads it again')
-    .action((name: string, options: Context) => set(terminal, name, options));
-  context
-    .command('use <context>')
-    .description('make a context the current one')
-    .action((name: string) => use(terminal, name));
+    .action(set.bind(null, terminal));
+  context.command('use <context>').description('make a context the current one').action(use.bind(null, terminal));
   context
     .command('unset')
     .description('have no current context')
     .action(() => writeContexts(terminal, { ...readContexts(terminal), current: null }));
   addOutputOption(context.command('list').description('show the contexts, without their tokens'), 'table').action(
-    (options: OutputOptions) => list(terminal, options),
+    list.bind(null, terminal),
   );
   context
     .command('delete <context>')
     .description('delete a context with its token')
-    .action((name: string) => remove(terminal, name));
+    .action(remove.bind(null, terminal));
 }
 
 function set(terminal: Terminal, name: string, given: Context): void {

@@ -5,7 +5,6 @@ import * as calls from '../../../client/management/calls.js';
 import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.js';
 import { plainByDefault } from '../../../streams/backup/backup-keys.js';
 import { callManagement, fetchFeeds, UnsupportedError, type ManagementPort } from '../../connect/call-management.js';
-import type { AccessOptions } from '../../connect/token-option.js';
 import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.js';
 import { troubleText } from '../feeds/print-feeds.js';
 import { fetchOverview } from './cluster/fetch-status.js';
@@ -34,13 +33,13 @@ const FAR_BEHIND_SECONDS = 300;
 const LONG_PAUSE_SECONDS = 3600;
 
 /** Checks a running cluster. No finding is a failure: a node can run here whatever the cluster says. */
-export async function clusterFindings(
-  management: string,
-  timeoutMs: number,
-  access: AccessOptions,
-): Promise<Finding[]> {
+export async function checkCluster(call: ManagementPort): Promise<Finding[]> {
+  return (await Promise.all([clusterFindings(call), feedFindings(call), backupFindings(call)])).flat();
+}
+
+export async function clusterFindings(call: ManagementPort): Promise<Finding[]> {
   try {
-    const overview = await fetchOverview(management, timeoutMs, access);
+    const overview = await fetchOverview(call);
     const zones = overview.zones === undefined ? [] : zoneFindings(overview.zones);
     return [versionFinding(overview), ...zones, ...encryptionFindings(overview)];
   } catch (error) {
@@ -76,7 +75,7 @@ function zoneFindings({ state, items, summary, warnings }: ZoneStatus): Finding[
 }
 
 /** Warns if nodes lack the key of the backup, or if encrypted nodes have a backup that is plain by default. */
-export async function backupFindings(call: ManagementPort): Promise<Finding[]> {
+async function backupFindings(call: ManagementPort): Promise<Finding[]> {
   const check = 'backup key';
   try {
     const { address, key, warning } = await callManagement(call, calls.getBackup);
@@ -84,7 +83,7 @@ export async function backupFindings(call: ManagementPort): Promise<Finding[]> {
     if (warning !== undefined) return [{ check, status: 'warn', detail: warning }];
     if (key !== undefined) return [{ check, status: 'ok', detail: key === 'plain' ? 'plain, as chosen' : key }];
     // The node that has answered knows only that it is not encrypted itself.
-    const { nodes } = await fetchOverview(call.management, call.timeoutMs, call);
+    const { nodes } = await fetchOverview(call);
     const encrypted = nodes.find(({ encryption }) => (encryption?.key ?? 'plain') !== 'plain');
     if (encrypted === undefined) return [];
     return [{ check, status: 'warn', detail: plainByDefault(encrypted.id, encrypted.encryption!.key) }];
@@ -96,7 +95,7 @@ export async function backupFindings(call: ManagementPort): Promise<Finding[]> {
 }
 
 /** A warning for each feed that is lost, failing or far behind. A cluster without feeds has no finding. */
-export async function feedFindings(call: ManagementPort): Promise<Finding[]> {
+async function feedFindings(call: ManagementPort): Promise<Finding[]> {
   try {
     return findingsOf((await fetchFeeds(call)).json.items);
   } catch (error) {

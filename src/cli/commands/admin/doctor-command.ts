@@ -12,9 +12,9 @@ import { chooseServer } from '../../../platform/http/choose-server.js';
 import { glibcVersion } from '../../../platform/http/uws-library.js';
 import { addOutputOption, dataDirOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { addTrustOptions } from '../../connect/fetch-node.js';
-import { backupFindings, clusterFindings, feedFindings, type Finding } from './doctor-cluster.js';
+import { checkCluster, type Finding } from './doctor-cluster.js';
 import { portList, wholeNumber } from '../../input/numbers.js';
-import { colour, rawRows, warn, writeRows, type Terminal } from '../../terminal/output.js';
+import { colour, rawRows, say, warn, writeRows, type Terminal } from '../../terminal/output.js';
 import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
 import { ListOption } from '../../input/repeated-flags.js';
 
@@ -73,7 +73,7 @@ Examples:
   cairn doctor --data-dir /var/lib/cairn -o json
   cairn doctor --management 127.0.0.1:8081`,
     )
-    .action((options: Options) => runDoctor(terminal, options));
+    .action(runDoctor.bind(null, terminal));
   addOutputOption(addAccessOptions(doctor, addTrustOptions), 'table');
 }
 
@@ -88,16 +88,8 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     clock(),
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
   ];
-  const { management, timeoutMs } = options;
-  const checks =
-    management === undefined
-      ? []
-      : [
-          clusterFindings(management, timeoutMs, options),
-          feedFindings({ ...options, management }),
-          backupFindings({ ...options, management }),
-        ];
-  const cluster = (await Promise.all(checks)).flat();
+  const { management } = options;
+  const cluster = management === undefined ? [] : await checkCluster({ ...options, management });
   const findings = [...machine, ...cluster];
   const rows = findings.map(({ check, status, detail }) => [check, status, detail]);
   const raw = rawRows(findings.map(({ check, status, detail }) => [status, check, detail]));
@@ -107,9 +99,9 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     // The table cuts long details; this error has them in full.
     throw new Error(failed.map(({ check, detail }) => `${check}: ${detail}`).join('; '));
   const http = findings.find(({ check }) => check === HTTP_CHECK)!;
-  if (options.output === 'table') terminal.stderr.write(`The HTTP port gets ${http.detail}.\n`);
+  if (options.output === 'table') say(terminal, `The HTTP port gets ${http.detail}.`);
   for (const { status, detail } of cluster) if (options.output === 'table' && status === 'warn') warn(terminal, detail);
-  terminal.stderr.write(`${colour(terminal, 'green', 'A node can run here.')}\n`);
+  say(terminal, colour(terminal, 'green', 'A node can run here.'));
 }
 
 function nodeVersion(): Finding {

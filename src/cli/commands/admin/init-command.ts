@@ -40,7 +40,7 @@ Examples:
   export CAIRN_TOKEN=$(cairn auth login --user ann)
   cairn auth enable                     from now on every request needs a token`,
     )
-    .action((options: Options) => runInit(terminal, options));
+    .action(runInit.bind(null, terminal));
   addManagementOptions(init, { description: 'management port of the node that has this data directory, as host:port' });
 }
 

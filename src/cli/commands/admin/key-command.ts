@@ -2,14 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import type { EncryptionProgress } from '../../../base/cluster-json.js';
-import { CairnError } from '../../../base/errors.js';
 import { keyName, parseKeyName, PLAIN } from '../../../base/key-id.js';
 import { KEY_BYTES, keyLine, masterKey } from '../../../encoding/codec/encryption-keys.js';
 import { readKeyFile } from '../../../platform/secrets/read-keys.js';
 import { encryptionProgress } from '../../../server/api/management/encryption-progress.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
-import { NotServingError, UsageError } from '../../exit-code.js';
+import { NotServingError, throwAsUsage, UsageError } from '../../exit-code.js';
 import { positiveSeconds } from '../../input/numbers.js';
 import { printable, rawRows, say, warn, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { fetchOverview } from './cluster/fetch-status.js';
@@ -35,7 +34,7 @@ Examples:
   (umask 077; set -C; cairn key new > /etc/cairn/keys)
   cairn serve --encryption-key-file /etc/cairn/keys`,
     )
-    .action(() => printNewKey(terminal));
+    .action(printNewKey.bind(null, terminal));
   const list = key
     .command('list <file>')
     .description('print the ids of the keys in a file, in the order of its lines')
@@ -48,7 +47,7 @@ Examples:
   cairn key list /etc/cairn/keys
   ./fetch-keys | cairn key list /dev/stdin`,
     )
-    .action((file: string, options: OutputOptions) => listKeys(terminal, file, options));
+    .action(listKeys.bind(null, terminal));
   addOutputOption(list, 'table');
   defineKeyStatus(key, terminal);
 }
@@ -61,11 +60,7 @@ async function printNewKey(terminal: Terminal): Promise<void> {
 }
 
 async function listKeys(terminal: Terminal, file: string, { output }: OutputOptions): Promise<void> {
-  const { writingId, keys } = await readKeyFile(file, 'key file', (text) => warn(terminal, text)).catch(
-    (error: unknown) => {
-      throw error instanceof CairnError ? new UsageError(error.message) : error;
-    },
-  );
+  const { writingId, keys } = await readKeyFile(file, 'key file', (text) => warn(terminal, text)).catch(throwAsUsage);
   const ids = new Set([writingId, ...keys.map(({ id }) => id)]);
   const items = [...ids].map((id) => ({ key: keyName(id), writes: id === writingId }));
   const rows = items.map(({ key, writes }) => [key, writes ? 'writes and reads' : 'reads']);
@@ -103,7 +98,7 @@ Examples:
   cairn key status --wait 2h --key plain     until encryption is off
   cairn key status -o json | jq .isFinished`,
     )
-    .action((options: Options) => runStatus(terminal, options));
+    .action(runStatus.bind(null, terminal));
   addManagementOptions(status);
 }
 
@@ -133,7 +128,7 @@ async function runStatus(terminal: Terminal, options: Options): Promise<void> {
 }
 
 async function ask(options: Options): Promise<KeyStatus> {
-  const { nodes } = await fetchOverview(options.management, options.timeoutMs, options);
+  const { nodes } = await fetchOverview(options);
   const progress = encryptionProgress(nodes);
   const others = nodes.filter(({ encryption }) => options.key !== undefined && encryption?.key !== options.key);
   if (!progress.isFinished || others.length === 0) return { ...progress, nodes };

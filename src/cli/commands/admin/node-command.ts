@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { setTimeout as after } from 'node:timers/promises';
 import type { MemberEntry } from '../../../base/cluster-json.js';
 import type { NodeChange } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
@@ -7,11 +8,7 @@ import { NotServingError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 
-type Options = ManagementOptions & {
-  readonly wait?: boolean;
-  /** True when `management` is the address of the node that leaves. */
-  readonly callsLeavingNode?: boolean;
-};
+type Options = ManagementOptions & { readonly wait?: boolean };
 
 const POLL_MS = 500;
 
@@ -76,37 +73,24 @@ async function lead(terminal: Terminal, options: Options, node: string, partitio
   );
 }
 
-async function remove(terminal: Terminal, given: Options, id: string): Promise<void> {
-  const { nodeId } = await callManagement(given, calls.getCluster);
-  const options = { ...given, callsLeavingNode: nodeId === id };
+async function remove(terminal: Terminal, options: Options, id: string): Promise<void> {
+  const { nodeId } = await callManagement(options, calls.getCluster);
   let { nodes } = await callManagement(options, calls.removeNode(id));
   if (options.wait !== false) {
     say(terminal, `moving the data of ${id} to other nodes; Ctrl-C does not stop this`);
     while (nodes.some((node) => node.id === id)) {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-      nodes = await othersThan(id, options, nodes);
+      await after(POLL_MS);
+      try {
+        nodes = (await callManagement(options, calls.getCluster)).members!.nodes;
+      } catch (error) {
+        if (!(error instanceof NotServingError) || nodeId !== id) throw error;
+        // A node ends its process when it has left. So if the leaving node stops responding, it has left.
+        nodes = nodes.filter((node) => node.id !== id);
+      }
     }
     say(terminal, `${id} has left the cluster`);
   }
   await show(terminal, options, nodes);
-}
-
-/**
- * Fetches the members. A node that has left ends its process. So when the command asks the node
- * that leaves and gets no answer, that node has left.
- */
-async function othersThan(
-  id: string,
-  options: Options,
-  before: readonly MemberEntry[],
-): Promise<readonly MemberEntry[]> {
-  try {
-    const { members } = await callManagement(options, calls.getCluster);
-    return members!.nodes;
-  } catch (error) {
-    if (!(error instanceof NotServingError) || !options.callsLeavingNode) throw error;
-    return before.filter((node) => node.id !== id);
-  }
 }
 
 async function show(terminal: Terminal, { output }: Options, nodes: readonly MemberEntry[]): Promise<void> {

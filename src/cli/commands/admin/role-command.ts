@@ -10,10 +10,10 @@ import {
 import * as calls from '../../../client/management/calls.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { UsageError } from '../../exit-code.js';
-import { checkJson, readJson } from '../../input/json-input.js';
+import { checkJson, readJson } from '../../input/input.js';
 import { repeated } from '../../input/repeated-flags.js';
 import { write, writeRows, type Terminal } from '../../terminal/output.js';
-import { changeAccess } from './access-call.js';
+import { changeAccess, deleteNamed } from './access-call.js';
 
 type SetOptions = ManagementOptions & {
   readonly allow?: string;
@@ -43,10 +43,8 @@ Examples:
   );
   const add = (name: string, description: string): Command =>
     addManagementOptions(role.command(name).description(description));
-  add('list', 'show all roles and what they allow').action((options: ManagementOptions) => list(terminal, options));
-  add('get <name>', 'print what a role allows, as JSON').action((name: string, options: ManagementOptions) =>
-    get(terminal, name, options),
-  );
+  add('list', 'show all roles and what they allow').action(list.bind(null, terminal));
+  add('get <name>', 'print what a role allows, as JSON').action(get.bind(null, terminal));
   add('set <name> [file]', 'make or replace a role; - is standard input')
     .option('--allow <json>', 'what it allows, as JSON')
     .option('--read <prefix>', 'read and watch keys with this prefix; may be repeated', prefix)
@@ -58,9 +56,9 @@ Examples:
       '--rate-limit <requests>',
       'what each user may send to each node: 5000/s or 300/m (default: the limit of the node)',
     )
-    .action((name: string, file: string | undefined, options: SetOptions) => set(terminal, name, file, options));
+    .action(set.bind(null, terminal));
   add('delete <name>', 'delete a role that no user has').action((name: string, options: ManagementOptions) =>
-    remove(terminal, name, options),
+    deleteNamed(terminal, 'roles', name, options),
   );
 }
 
@@ -145,11 +143,4 @@ function rulesOf(options: SetOptions): readonly Rule[] {
     ...ofKind({ read: readKey, write: writeKey }).map(([key, rights]) => ({ key, rights })),
     ...(cluster.length === 0 ? [] : [{ cluster }]),
   ];
-}
-
-async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  // Deleting an unknown role succeeds, so this read is what reports a mistyped name.
-  await callManagement(options, calls.getAccess('roles', name));
-  const answer = await changeAccess(terminal, options, calls.deleteAccess('roles', name));
-  await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);
 }

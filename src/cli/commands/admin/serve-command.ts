@@ -1,16 +1,15 @@
 import type { Command } from 'commander';
 import type { Logger } from 'pino';
 import type { RunningNode } from '../../../main.js';
-import { CairnError } from '../../../base/errors.js';
-import { OPTIONS, type Config } from '../../../server/config/options.js';
+import { OPTIONS } from '../../../server/config/options.js';
 import type { OptionDefinition } from '../../../server/config/option-definition.js';
 import { configWarnings, ignoredVariables, loadConfig, variableHints } from '../../../server/config/load.js';
 import { environmentName } from '../../../server/config/option-names.js';
-import { machineLimits, type MachineLimits } from '../../../platform/process/machine-limits.js';
+import { machineLimits } from '../../../platform/process/machine-limits.js';
 import { findPluginModule } from '../../../platform/plugins/plugin-module.js';
 import { readNodeKeys } from '../../../platform/secrets/read-keys.js';
 import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
-import { EXIT_CODES, UsageError } from '../../exit-code.js';
+import { asUsage, EXIT_CODES } from '../../exit-code.js';
 import type { Terminal } from '../../terminal/output.js';
 import { announce, tellSizes } from './serve/announce.js';
 import { openNodeLog } from './serve/node-log.js';
@@ -21,6 +20,8 @@ import { ListOption, repeated, repeatedFlagWarnings } from '../../input/repeated
  * playground closes, however that process ended.
  */
 export const STOP_WITH_PARENT = 'CAIRN_STOP_WITH_PARENT';
+
+type Options = Readonly<Record<string, string | undefined>>;
 
 const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
 /** These flags list the nodes of one cluster. A repeated flag replaces the list, so that two clusters are never mixed. */
@@ -55,13 +56,13 @@ Examples:
   cairn serve --mirror-from eu1:9090 --mirror-ca ca.crt --mirror-token-file t --mirror-prefix config/
   CAIRN_HTTP_PORT=0 cairn serve        any free port; the ready line names it`,
     )
-    .action((options: Readonly<Record<string, string | undefined>>) =>
+    .action((options: Options) =>
       runServe(terminal, options, repeatedFlagWarnings(serve)).finally(() => limitExitWait(terminal)),
     );
 }
 
 /** Commander names options in camel case, the configuration by their flags. */
-function flagsOf(options: Readonly<Record<string, string | undefined>>): Record<string, string | undefined> {
+function flagsOf(options: Options): Record<string, string | undefined> {
   return Object.fromEntries(
     DEFINITIONS.flatMap(({ flag, repeatedFlag = flag }) => {
       const value = options[repeatedFlag.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
@@ -71,43 +72,21 @@ function flagsOf(options: Readonly<Record<string, string | undefined>>): Record<
   );
 }
 
-/** Throws a UsageError when an option is unknown or has a wrong value. */
-function readConfig(
-  terminal: Terminal,
-  options: Readonly<Record<string, string | undefined>>,
-  machine: MachineLimits,
-  warn: (text: string) => void,
-): Config {
-  try {
-    const config = loadConfig({
-      flags: flagsOf(options),
-      environment: terminal.environment,
-      file: options['config'],
-      machine,
-      warn,
-    });
-    for (const plugin of config.plugins) findPluginModule(plugin);
-    return config;
-  } catch (error) {
-    if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
-    throw error;
-  }
-}
-
-async function runServe(
-  terminal: Terminal,
-  options: Readonly<Record<string, string | undefined>>,
-  flagWarnings: readonly string[],
-): Promise<void> {
+async function runServe(terminal: Terminal, options: Options, flagWarnings: readonly string[]): Promise<void> {
   const machine = machineLimits();
   const warnings = [...flagWarnings];
-  const config = readConfig(terminal, options, machine, (text) => warnings.push(text));
+  const { environment } = terminal;
+  const warn = (text: string): void => void warnings.push(text);
+  const config = asUsage(() =>
+    loadConfig({ flags: flagsOf(options), environment, file: options['config'], machine, warn }),
+  );
+  for (const plugin of config.plugins) asUsage(() => findPluginModule(plugin));
   const { logger, output } = await openNodeLog(config.logLevel);
   tellSizes(config, machine, logger);
-  const ignored = ignoredVariables(terminal.environment);
-  const hints = variableHints(terminal.environment);
+  const ignored = ignoredVariables(environment);
+  const hints = variableHints(environment);
   if (ignored.length > 0) logger.warn({ variables: ignored, hints }, 'unknown variables are ignored');
-  for (const warning of [...warnings, ...configWarnings(config, terminal.environment)]) logger.warn({}, warning);
+  for (const warning of [...warnings, ...configWarnings(config, environment)]) logger.warn({}, warning);
   // A signal still ends the process here, so Ctrl-C works while a pipe or a KMS does not answer.
   const encryptionKeys = await readNodeKeys(config, (text) => logger.warn({}, text));
   // The node's own modules are loaded only here: the other commands start faster without them.
@@ -127,7 +106,7 @@ async function runServe(
   process.on('uncaughtException', end);
   process.on('unhandledRejection', end);
   // The handler is installed before the start, so that a signal during a long recovery does not kill the node.
-  const signal = untilSignal(logger, terminal.environment[STOP_WITH_PARENT] !== undefined, endAtOnce);
+  const signal = untilSignal(logger, environment[STOP_WITH_PARENT] !== undefined, endAtOnce);
   let isAuditLogRenamed = false;
   if (config.auditLog !== '') {
     process.on('SIGHUP', () => {

@@ -33,13 +33,11 @@ Examples:
         .default(DEFAULT_DAYS * 24 * 3600, `${DEFAULT_DAYS}d`)
         .argParser(seconds),
     )
-    .action((options: CreateOptions) => create(terminal, options));
+    .action(create.bind(null, terminal));
   addManagementOptions(add('list', 'show your tokens; administrators see those of all users')).action(
-    (options: ManagementOptions) => list(terminal, options),
+    list.bind(null, terminal),
   );
-  addManagementOptions(add('revoke <id>', 'end a token')).action((id: string, options: ManagementOptions) =>
-    revoke(terminal, id, options),
-  );
+  addManagementOptions(add('revoke <id>', 'end a token')).action(revoke.bind(null, terminal));
 }
 
 async function create(terminal: Terminal, options: CreateOptions): Promise<void> {

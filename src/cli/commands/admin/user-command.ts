@@ -9,7 +9,7 @@ import { NotFoundError, UsageError } from '../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 import { readCurrentPassword, readNewPassword, tryPassword, type Password } from '../../terminal/questions.js';
 import { ListOption } from '../../input/repeated-flags.js';
-import { changeAccess } from './access-call.js';
+import { changeAccess, deleteNamed } from './access-call.js';
 
 type SetOptions = ManagementOptions & { readonly roles?: readonly string[]; readonly passwordFile?: string };
 type PasswordOptions = ManagementOptions & { readonly passwordFile?: string; readonly currentPasswordFile?: string };
@@ -33,17 +33,17 @@ Examples:
   );
   const add = (name: string, description: string): Command =>
     addManagementOptions(user.command(name).description(description));
-  add('list', 'show all users and their roles').action((options: ManagementOptions) => list(terminal, options));
+  add('list', 'show all users and their roles').action(list.bind(null, terminal));
   add('set <name>', 'make a user, or change the roles of one')
     .addOption(new ListOption('--roles <names>', 'all roles of the user, separated by commas', commaList))
     .option('--password-file <file>', 'file with a new password; - is standard input')
-    .action((name: string, options: SetOptions) => set(terminal, name, options));
+    .action(set.bind(null, terminal));
   add('password [name]', 'change a password, by default your own; its user has to log in again')
     .option('--password-file <file>', 'file with the new password; - is standard input')
     .option('--current-password-file <file>', 'file with the old one, which only administrators do not need')
-    .action((name: string | undefined, options: PasswordOptions) => password(terminal, name, options));
+    .action(password.bind(null, terminal));
   add('delete <name>', 'delete a user and its tokens').action((name: string, options: ManagementOptions) =>
-    remove(terminal, name, options),
+    deleteNamed(terminal, 'users', name, options),
   );
 }
 
@@ -106,11 +106,4 @@ async function password(terminal: Terminal, given: string | undefined, options: 
   const answer = await (current === null ? change() : tryPassword(terminal, current, change));
   await writeRows(terminal, options.output, answer, ['USER'], [[name]]);
   say(terminal, hadPassword ? `"${name}" has to log in again.` : `"${name}" can log in now.`);
-}
-
-async function remove(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
-  // Deleting an unknown user succeeds, so this read is what reports a mistyped name.
-  await callManagement(options, calls.getAccess('users', name));
-  const answer = await changeAccess(terminal, options, calls.deleteAccess('users', name));
-  await writeRows(terminal, options.output, answer, ['DELETED'], [[name]]);
 }

@@ -3,14 +3,13 @@ import { bytesIn, listBackup } from '../../../streams/backup/format/names.js';
 import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../streams/backup/write/retention.js';
 import { keyName, PLAIN } from '../../../base/key-id.js';
 import { revisionToMs } from '../../../base/times.js';
-import { addTargetOptions, openBackup, type OpenOptions } from './backup-target.js';
+import { addOpenOptions, openBackup, type OpenOptions } from './backup-target.js';
 import { addClusterBackup } from './cluster-backup.js';
 import { decryptBackup } from './decrypt-backup.js';
-import { addKeyOptions } from './key-options.js';
-import { verifyBackup, type VerifyOptions } from './verify-backup.js';
+import { verifyBackup } from './verify-backup.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
-import { say, table, timeOf, write, type Terminal } from '../../terminal/output.js';
+import { rawRows, say, table, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { toOption } from './restore-command.js';
 
 type ListOptions = OpenOptions & OutputOptions;
@@ -33,24 +32,24 @@ Examples:
   );
   addClusterBackup(backup, terminal);
   const add = (name: string, description: string): Command =>
-    addKeyOptions(addTargetOptions(backup.command(`${name} <target>`).description(description)));
+    addOpenOptions(backup.command(`${name} <target>`).description(description));
   addOutputOption(add('list', 'print the times that can be restored, and the full backups'), 'table').action(
-    (name: string, options: ListOptions) => list(terminal, name, options),
+    list.bind(null, terminal),
   );
   add('verify', 'restore into a temporary node, and compare counts and checksums; needs room in TMPDIR')
     .addOption(toOption().default('newest'))
     .addOption(timeoutOption())
-    .action((name: string, options: VerifyOptions) => verifyBackup(terminal, name, options));
+    .action(verifyBackup.bind(null, terminal));
   add('prune', 'delete what is too old')
     .requiredOption(
       '--keep <times>',
       `${DEFAULT_KEEP}: all of 7 days, then a full backup for each of 4 weeks and 12 months`,
     )
     .option('--dry-run', 'tell how much would be deleted, and change nothing')
-    .action((name: string, options: PruneOptions) => runPrune(terminal, name, options));
+    .action(runPrune.bind(null, terminal));
   add('decrypt', 'copy an encrypted backup to a new or empty folder, in plain')
     .argument('<folder>')
-    .action((name: string, folder: string, options: OpenOptions) => decryptBackup(terminal, name, folder, options));
+    .action(decryptBackup.bind(null, terminal));
 }
 
 async function list(terminal: Terminal, name: string, options: ListOptions): Promise<void> {
@@ -66,7 +65,7 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
     return write(terminal, `${JSON.stringify(answer)}\n`);
   }
   const spanRows = restorable.map(({ from, to }) => [from, to]);
-  if (options.output === 'raw') return write(terminal, spanRows.map((row) => `${row.join('\t')}\n`).join(''));
+  if (options.output === 'raw') return write(terminal, rawRows(spanRows));
   const fullRows = bases.map(({ time, revision, whole, bytes }) => {
     return [time, String(revision), sizeText(bytes), whole ? '' : 'not whole'];
   });

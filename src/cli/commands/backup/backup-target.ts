@@ -1,6 +1,9 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
+import { keyName, type KeyId } from '../../../base/key-id.js';
+import type { KeyList, MasterKey } from '../../../encoding/codec/encryption-keys.js';
+import { readKeys } from '../../../platform/secrets/read-keys.js';
 import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
 import { MARKER } from '../../../streams/backup/format/names.js';
 import { ownerOf, type Owner } from '../../../streams/backup/ownership.js';
@@ -10,12 +13,10 @@ import { openTarget } from '../../../platform/backup/open-target.js';
 import { locate, type S3Location } from '../../../platform/backup/s3-address.js';
 import { NodeClock } from '../../../platform/node-clock.js';
 import { NodeRandom } from '../../../platform/node-random.js';
-import { CairnError } from '../../../base/errors.js';
 import { SSE_ALGORITHMS, type SseSettings } from '../../../base/s3-encryption.js';
-import { UsageError } from '../../exit-code.js';
-import { warn, type Terminal } from '../../terminal/output.js';
+import { asUsage, throwAsUsage, UsageError } from '../../exit-code.js';
 import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
-import { givenKeys, keyOfBackup, type KeyOptions } from './key-options.js';
+import { warn, type Terminal } from '../../terminal/output.js';
 
 /** The options of every command that names a backup. Secrets don't belong on a command line. */
 export interface BackupTargetOptions {
@@ -30,7 +31,11 @@ export interface SseOptions {
   readonly s3SseKmsKeyId?: string;
 }
 
-export type OpenOptions = BackupTargetOptions & KeyOptions;
+/** The options of every command that reads the files of a backup. */
+export interface OpenOptions extends BackupTargetOptions {
+  readonly keyFile?: string;
+  readonly keyCommand?: string;
+}
 
 export interface OpenBackup extends Owner {
   /** It decrypts the files of an encrypted backup. */
@@ -45,6 +50,12 @@ export function addTargetOptions(command: Command): Command {
     .addOption(
       new Option('--s3-addressing <style>', 'virtual: the host name has the bucket').choices(['path', 'virtual']),
     );
+}
+
+export function addOpenOptions(command: Command): Command {
+  return addTargetOptions(command)
+    .option('--key-file <file>', 'of an encrypted backup: a file with its key, as for the nodes')
+    .option('--key-command <command>', 'of an encrypted backup: a shell command that prints such a file');
 }
 
 export function addSseOptions(command: Command): Command {
@@ -65,7 +76,9 @@ export function targetNamed(text: string): boolean {
 
 /** Rejects with a UsageError for wrong options or keys, and with `configuration` if there is no backup. */
 export async function openBackup(terminal: Terminal, address: string, options: OpenOptions): Promise<OpenBackup> {
-  const keys = await givenKeys(terminal, options).catch(throwAsUsage);
+  const source = { file: options.keyFile, command: options.keyCommand };
+  const flags = { file: '--key-file', command: '--key-command' };
+  const keys = await readKeys(source, flags, (text) => warn(terminal, text)).catch(throwAsUsage);
   // While a request waits to be tried again, nothing else keeps the command running.
   const clock = new NodeClock({ keepsAlive: true });
   const target = asUsage(() => openTarget(address, givenLocation(options), terminal.environment, clock));
@@ -100,14 +113,13 @@ function givenLocation({ s3Endpoint, s3Region, s3Addressing }: BackupTargetOptio
   return { endpoint: s3Endpoint, region: s3Region, addressing: s3Addressing };
 }
 
-function asUsage<T>(work: () => T): T {
-  try {
-    return work();
-  } catch (error) {
-    throwAsUsage(error);
-  }
-}
-
-function throwAsUsage(error: unknown): never {
-  throw error instanceof CairnError ? new UsageError(error.message, { cause: error }) : error;
+/** Throws a UsageError, before any file is read: a wrong key must not look like damage. */
+function keyOfBackup(address: string, keyId: KeyId, given: KeyList | undefined): MasterKey {
+  const keys = given?.keys ?? [];
+  const key = keys.find(({ id }) => id === keyId);
+  if (key !== undefined) return key;
+  const ids = keys.map(({ id }) => keyName(id)).join(', ');
+  const found = keys.length === 0 ? 'no key' : `${keys.length === 1 ? 'key' : 'keys'} ${ids}`;
+  const remedy = 'give it with --key-file or --key-command';
+  throw new UsageError(`${address} is encrypted: expected key ${keyName(keyId)}, found ${found}; ${remedy}`);
 }

@@ -50,7 +50,7 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
     .option('--key <id>', 'encrypt with this key of the nodes (see `cairn key status`), or plain')
     .option('--access-key-id <id>', 'without it, each node takes its own variables, ~/.aws or role')
     .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it in their data directory')
-    .action((target: string, options: StartOptions) => start(terminal, target, options));
+    .action(start.bind(null, terminal));
   add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
     async (options: ManagementOptions) => {
       const status = await callManagement(options, calls.getBackup);

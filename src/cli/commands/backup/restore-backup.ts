@@ -49,8 +49,6 @@ export type RestoreBackupOptions = OpenOptions &
     /** This is false with --no-indexes. */
     readonly indexes: boolean;
     readonly withUsers?: true;
-    /** The ports that the user left at their default while giving --endpoints. They could belong to another cluster. */
-    readonly unnamed: readonly ('http' | 'management')[];
   };
 
 /** Writes a state of a backup into the cluster of `options.endpoints`. */

@@ -1,14 +1,12 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import { revisionToMs } from '../../../base/times.js';
-import { addTargetOptions, targetNamed } from './backup-target.js';
-import { addKeyOptions } from './key-options.js';
+import { addOpenOptions, targetNamed } from './backup-target.js';
 import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
 import { httpOption, managementOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { revisionOption, pastRevision } from '../../input/moment-option.js';
-import { addPrintedKeyOptions } from '../../input/key-argument.js';
-import { ttlOrNever } from '../../input/numbers.js';
+import { addPrintedKeyOptions, ttlOption } from '../../input/key-argument.js';
 import type { Terminal } from '../../terminal/output.js';
 import { restoreKey, type RestoreKeyOptions } from './restore-key.js';
 import { restorePrefix } from './restore-prefix.js';
@@ -27,11 +25,7 @@ const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing
 export function defineRestore(restore: Command, terminal: Terminal): void {
   restore
     .addOption(revisionOption('--at', 'of a key or a prefix: the moment to go back to').conflicts('to'))
-    .addOption(
-      new Option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never').argParser(
-        ttlOrNever,
-      ),
-    )
+    .addOption(ttlOption())
     .option('--delete', 'delete the key if there was none then')
     .addOption(toOption())
     .option('--prefix <prefix>', 'the keys that begin with this, from the history (--at) or a backup (--to)')
@@ -72,7 +66,7 @@ Examples:
       const all = { ...options, unnamed };
       return name === undefined ? runForPrefix(terminal, all) : runRestore(terminal, name, all);
     });
-  addPrintedKeyOptions(addKeyOptions(addTargetOptions(restore)));
+  addPrintedKeyOptions(addOpenOptions(restore));
 }
 
 /** The option that chooses the point in time to recover. */

@@ -2,7 +2,7 @@ import type { CairnClient, PutRawOptions, RawEntry } from '../../../client/index
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { say, timeOf, writeRevision, type Terminal } from '../../terminal/output.js';
+import { say, timeOf, writeRecord, type Terminal } from '../../terminal/output.js';
 import { isSameValue } from './conditional-writes.js';
 
 export type RestoreKeyOptions = PrintedKeyOptions & {
@@ -20,7 +20,7 @@ export async function restoreKey(terminal: Terminal, text: string, options: Rest
     return old === null ? remove(client, key, current, options) : putAgain(client, key, old, current, options);
   });
   say(terminal, `${name} ${message}`);
-  await writeRevision(terminal, key, revision, options.output);
+  await writeRecord(terminal, options.output, { revision }, key);
 }
 
 interface Restored {

@@ -26,8 +26,6 @@ import { SchemaGate } from './schema-gate.js';
 import { WriteProbe } from './write-probe.js';
 
 export type RestorePrefixOptions = SettingsOptions & {
-  /** The ports that the user left at their default while giving --endpoints. They could belong to another cluster. */
-  readonly unnamed: readonly string[];
   readonly prefix: string;
   readonly at: number;
   readonly dryRun?: true;
@@ -39,7 +37,7 @@ export async function restorePrefix(terminal: Terminal, options: RestorePrefixOp
   await withClient({ ...options, isBulk: true }, async (client) => {
     const restore = new PrefixRestore(terminal, client, options, await revisionNow(client, Buffer.from(prefix)));
     try {
-      await restore.look();
+      await restore.compare();
       const plan = await restore.write(true);
       sayIfNoKeys(terminal, prefix, plan);
       if (isDry || plan.written.count + plan.deleted.count === 0)
@@ -81,7 +79,7 @@ class PrefixRestore {
    * Compares the past with the present. Throws if the history is too short, or the user may not
    * write a key.
    */
-  async look(): Promise<void> {
+  async compare(): Promise<void> {
     const { prefix, at, dryRun } = this.#options;
     const span = spanOf(prefix);
     const { write } = await this.#client.rights();

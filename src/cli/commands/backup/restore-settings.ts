@@ -25,10 +25,8 @@ import { membersOf } from '../transfer/import/json-members.js';
 export interface SettingsOptions extends ConnectionOptions {
   readonly http: string;
   readonly management: string;
-}
-
-interface Named {
-  readonly name: string;
+  /** The ports that the user left at their default while giving --endpoints. They could belong to another cluster. */
+  readonly unnamed: readonly ('http' | 'management')[];
 }
 
 const WITHOUT_INDEXES = 'Nothing was written; --no-indexes restores without the indexes';
@@ -127,7 +125,7 @@ export async function checkUsersPort({ users, roles }: PastSettings, options: Se
   if (absent.length > 0) await checkIsSource(options, 'users and roles');
 }
 
-async function missing<T extends Named>(
+async function missing<T extends { readonly name: string }>(
   options: ManagementPort,
   kind: 'users' | 'roles',
   wanted: readonly T[],

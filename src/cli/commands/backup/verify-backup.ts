@@ -26,9 +26,9 @@ export async function verifyBackup(terminal: Terminal, name: string, options: Ve
     say(terminal, `restoring ${source.target.address}, ${when}, into a temporary node`);
     const connection = { endpoints, timeoutMs: options.timeoutMs, isBulk: true };
     const { expected, found } = await withClient(connection, (client) => restoreAndCompare(terminal, client, past));
-    const [{ count, checksum }, there] = [expected, found];
-    if (count !== there.count || checksum !== there.checksum) {
-      const text = `${there.count} keys with the checksum ${there.checksum}`;
+    const { count, checksum } = expected;
+    if (count !== found.count || checksum !== found.checksum) {
+      const text = `${found.count} keys with the checksum ${found.checksum}`;
       throw new Error(`expected ${count} keys with the checksum ${checksum} after the restore, found ${text}`);
     }
     await write(terminal, `${JSON.stringify({ verified: true, count, checksum, revision: plan.revision })}\n`);

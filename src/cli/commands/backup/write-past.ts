@@ -3,7 +3,7 @@ import type { PastState } from '../../../streams/backup/restore/past-state.js';
 import type { ClientError } from '../../../client/errors.js';
 import type { BatchOperation, CairnClient } from '../../../client/index.js';
 import { NotServingError } from '../../exit-code.js';
-import { OperationSender, type Line } from '../transfer/operation-sender.js';
+import { keyBytesOf, OperationSender, type Line } from '../transfer/operation-sender.js';
 import { keyCell, printable } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
 import { ConditionalWrites, type Put } from './conditional-writes.js';
@@ -121,7 +121,6 @@ export function bytesOf({ past: { key, value } }: Difference): number {
 }
 
 function inWords(lines: readonly Line[]): string {
-  const { operation } = lines[0]!;
-  const first = printable(keyCell(Buffer.from('delete' in operation ? operation.delete : operation.put)));
+  const first = printable(keyCell(keyBytesOf(lines[0]!.operation)));
   return lines.length === 1 ? `key ${first}` : `${lines.length} keys, the first is ${first}`;
 }

@@ -20,7 +20,6 @@ type Options = WriteOptions & { readonly wholeExport?: true; readonly atomic?: t
 const MAX_BATCH_SIZE = 10_000;
 /** The most operations that a node accepts in one transaction. */
 const MAX_ATOMIC_LINES = 1_000;
-const ONE_PER_LINE = 'one JSON object per line';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
@@ -52,7 +51,11 @@ Examples:
   printf '%s\\n' '{"key":"a","value":1}' '{"delete":"b"}' | cairn batch
   cairn batch --atomic settings.ndjson            readers see all of it or nothing`,
     )
-    .action((file: string | undefined, options: Options) => runBatch(terminal, file ?? '-', options));
+    .action((file: string | undefined, options: Options) => {
+      const run = options.atomic === true ? runAtomicBatch : runPlainBatch;
+      sayIfTyped(terminal, file ?? '-', 'one JSON object per line');
+      return run(terminal, file ?? '-', options);
+    });
   addConnectionOptions(batch);
 }
 
@@ -66,14 +69,8 @@ export function addSenderOptions(command: Command): Command {
     .option('--parallel <count>', 'requests at the same time', wholeNumber(1), 8);
 }
 
-async function runBatch(terminal: Terminal, file: string, options: Options): Promise<void> {
-  if (options.atomic === true) await runAtomicBatch(terminal, file, options);
-  else await runPlainBatch(terminal, file, options);
-}
-
 function runPlainBatch(terminal: Terminal, file: string, options: Options): Promise<void> {
   const isWholeExport = options.wholeExport === true;
-  sayIfTyped(terminal, file, ONE_PER_LINE);
   return writeLines(terminal, options, {
     file,
     read: (isAhead) => oneByOne(readOperations(file, terminal, isWholeExport && !isAhead, { isQuiet: isAhead })),
@@ -89,7 +86,6 @@ async function* oneByOne(lines: AsyncIterable<Line>): AsyncGenerator<Line[]> {
 }
 
 async function runAtomicBatch(terminal: Terminal, file: string, options: Options): Promise<void> {
-  sayIfTyped(terminal, file, ONE_PER_LINE);
   const lines: Line[] = [];
   for await (const line of readOperations(file, terminal, options.wholeExport === true)) {
     if (lines.length === MAX_ATOMIC_LINES) {

@@ -41,9 +41,7 @@ Examples:
   cairn diff user:123 1h          the changes of the last hour
   cairn diff user:123 96839417856000 96839417856064`,
     )
-    .action((key: string, from: string | undefined, to: string | undefined, options: KeyOptions) =>
-      runDiff(terminal, key, from, to, options),
-    );
+    .action(runDiff.bind(null, terminal));
   addKeyOptions(diff);
 }
 
@@ -198,7 +196,7 @@ function addLines(json: JsonText, value: number, lead: string, lines: string[]):
     return;
   }
   lines.push(lead + open);
-  const indent = /^ */.exec(lead)![0];
+  const indent = indentOf(lead);
   if (isArray) for (const child of children) addLines(json, child, `${indent}  `, lines);
   else {
     const members = children.map((name) => ({ name: json.source(name), value: name + 1 }));

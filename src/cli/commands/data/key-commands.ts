@@ -10,8 +10,8 @@ import { NotFoundError, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { readAll, sourceName } from '../../input/input.js';
 import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
-import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { positiveSeconds, ttlOrNever, wholeNumber } from '../../input/numbers.js';
+import { addPrintedKeyOptions, keyOf, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { positiveSeconds, wholeNumber } from '../../input/numbers.js';
 import {
   entryMembers,
   jsonObject,
@@ -22,7 +22,6 @@ import {
   warn,
   write,
   writeRecord,
-  writeRevision,
   type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
@@ -41,6 +40,7 @@ type PutOptions = ConditionOptions & {
   readonly ttl?: number;
 };
 
+type TouchOptions = ConditionOptions & { readonly ttl: number };
 type PatchCommandOptions = ConditionOptions & Pick<PutOptions, 'file' | 'ttl'>;
 
 export function defineGet(get: Command, terminal: Terminal): void {
@@ -60,7 +60,7 @@ Examples:
   cairn get flags --consistency stale   at a mirror, also while it is offline
   cairn get logo.png -o raw > logo.png`,
     )
-    .action((key: string, options: GetOptions) => runGet(terminal, key, options));
+    .action(runGet.bind(null, terminal));
   addPrintedKeyOptions(addConsistencyOptions(get));
 }
 
@@ -81,14 +81,12 @@ Examples:
   cairn put session:9 '{}' --ttl 3600
   cairn put user:123 '{"name":"Jo"}' --if-revision 96839417856000    exit code 4 when it has changed`,
     )
-    .action((key: string, value: string | undefined, options: PutOptions) => runPut(terminal, key, value, options));
+    .action(runPut.bind(null, terminal));
   addPrintedKeyOptions(put);
 }
 
 export function definePatch(patch: Command, terminal: Terminal): void {
-  patch
-    .option('--file <path>', 'read the patch from a file; - is standard input')
-    .option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d; 0: never', ttlOrNever);
+  patch.option('--file <path>', 'read the patch from a file; - is standard input').addOption(ttlOption());
   addConditions(patch)
     .addHelpText(
       'after',
@@ -102,18 +100,12 @@ Examples:
   cairn patch user:123 '{"age":31,"nickname":null}'
   cairn patch user:123 '[{"op":"test","path":"/age","value":30},{"op":"replace","path":"/age","value":31}]'`,
     )
-    .action((key: string, text: string | undefined, options: PatchCommandOptions) =>
-      runPatch(terminal, key, text, options),
-    );
+    .action(runPatch.bind(null, terminal));
   addPrintedKeyOptions(patch);
 }
 
 export function defineTouch(touch: Command, terminal: Terminal): void {
-  touch.requiredOption(
-    '--ttl <duration>',
-    'the key expires after this time: 90 (seconds), 10m, 30d; 0: never',
-    ttlOrNever,
-  );
+  touch.addOption(ttlOption().makeOptionMandatory());
   addConditions(touch)
     .addHelpText(
       'after',
@@ -125,20 +117,16 @@ Examples:
   cairn touch session:9 --ttl 0        it never expires
   cairn get session:9 --ttl            how long it still lives`,
     )
-    .action((key: string, options: ConditionOptions & { readonly ttl: number }) => runTouch(terminal, key, options));
+    .action(runTouch.bind(null, terminal));
   addPrintedKeyOptions(touch);
 }
 
-async function runTouch(
-  terminal: Terminal,
-  text: string,
-  options: ConditionOptions & { readonly ttl: number },
-): Promise<void> {
+async function runTouch(terminal: Terminal, text: string, options: TouchOptions): Promise<void> {
   const key = keyOf(text, options);
   const { revision } = await withClient(options, (client) =>
     client.touch(key, { ...writeOptions(options), ttlSeconds: options.ttl }),
   );
-  await writeRevision(terminal, key, revision, options.output);
+  await writeRecord(terminal, options.output, { revision }, key);
 }
 
 export function defineDelete(del: Command, terminal: Terminal): void {
@@ -247,7 +235,7 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
   const { revision } = await withClient(options, (client) =>
     client.putRaw(key, bytes, { contentType, ...writeOptions(options) }),
   );
-  await writeRevision(terminal, key, revision, options.output);
+  await writeRecord(terminal, options.output, { revision }, key);
 }
 
 /** JSON in UTF-8, from JSON or with `--string` from any text. */
@@ -274,7 +262,7 @@ async function runPatch(
   const problem = jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
   const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));
-  await writeRevision(terminal, key, revision, options.output);
+  await writeRecord(terminal, options.output, { revision }, key);
 }
 
 /** The value or patch from the command line, a file or standard input. */

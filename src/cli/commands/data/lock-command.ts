@@ -63,7 +63,7 @@ Examples:
   cairn lock nightly --no-wait -- ./backup.sh     does nothing if another machine runs it now
   cairn lock deploy --wait 5m --ttl 1m -- make deploy`,
     )
-    .action((name: string, words: readonly string[], options: Options) => runLock(terminal, name, words, options));
+    .action(runLock.bind(null, terminal));
   addConnectionOptions(lock);
 }
 

@@ -29,7 +29,7 @@ Examples:
   cairn get user:123 --at 96839417856000    the whole value of one version
   cairn restore user:123 --at 5m            writes the value of 5 minutes ago again`,
     )
-    .action((key: string, options: Options) => runLog(terminal, key, options));
+    .action(runLog.bind(null, terminal));
   addPrintedKeyOptions(log, 'table');
 }
 

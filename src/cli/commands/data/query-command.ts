@@ -32,7 +32,7 @@ Examples:
   cairn query user: '{"tags":"admin"}' --keys-only -o raw
   cairn query order: '{"status":"open"}' --explain -o table     which index it takes, or would need`,
     )
-    .action((prefix: string, filter: string | undefined, options: Options) => run(terminal, prefix, filter, options));
+    .action(run.bind(null, terminal));
   addOutputOption(addConnectionOptions(query));
 }
 

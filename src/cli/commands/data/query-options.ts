@@ -8,7 +8,7 @@ import { commandName } from '../../command-name.js';
 import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
 import { withClient } from '../../connect/connection.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { filterArgument, readJson } from '../../input/json-input.js';
+import { filterArgument, readJson } from '../../input/input.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { positiveSeconds } from '../../input/numbers.js';
 import { printable, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';

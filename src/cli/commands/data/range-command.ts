@@ -66,7 +66,7 @@ Examples:
   cairn range user: --keys-only -o raw           only the keys
   cairn range log: --reverse --limit 10 -o table`,
     )
-    .action((prefix: string | undefined, options: Options) => runRange(terminal, prefix, options));
+    .action(runRange.bind(null, terminal));
   addOutputOption(addConnectionOptions(range));
 }
 
@@ -83,7 +83,7 @@ Examples:
   cairn count --start-key log:2026-11 --end-key log:2026-12
   cairn count user: --at 5m                      how many there were 5 minutes ago`,
     )
-    .action((prefix: string | undefined, options: KeysOptions & OutputOptions) => runCount(terminal, prefix, options));
+    .action(runCount.bind(null, terminal));
   addOutputOption(addConnectionOptions(count), 'raw');
 }
 
@@ -108,7 +108,7 @@ Examples:
   cairn ls --also :                  photos/
                                      user:`,
     )
-    .action((prefix: string | undefined, options: ListCommandOptions) => runList(terminal, prefix, options));
+    .action(runList.bind(null, terminal));
   addOutputOption(addConnectionOptions(ls), 'raw');
 }
 

@@ -5,7 +5,7 @@ import { callHttp } from '../../connect/call-http.js';
 import { addHttpOptions, callHttpPort, fetchAnswer, httpPort, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { readJson } from '../../input/json-input.js';
+import { readJson } from '../../input/input.js';
 import { cell, say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { schemaTypes, typeName, type Json } from './schema-types.js';
 
@@ -48,14 +48,12 @@ Examples:
       prefix === undefined ? list(terminal, options) : get(terminal, prefix, options),
   );
   add('check <prefix> [file]', 'list the stored values that would not fit a schema; changes nothing').action(
-    (prefix: string, file: string | undefined, options: Options) => check(terminal, prefix, file, options),
+    check.bind(null, terminal),
   );
   add('types <prefix>', 'print TypeScript types for the values under a prefix')
     .option('--name <name>', 'name of the type; by default made of the prefix')
-    .action((prefix: string, options: Options & { readonly name?: string }) => types(terminal, prefix, options));
-  add('del <prefix>', 'delete the schema of a prefix').action((prefix: string, options: Options) =>
-    remove(terminal, prefix, options),
-  );
+    .action(types.bind(null, terminal));
+  add('del <prefix>', 'delete the schema of a prefix').action(remove.bind(null, terminal));
 }
 
 function checkedPrefix(prefix: string): string {

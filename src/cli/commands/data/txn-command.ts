@@ -1,5 +1,4 @@
 import type { Command } from 'commander';
-import { CairnError } from '../../../base/errors.js';
 import type { RawEntry, RawTxnResult, TxnAnswer, TxnCompare, TxnOperation, TxnRequest } from '../../../client/index.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { parseTxn } from '../../../server/api/http/request/txn-json.js';
@@ -11,7 +10,7 @@ import {
   type ConnectionOptions,
   type OutputOptions,
 } from '../../connect/connection-options.js';
-import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
+import { asUsage, EXIT_CODES, ReportedError } from '../../exit-code.js';
 import { readText, sayIfTyped } from '../../input/input.js';
 import {
   entryMembers,
@@ -60,7 +59,9 @@ Examples:
 
 async function runTxn(terminal: Terminal, file: string, options: Options): Promise<void> {
   sayIfTyped(terminal, file, 'a transaction in JSON');
-  const txn = parse(await readText(file, terminal));
+  const text = await readText(file, terminal);
+  // The client finds the partitions of the keys.
+  const txn = asUsage(() => parseTxn(new JsonScanner(), text, 1));
   const answer = await withClient(options, (client) => client.txnRaw(requestOf(txn)));
   const operations = answer.succeeded ? txn.success : txn.failure;
   if (options.output === 'json') await write(terminal, `${answerJson(answer)}\n`);
@@ -69,16 +70,6 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   if (answer.succeeded) return;
   say(terminal, 'a comparison does not hold, so "failure" was carried out');
   throw new ReportedError(EXIT_CODES.conflict);
-}
-
-function parse(text: Buffer): Txn {
-  try {
-    // The client finds the partitions of the keys.
-    return parseTxn(new JsonScanner(), text, 1);
-  } catch (error) {
-    if (error instanceof CairnError) throw new UsageError(error.message, { cause: error });
-    throw error;
-  }
 }
 
 function requestOf({ compares, success, failure }: Txn): TxnRequest {

@@ -7,7 +7,7 @@ import {
   type FilteredWatchOptions,
 } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
-import { filterArgument } from '../../input/json-input.js';
+import { filterArgument } from '../../input/input.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
@@ -87,7 +87,7 @@ Examples:
   cairn watch job: --filter '{"ok":false}'   only the jobs that have failed
   cairn watch --key job:7 --limit 1          waits for the next change`,
     )
-    .action((prefixes: readonly string[], options: Options) => runWatch(terminal, prefixes, options));
+    .action(runWatch.bind(null, terminal));
   addPrintedKeyOptions(watch, 'table');
 }
 

@@ -57,7 +57,7 @@ Examples:
   cairn bench --rate 5000 --seconds 30 -o table
   cairn bench --http http://127.0.0.1:8080 --op get`,
     )
-    .action((options: Options) => runBench(terminal, options));
+    .action(runBench.bind(null, terminal));
   addOutputOption(addConnectionOptions(bench));
 }
 

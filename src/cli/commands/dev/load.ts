@@ -1,4 +1,5 @@
 import { build, type Histogram } from 'hdr-histogram-js';
+import { setTimeout as after } from 'node:timers/promises';
 import { messageOf } from '../../exit-code.js';
 import type { LoadTarget } from './load-targets.js';
 
@@ -37,7 +38,6 @@ class Load {
   #started = 0;
   #errors = 0;
   #firstError = '';
-  #outstanding = 0;
 
   constructor(plan: LoadPlan, targets: readonly LoadTarget[]) {
     this.#plan = plan;
@@ -60,7 +60,7 @@ class Load {
     for (let due = startMs; due < endMs;) {
       const nowMs = performance.now();
       for (; due <= nowMs && due < endMs; due += periodMs) {
-        if (this.#outstanding >= MAX_OUTSTANDING) {
+        if (running.size >= MAX_OUTSTANDING) {
           this.#fail(new Error(`more than ${MAX_OUTSTANDING} requests are under way`));
           continue;
         }
@@ -69,7 +69,7 @@ class Load {
         );
         running.add(request);
       }
-      await new Promise((resolve) => setTimeout(resolve, TICK_MS));
+      await after(TICK_MS);
     }
     await Promise.all(running);
   }
@@ -95,13 +95,11 @@ class Load {
     const isPut = op === 'put' || (op === 'mixed' && this.#started % 10 === 9);
     // Steps of a large odd number spread the requests over all keys.
     const key = this.#plan.keyOf((this.#started++ * 7_919_993) % keys);
-    this.#outstanding++;
     try {
       await (isPut ? target.put(key, value) : target.get(key));
     } catch (error) {
       this.#fail(error);
     }
-    this.#outstanding--;
     this.#micros.recordValue(Math.max(1, Math.round((performance.now() - dueMs) * 1000)));
   }
 

@@ -4,7 +4,7 @@ import { commandName } from '../../command-name.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
 import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { colour, table, write, type Terminal } from '../../terminal/output.js';
+import { colour, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { openHome, type Home } from './playground/home.js';
 import { Playground, quoted, type PlaygroundNode } from './playground/playground.js';
 import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
@@ -122,7 +122,7 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     const started = playground.ready().then(() => (home.isSecure ? admitAdministrator(home) : null));
     const administrator = await Promise.race([started, interrupted.then(() => 'interrupted' as const)]);
     if (administrator !== 'interrupted') {
-      await Promise.race([tell(terminal, options, home, playground.nodes, administrator), interrupted]);
+      await Promise.race([printNodes(terminal, options, home, playground.nodes, administrator), interrupted]);
       const after = home.staysBehind
         ? `data and logs stay in ${home.directory}`
         : `its data in ${home.directory} is removed`;
@@ -144,36 +144,24 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
   if (isKilled) throw new Error('the nodes were killed before they had stopped');
 }
 
-async function tell(
+async function printNodes(
   terminal: Terminal,
   { output }: Options,
   home: Home,
   nodes: readonly PlaygroundNode[],
   administrator: Administrator | null,
 ): Promise<void> {
-  if (output === 'json') {
-    await write(terminal, `${JSON.stringify({ directory: home.directory, nodes, ...administrator })}\n`);
-  } else if (output === 'raw') {
-    await write(terminal, nodes.map(({ http }) => `${http}\n`).join(''));
-  } else {
-    const rows = nodes.map(({ zone, id, http, management, client, pid, dataDir }) => [
-      ...(zone === undefined ? [] : [zone]),
-      ...[id, http, management, client, String(pid), dataDir],
-    ]);
-    const header = [
-      ...(home.zones.length === 0 ? [] : ['ZONE']),
-      'NODE',
-      'HTTP',
-      'MANAGEMENT',
-      'CLIENT',
-      'PID',
-      'DATA',
-    ];
-    await write(terminal, table(header, rows));
-    const cairn = commandName(terminal.environment);
-    await write(terminal, `\n${examples(nodes, cairn, administrator)}\n`);
-    if (administrator !== null) await write(terminal, `${consoleLogin(nodes[0]!, cairn, administrator)}\n`);
-  }
+  const rows = nodes.map(({ zone, id, http, management, client, pid, dataDir }) => [
+    ...(zone === undefined ? [] : [zone]),
+    ...[id, http, management, client, String(pid), dataDir],
+  ]);
+  const header = [...(home.zones.length === 0 ? [] : ['ZONE']), 'NODE', 'HTTP', 'MANAGEMENT', 'CLIENT', 'PID', 'DATA'];
+  const answer = { directory: home.directory, nodes, ...administrator };
+  await writeRows(terminal, output, answer, header, rows, nodes.map(({ http }) => `${http}\n`).join(''));
+  if (output !== 'table') return;
+  const cairn = commandName(terminal.environment);
+  await write(terminal, `\n${examples(nodes, cairn, administrator)}\n`);
+  if (administrator !== null) await write(terminal, `${consoleLogin(nodes[0]!, cairn, administrator)}\n`);
 }
 
 /** Commands to try. `cairn` is the command that the user types for this program. */

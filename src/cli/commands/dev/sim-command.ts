@@ -23,7 +23,7 @@ export function defineSim(sim: Command, terminal: Terminal): void {
     // The simulator reads its own options, --help included.
     .helpOption(false)
     .allowUnknownOption()
-    .action((options: readonly string[]) => runSim(terminal, options));
+    .action(runSim.bind(null, terminal));
 }
 
 async function runSim(terminal: Terminal, options: readonly string[]): Promise<void> {

@@ -13,7 +13,7 @@ import {
   type ManagementPort,
 } from '../../connect/call-management.js';
 import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
-import { filterArgument } from '../../input/json-input.js';
+import { filterArgument } from '../../input/input.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.js';
@@ -89,24 +89,22 @@ Examples:
     printList(terminal, options.output, await fetchFeeds(options)),
   );
   add('show <name>', 'show a feed; exit code 1 while it has an error, 3 if there is none').action(
-    (name: string, options: ManagementOptions) => show(terminal, name, options),
+    show.bind(null, terminal),
   );
   addSinkOptions(add('update <name>', 'change the sink, its secret or the size of batches', PUT_MS))
     .addOption(new Option('--new-secret', 'make and print a new secret for a webhook').conflicts('secretFile'))
     .addOption(new Option('--remove-headers', 'remove the headers of a webhook').conflicts('headersFile'))
     .addOption(maxBytesOption())
     .addHelpText('after', UPDATE_HELP)
-    .action((name: string, options: UpdateOptions) => update(terminal, name, options));
-  add('pause <name>', 'deliver nothing until the feed is resumed').action((name: string, options: ManagementOptions) =>
-    pause(terminal, name, options),
-  );
+    .action(update.bind(null, terminal));
+  add('pause <name>', 'deliver nothing until the feed is resumed').action(pause.bind(null, terminal));
   addStartOptions(add('resume <name>', 'go on after a pause; replay or skip changes'))
     .addHelpText('after', RESUME_HELP)
-    .action((name: string, options: StartOptions) => resume(terminal, name, options));
+    .action(resume.bind(null, terminal));
   add('skip <name>', 'give up the batch that the feed retries; exit code 4 if there is none')
     .option('--batch <id>', 'skip only if the batch has this id')
     .addHelpText('after', SKIP_HELP)
-    .action((name: string, options: SkipOptions) => skip(terminal, name, options));
+    .action(skip.bind(null, terminal));
   add('delete <name>', 'delete a feed; exit code 3 if there is none').action(
     async (name: string, options: ManagementOptions) => {
       const { text } = await callFeed(options, name, calls.deleteFeed(name));
@@ -122,9 +120,7 @@ function defineCreate(command: Command, terminal: Terminal): void {
     .option('--prev', 'also send what each key had before')
     .addOption(new Option('--keys-only', 'send no values').conflicts('prev'))
     .addOption(maxBytesOption());
-  addSinkOptions(addStartOptions(command))
-    .addHelpText('after', CREATE_HELP)
-    .action((name: string, options: CreateOptions) => create(terminal, name, options));
+  addSinkOptions(addStartOptions(command)).addHelpText('after', CREATE_HELP).action(create.bind(null, terminal));
 }
 
 function addStartOptions(command: Command): Command {

@@ -19,6 +19,7 @@ import {
   table,
   timeOf,
   write,
+  writeOutcome,
   type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
@@ -62,13 +63,13 @@ Examples:
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(mirror.command(name).description(description), { timeoutMs });
   add('status', 'show role, state and lag; exit code 6 while offline, 1 if diverged').action(
-    (options: ManagementOptions) => status(terminal, options),
+    status.bind(null, terminal),
   );
   add('promote', 'make this standby the source', PROMOTE_MS)
     .option('--force', 'do not wait for the source, and lose the writes that the standby lacks')
     .option('--yes', 'with --force: do not ask')
     .addHelpText('after', PROMOTE_HELP)
-    .action((options: PromoteOptions) => promote(terminal, options));
+    .action(promote.bind(null, terminal));
   add('forget [name]', 'make the source forget a standby; exit code 3 if it knows none')
     .option('--former-source', 'instead, stop trying to fence the source that `promote --force` has left behind')
     .action((name: string | undefined, options: ForgetOptions) => {
@@ -125,14 +126,14 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
 
 async function forgetFormerSource(terminal: Terminal, options: ManagementOptions): Promise<void> {
   const answer = await callManagement(options, calls.forgetFormerSource);
-  if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
-  say(terminal, 'nothing fences the old source any more: empty its data directories before it starts again');
+  const message = 'nothing fences the old source any more: empty its data directories before it starts again';
+  await writeOutcome(terminal, options.output, JSON.stringify(answer), message);
 }
 
 async function forget(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
   const answer = await callManagement(options, calls.forgetStandby(checkedName(name, 'a standby')));
-  if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
-  say(terminal, `the source keeps no history for ${printable(name)}; a standby that still runs comes back`);
+  const message = `the source keeps no history for ${printable(name)}; a standby that still runs comes back`;
+  await writeOutcome(terminal, options.output, JSON.stringify(answer), message);
 }
 
 function readStatus(options: ManagementOptions): Promise<MirrorStatusJson> {

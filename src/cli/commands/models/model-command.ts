@@ -11,8 +11,7 @@ import type {
 import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
-import { isTyped, readAll, sourceName } from '../../input/input.js';
-import { checkJson, readJson } from '../../input/json-input.js';
+import { checkJson, isTyped, readAll, readJson, sourceName } from '../../input/input.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { repeated } from '../../input/repeated-flags.js';
 import {
@@ -79,16 +78,14 @@ export function defineModel(model: Command, terminal: Terminal): void {
   add('push <name> <file>', 'store an ONNX file as the next version, and make it current; - is standard input')
     .option('--input <input=paths>', 'the paths of a value that fill an input; once for each input', repeated(String))
     .addHelpText('after', PUSH_HELP)
-    .action((name: string, file: string, options: PushOptions) => push(terminal, name, file, options));
-  add('list [name]', 'list the versions of all models, or of one').action(
-    (name: string | undefined, options: Options) => list(terminal, name, options),
-  );
+    .action(push.bind(null, terminal));
+  add('list [name]', 'list the versions of all models, or of one').action(list.bind(null, terminal));
   add('use <name>', 'make a version current, for example to roll back')
     .argument('<version>', 'as `cairn model list` shows it', wholeNumber(1))
-    .action((name: string, version: number, options: Options) => use(terminal, name, version, options));
+    .action(use.bind(null, terminal));
   add('del <name>', 'delete a model or one version; exit code 3 if there is none')
     .argument('[version]', 'a version that is not current; without it, all versions', wholeNumber(1))
-    .action((name: string, version: number | undefined, options: Options) => del(terminal, name, version, options));
+    .action(del.bind(null, terminal));
   add('predict <name> [key...]', 'run a model on stored values, or on values that you give', 'json')
     .option('--value <json>', 'a value instead of keys; may be repeated', repeated(String))
     .addOption(
@@ -96,7 +93,7 @@ export function defineModel(model: Command, terminal: Terminal): void {
     )
     .option('--model-version <number>', 'run this version instead of the current one', wholeNumber(1))
     .addHelpText('after', PREDICT_HELP)
-    .action((name: string, keys: string[], options: PredictOptions) => predict(terminal, name, keys, options));
+    .action(predict.bind(null, terminal));
 }
 
 async function push(terminal: Terminal, name: string, file: string, options: PushOptions): Promise<void> {

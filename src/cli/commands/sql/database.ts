@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { messageOf } from '../../exit-code.js';
 import { beforeEndBySignal } from '../../process/end-signals.js';
+import { throwTemporaryFileError } from '../transfer/spool.js';
 import { type Connection, type Instance, loadDuckDb } from './duckdb.js';
 import { sqlString } from './sql-text.js';
 
@@ -54,13 +54,8 @@ function makeFolder(): string {
   try {
     return mkdtempSync(path.resolve(tmpdir(), 'cairn-sql-'));
   } catch (error) {
-    throw temporaryFileError(error);
+    throwTemporaryFileError(error);
   }
-}
-
-export function temporaryFileError(cause: unknown): Error {
-  const message = `could not write a temporary file in ${tmpdir()}: ${messageOf(cause)}; TMPDIR names another folder`;
-  return new Error(message, { cause });
 }
 
 /** From then on DuckDB opens no connection, no extension, and no file outside of the folder. */

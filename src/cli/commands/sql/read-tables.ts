@@ -6,7 +6,7 @@ import type { Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { keysOf, type KeysOptions } from '../data/range-command.js';
 import { linesOf } from '../transfer/export-command.js';
-import { temporaryFileError } from './database.js';
+import { throwTemporaryFileError } from '../transfer/spool.js';
 import { TableLines } from './table-lines.js';
 
 export interface Table {
@@ -39,10 +39,10 @@ export async function readTables(
   let hasFailed = false;
   const read = async (table: Table, position: number): Promise<TableFile> => {
     const [file, lines] = [path.join(folder, `table-${position}.ndjson`), new TableLines()];
-    await writeFile(file, '', { mode: 0o600 }).catch(throwAsTemporary);
+    await writeFile(file, '', { mode: 0o600 }).catch(throwTemporaryFileError);
     for await (const page of exportPages(client, { prefix: table.prefix, at })) {
       if (hasFailed) break;
-      await appendFile(file, lines.prepare(linesOf(page))).catch(throwAsTemporary);
+      await appendFile(file, lines.prepare(linesOf(page))).catch(throwTemporaryFileError);
       progress.update((count += page.count));
     }
     return { ...table, file, lines };
@@ -58,8 +58,4 @@ export async function readTables(
   } finally {
     progress.stop();
   }
-}
-
-function throwAsTemporary(error: unknown): never {
-  throw temporaryFileError(error);
 }

@@ -6,8 +6,8 @@ import { UsageError } from '../../exit-code.js';
 import { beforeEndBySignal } from '../../process/end-signals.js';
 import { say, type Terminal, write } from '../../terminal/output.js';
 import { FileTarget } from '../transfer/file-target.js';
+import { throwTemporaryFileError } from '../transfer/spool.js';
 import { BYTE_ORDER_MARK, cellOfJson, cellOfText, csvLine } from '../transfer/table/cells.js';
-import { temporaryFileError } from './database.js';
 import type { Rows, Script } from './script.js';
 
 /** Characters of CSV that are written at once. */
@@ -65,7 +65,7 @@ async function writeCsv({ columns, rows }: Rows, draft: string): Promise<string>
     const bytes = Buffer.from(piece);
     if (!isAscii(bytes)) start = BYTE_ORDER_MARK;
     piece = '';
-    await appendFile(draft, bytes).catch((error: unknown) => Promise.reject(temporaryFileError(error)));
+    await appendFile(draft, bytes).catch(throwTemporaryFileError);
   };
   for await (const row of rows) {
     // Readers skip an empty line.

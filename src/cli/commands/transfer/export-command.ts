@@ -42,7 +42,7 @@ Examples:
   cairn export user: --format csv --output users.csv
   cairn export --endpoints a:9090 | cairn import --endpoints b:9090`,
     )
-    .action((prefix: string | undefined, options: ExportOptions) => runExport(terminal, prefix, options));
+    .action(runExport.bind(null, terminal));
   addConnectionOptions(command);
 }
 

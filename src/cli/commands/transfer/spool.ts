@@ -30,10 +30,7 @@ export class Spool<Item> {
       this.#file ??= await openNameless();
       await this.#file.writeFile(block);
     } catch (error) {
-      const remedy = 'TMPDIR names another folder';
-      throw new Error(`could not write a temporary file in ${tmpdir()}: ${messageOf(error)}; ${remedy}`, {
-        cause: error,
-      });
+      throwTemporaryFileError(error);
     }
     this.#lengths.push(block.length);
     this.#last = [];
@@ -62,4 +59,9 @@ async function openNameless(): Promise<FileHandle> {
   const file = await open(name, 'wx+', 0o600);
   await unlink(name);
   return file;
+}
+
+export function throwTemporaryFileError(cause: unknown): never {
+  const message = `could not write a temporary file in ${tmpdir()}: ${messageOf(cause)}; TMPDIR names another folder`;
+  throw new Error(message, { cause });
 }

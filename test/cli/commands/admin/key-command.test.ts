@@ -96,7 +96,7 @@ test('key status and doctor call the work finished only when every node has said
     const answer = JSON.parse(out) as { state: string; isFinished: boolean; message: string };
     assert.deepEqual([answer.state, answer.isFinished], [state, isFinished]);
     assert.match(answer.message, message);
-    const findings = await clusterFindings(management, 60_000, {});
+    const findings = await clusterFindings({ management, timeoutMs: 60_000 });
     assert.equal(findings.find(({ check }) => check === 'encryption')?.status, finding, answer.message);
   }
 });

@@ -5,7 +5,7 @@ import { AuthError } from '../../../../client/errors.js';
 import { errorOf, nodeUrl, reasonOf } from '../../../connect/call-http.js';
 import { fetchNode } from '../../../connect/fetch-node.js';
 import type { AccessOptions } from '../../../connect/token-option.js';
-import { MANAGEMENT_PORT } from '../../../connect/call-management.js';
+import { MANAGEMENT_PORT, type ManagementPort } from '../../../connect/call-management.js';
 import { overviewOf, type Overview } from './overview.js';
 
 /**
@@ -13,11 +13,7 @@ import { overviewOf, type Overview } from './overview.js';
  * nodes can't reach each other. Rejects with a NotServingError when none answers, and with an
  * AuthError when none lets this user in.
  */
-export async function fetchOverview(
-  management: string,
-  timeoutMs: number,
-  access: AccessOptions = {},
-): Promise<Overview> {
+export async function fetchOverview({ management, timeoutMs, ...access }: ManagementPort): Promise<Overview> {
   const listed = management.split(',').map((endpoint) => endpoint.trim());
   const endpoints = listed.some((endpoint) => endpoint !== '') ? listed.filter((endpoint) => endpoint !== '') : listed;
   const urls = endpoints.map((address) =>

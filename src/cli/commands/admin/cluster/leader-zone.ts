@@ -28,7 +28,7 @@ Examples:
   cairn cluster leader-zone eu
   cairn cluster leader-zone --unset`,
     )
-    .action((zone: string | undefined, options: Options) => runLeaderZone(terminal, zone, options));
+    .action(runLeaderZone.bind(null, terminal));
   addManagementOptions(command).setOptionValue('mayOmitToken', true);
 }
 

@@ -64,7 +64,9 @@ export function overviewOf(
   const members = latestMembers(answers);
   const ids = new Set(answers.flatMap(({ nodes }) => nodes.map(({ id }) => id)));
   const versions = answers.flatMap(({ clusterVersion }) => clusterVersion ?? []);
-  const nodes = [...ids].toSorted(compareText).map((id) => nodeOf(id, answers, unreachable, groups, members));
+  const nodes = [...ids]
+    .toSorted((a, b) => (a < b ? -1 : 1))
+    .map((id) => nodeOf(id, answers, unreachable, groups, members));
   return {
     clusterId: first!.clusterId,
     revision: Math.max(...answers.map(({ revision }) => revision)),
@@ -136,10 +138,6 @@ function nodeOf(
  */
 function withHighestVersion({ highestVersion = LOWEST_VERSION, ...node }: NodeView): NodeView {
   return node.answered ? { ...node, highestVersion } : node;
-}
-
-function compareText(a: string, b: string): number {
-  return a < b ? -1 : Number(a > b);
 }
 
 /** How far an upgrade of the cluster has come (docs/operate/upgrade.md). */

@@ -29,13 +29,13 @@ Examples:
   cairn cluster upgrade
   cairn cluster upgrade --yes    in a script`,
     )
-    .action((options: Options) => runUpgrade(terminal, options));
+    .action(runUpgrade.bind(null, terminal));
   addManagementOptions(upgrade);
 }
 
 async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   requireYesOrTerminal(terminal, options);
-  const overview = await fetchOverview(options.management, options.timeoutMs, options).catch(askForAdministrator);
+  const overview = await fetchOverview(options).catch(askForAdministrator);
   const state = upgradeState(overview);
   if (state === null) throw refusal('the nodes run an earlier release; first restart them one by one with the new one');
   // A script must not take a half-done upgrade for a success.

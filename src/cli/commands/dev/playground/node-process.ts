@@ -22,18 +22,16 @@ export interface NodeProcessOptions {
   readonly onLine: (line: string) => void;
 }
 
-/** How a process ended, in words. */
-export type Ending = string;
-
 /** One node of a playground, a process of its own. */
 export class NodeProcess {
   readonly nodeId: string;
   readonly flags: readonly string[];
-  /** Resolves when the process has ended and its last line is in the log file. */
-  readonly ended: Promise<Ending>;
+  /** Resolves with the cause of the exit, once the last line of the process is in the log file. */
+  readonly ended: Promise<string>;
+  /** The last lines of output, which are reported if the process ends unexpectedly. */
+  readonly lastLines: string[] = [];
+  hasEnded = false;
   readonly #child: ChildProcess;
-  readonly #lastLines: string[] = [];
-  #hasEnded = false;
 
   constructor({ nodeId, flags, input, environment, logFile, onLine }: NodeProcessOptions) {
     this.nodeId = nodeId;
@@ -52,15 +50,15 @@ export class NodeProcess {
     log.on('error', () => undefined);
     for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
       createInterface({ input: stream }).on('line', (line) => {
-        this.#lastLines.push(line);
-        if (this.#lastLines.length > LAST_LINES) this.#lastLines.shift();
+        this.lastLines.push(line);
+        if (this.lastLines.length > LAST_LINES) this.lastLines.shift();
         log.write(`${line}\n`);
         onLine(line);
       });
     }
     this.ended = new Promise((resolve) => {
-      const end = (ending: Ending): void => {
-        this.#hasEnded = true;
+      const end = (ending: string): void => {
+        this.hasEnded = true;
         log.end();
         void finished(log)
           .catch(() => undefined)
@@ -77,18 +75,9 @@ export class NodeProcess {
     return this.#child.pid ?? 0;
   }
 
-  get hasEnded(): boolean {
-    return this.#hasEnded;
-  }
-
-  /** Its last lines, to report when it ends unexpectedly. */
-  get lastLines(): readonly string[] {
-    return this.#lastLines;
-  }
-
   /** Sends SIGTERM, then SIGKILL after STOP_LIMIT_MS. Resolves when the process has ended. */
   async stop(): Promise<void> {
-    if (this.#hasEnded) return;
+    if (this.hasEnded) return;
     this.#child.kill('SIGTERM');
     const limit = setTimeout(() => this.kill(), STOP_LIMIT_MS);
     await this.ended;

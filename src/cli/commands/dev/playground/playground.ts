@@ -1,3 +1,4 @@
+import { setTimeout as after } from 'node:timers/promises';
 import type { ClusterStatus } from '../../../../base/cluster-json.js';
 import { OPTIONS } from '../../../../server/config/options.js';
 import { commandName } from '../../../command-name.js';
@@ -87,7 +88,7 @@ export class Playground {
         input: options.input,
         environment: inherited,
         logFile: home.logFile(nodeId),
-        onLine: (line) => this.#hear(nodeId, line),
+        onLine: (line) => this.#onLine(nodeId, line),
       });
     });
     this.allEnded = Promise.all(
@@ -133,7 +134,7 @@ export class Playground {
       if (performance.now() > until) {
         throw new Error(`expected all nodes to be ready within ${READY_LIMIT_MS / 1000} s, found ${found}`);
       }
-      if (waiting.size > 0) await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
+      if (waiting.size > 0) await after(READY_POLL_MS);
     }
   }
 
@@ -168,10 +169,10 @@ export class Playground {
     for (const node of this.#processes) node.kill();
   }
 
-  #hear(nodeId: string, line: string): void {
-    const { isWarning: isTrouble, text } = readLogLine(line);
+  #onLine(nodeId: string, line: string): void {
+    const { isWarning, text } = readLogLine(line);
     // While the nodes stop one by one, the others warn that they have lost a node.
-    if (this.#options.verbose || (isTrouble && !this.#isStopping)) this.#options.say(`${nodeId} | ${text}`);
+    if (this.#options.verbose || (isWarning && !this.#isStopping)) this.#options.say(`${nodeId} | ${text}`);
   }
 
   #end(node: NodeProcess, ending: string): void {

@@ -22,7 +22,9 @@ const CONVERT_EVENTS =
 
 /** The parser throws a UsageError that names the line. */
 export function itemParser(source: Source, { key, partial }: ReadOptions): ParseItem {
-  const parse = key !== undefined ? recordParser(key, source) : partial === true ? looseParser(source) : strictParser;
+  let parse: ParseItem = ({ text }) => parseLine(text);
+  if (key !== undefined) parse = recordParser(key, source);
+  else if (partial === true) parse = looseParser(source);
   return (piece) => {
     try {
       return parse(piece);
@@ -42,10 +44,6 @@ function unknownMemberAdvice({ text }: Piece): string {
   } catch {
     return OTHER_MEMBERS;
   }
-}
-
-function strictParser({ text }: Piece): OperationLine | ExportEnd {
-  return parseLine(text);
 }
 
 function looseParser({ warn }: Source): ParseItem {
