@@ -5,10 +5,11 @@ import { isLoginNeeded, send } from '../api/request.js';
 import { authenticationSnippets, initCommand } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
 import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { Segments } from '../parts/fields.js';
 import { PageHead } from '../parts/page-head.js';
-import { Pending } from '../parts/states.js';
+import { PendingPage } from '../parts/states.js';
 import { go, route } from '../state/address.js';
 import { usePolled } from '../state/poll.js';
 import { loadSession, session, useAccessBlocked } from '../state/session.js';
@@ -30,13 +31,7 @@ export function AccessView(): JSX.Element {
   const blocked = useAccessBlocked('admin');
   const ownBlocked = useAccessBlocked(null);
   const close = (): void => setDialog(null);
-  if (session.value === null) {
-    return (
-      <main class="page">
-        <Pending what="users" error={error} onRetry={again} />
-      </main>
-    );
-  }
+  if (session.value === null) return <PendingPage what="users" error={error} onRetry={again} />;
   const { enabled, required, initialized, user } = session.value;
   const { tab: named } = route.value;
   const tab = named === 'roles' || named === 'tokens' ? named : 'users';
@@ -87,8 +82,7 @@ export function AccessView(): JSX.Element {
 
 function Steps({ isInitialized }: { readonly isInitialized: boolean }): JSX.Element {
   return (
-    <section class="card" aria-labelledby="steps-title">
-      <h2 id="steps-title">How to turn it on</h2>
+    <Card name="steps" title="How to turn it on">
       <ol class="steps">
         <li>
           {isInitialized ? (
@@ -116,7 +110,7 @@ function Steps({ isInitialized }: { readonly isInitialized: boolean }): JSX.Elem
           requests without a token.
         </li>
       </ol>
-    </section>
+    </Card>
   );
 }
 

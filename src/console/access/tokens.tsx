@@ -8,7 +8,7 @@ import { listSnippets, replaceKeysSnippets, tokenSnippets } from '../code/admin-
 import { Code } from '../code/code-block.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
-import { Dialog } from '../parts/dialog.js';
+import { Notice } from '../parts/dialog.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
 import { Field } from '../parts/fields.js';
 import { Empty } from '../parts/states.js';
@@ -153,14 +153,7 @@ function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogProps): J
 
   if (created !== null) return <ShownOnce created={created} onClose={onClose} />;
   const wanted = { user, note, ttl: Math.round(Number(days) * DAY_SECONDS) };
-  const blocked =
-    user === ''
-      ? 'Type a user first'
-      : note.length > MAX_NOTE_CHARACTERS
-        ? `A note has at most ${MAX_NOTE_CHARACTERS} characters`
-        : wanted.ttl >= 1 && wanted.ttl <= MAX_DAYS * DAY_SECONDS
-          ? null
-          : `Expected a number of days above 0, and at most ${MAX_DAYS}`;
+  const blocked = whyNotCreated(user, note, wanted.ttl);
   return (
     <Confirm
       title="New token"
@@ -197,25 +190,25 @@ function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogProps): J
   );
 }
 
+function whyNotCreated(user: string, note: string, ttlSeconds: number): string | null {
+  if (user === '') return 'Type a user first';
+  if (note.length > MAX_NOTE_CHARACTERS) return `A note has at most ${MAX_NOTE_CHARACTERS} characters`;
+  if (ttlSeconds >= 1 && ttlSeconds <= MAX_DAYS * DAY_SECONDS) return null;
+  return `Expected a number of days above 0, and at most ${MAX_DAYS}`;
+}
+
 function ShownOnce({ created, onClose }: { readonly created: NewToken; readonly onClose: () => void }): JSX.Element {
   const { user, token, expiresAt, pending = [] } = created;
   return (
-    <Dialog title={`The new token of ${user}`} onClose={onClose}>
-      <div class="prose">
-        <p>
-          <strong>Copy it now: it is not shown again.</strong> It counts until {clockTime(Date.parse(expiresAt))}.
-        </p>
-        <Code text={token} label="Copy the token" />
-        <p class="note">
-          Commands take it from <code>CAIRN_TOKEN</code>. Other programs send it as <code>Authorization: Bearer</code>.
-        </p>
-        {pending.length > 0 && <p class="warning">It does not work on {pending.join(', ')} yet.</p>}
-      </div>
-      <footer class="dialog-actions">
-        <Button kind="primary" onClick={onClose}>
-          Done
-        </Button>
-      </footer>
-    </Dialog>
+    <Notice title={`The new token of ${user}`} onClose={onClose}>
+      <p>
+        <strong>Copy it now: it is not shown again.</strong> It counts until {clockTime(Date.parse(expiresAt))}.
+      </p>
+      <Code text={token} label="Copy the token" />
+      <p class="note">
+        Commands take it from <code>CAIRN_TOKEN</code>. Other programs send it as <code>Authorization: Bearer</code>.
+      </p>
+      {pending.length > 0 && <p class="warning">It does not work on {pending.join(', ')} yet.</p>}
+    </Notice>
   );
 }

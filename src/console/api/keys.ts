@@ -16,16 +16,13 @@ export interface Stored {
   readonly sizeBytes: number;
 }
 
-export interface ListedKey {
+export interface ListedKey extends Omit<Stored, 'sizeBytes'> {
   readonly key: string;
-  readonly revision: number;
-  readonly expiresAtMs: number | null;
   /**
    * The JSON text, or the beginning of another text. Null for other bytes, and for keys without
    * values.
    */
   readonly text: string | null;
-  readonly contentType: string;
 }
 
 export interface KeyPage {
@@ -39,12 +36,12 @@ export interface KeyPage {
 
 export interface RangeOptions {
   readonly prefix: string;
-  readonly startKey?: string;
+  readonly startKey?: string | undefined;
   readonly delimiter?: string;
   readonly limit?: number;
   readonly keysOnly?: boolean;
   readonly at?: number | undefined;
-  readonly cursor?: string;
+  readonly cursor?: string | undefined;
 }
 
 export interface PutOptions {
@@ -228,7 +225,7 @@ export async function deletePrefix(
 ): Promise<number> {
   let deleted = 0;
   for (let cursor: string | undefined; ;) {
-    const body = JSON.stringify({ prefix, revision, ...(cursor === undefined ? {} : { cursor }) });
+    const body = JSON.stringify({ prefix, revision, cursor });
     const answer = await requestJson<{ deleted: number; cursor?: string }>('POST', `${KEYS}range/delete`, { body });
     deleted += answer.deleted;
     onProgress(deleted);

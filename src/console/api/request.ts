@@ -2,7 +2,7 @@ import { signal } from '@preact/signals';
 import type { Call } from '../../client/management/calls.js';
 import { settings } from '../state/settings.js';
 
-type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+type Method = Call['method'] | 'PATCH';
 
 export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;

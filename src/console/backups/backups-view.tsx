@@ -8,9 +8,10 @@ import { sentenceOf } from '../cluster/backup-state.js';
 import { backupStatusSnippets, startBackupSnippets, stopBackupSnippets } from '../code/admin-snippets.js';
 import { CodeButton } from '../code/code-button.js';
 import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { PageHead } from '../parts/page-head.js';
-import { Failure, Pending } from '../parts/states.js';
+import { Failure, PendingPage } from '../parts/states.js';
 import { say } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
@@ -36,13 +37,7 @@ export function BackupsView(): JSX.Element {
   const blocked = useAccessBlocked('backup');
   const close = (): void => setDialog(null);
 
-  if (backup === null) {
-    return (
-      <main class="page">
-        <Pending what="the backup" error={error} onRetry={again} />
-      </main>
-    );
-  }
+  if (backup === null) return <PendingPage what="the backup" error={error} onRetry={again} />;
   const { address } = backup;
   const [level, headline] = HEADLINES[error === null ? stateOf(backup) : 'unknown'];
   return (
@@ -118,8 +113,7 @@ function Plan({ backup }: { readonly backup: Backup }): JSX.Element {
     ['Runs on', node],
   ].filter(([, value]) => typeof value === 'string');
   return (
-    <section class="card" aria-labelledby="plan-title">
-      <h2 id="plan-title">Settings</h2>
+    <Card name="plan" title="Settings">
       <dl class="card-body settings">
         {facts.map(([name, value]) => (
           <div key={name}>
@@ -128,6 +122,6 @@ function Plan({ backup }: { readonly backup: Backup }): JSX.Element {
           </div>
         ))}
       </dl>
-    </section>
+    </Card>
   );
 }

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import type { Backup } from '../../client/management/bodies.js';
 import { backupFilesCommand } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
+import { Card } from '../parts/card.js';
 import { Checkbox, Field, Select } from '../parts/fields.js';
 import { clockTime } from '../parts/text.js';
 
@@ -39,8 +40,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
   });
   return (
     <>
-      <section class="card" aria-labelledby="restore-title">
-        <h2 id="restore-title">Restore</h2>
+      <Card name="restore" title="Restore">
         <div class="card-body">
           <div class="field-row">
             {backup.address === null && (
@@ -85,9 +85,8 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
             {backup.address === null && ' For an encrypted backup, add --key-file.'}
           </p>
         </div>
-      </section>
-      <section class="card" aria-labelledby="files-title">
-        <h2 id="files-title">Check the files</h2>
+      </Card>
+      <Card name="files" title="Check the files">
         <div class="card-body">
           <p>List all times that can be restored:</p>
           <Code
@@ -100,7 +99,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
             label="Copy the command to verify"
           />
         </div>
-      </section>
+      </Card>
     </>
   );
 }

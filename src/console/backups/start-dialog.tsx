@@ -6,7 +6,7 @@ import { send } from '../api/request.js';
 import { startBackupSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field, Select } from '../parts/fields.js';
-import { SseFields } from '../parts/sse-fields.js';
+import { S3Fields } from '../parts/sse-fields.js';
 import { say } from '../parts/toasts.js';
 
 interface StartDialogProps {
@@ -29,15 +29,7 @@ export function planOf(backup: Backup): BackupPlan {
   const { address, endpoint, sse, sseKmsKeyId, key, keep = '7d,4w,12m', baseEverySeconds = 86_400 } = backup;
   const [unit, seconds] = UNITS.find(([, each]) => baseEverySeconds % each === 0) ?? ['s', 1];
   const baseEvery = `${baseEverySeconds / seconds}${unit}`;
-  return {
-    address: address ?? '',
-    keep,
-    baseEvery,
-    ...(key !== undefined && { key }),
-    ...(endpoint !== undefined && { endpoint }),
-    ...(sse !== undefined && { sse }),
-    ...(sseKmsKeyId !== undefined && { sseKmsKeyId }),
-  };
+  return { address: address ?? '', keep, baseEvery, key, endpoint, sse, sseKmsKeyId };
 }
 
 export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialogProps): JSX.Element {
@@ -91,32 +83,17 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
         hint="The id of a key that all nodes have (cairn key status shows it), or plain. Encrypted nodes need one of the two. A target keeps its key."
       />
       {isS3(wanted.address) && (
-        <>
-          <Field
-            label="Endpoint"
-            {...field('endpoint')}
-            hint="The URL of the store. Empty: that of the nodes, or Amazon."
-          />
-          <Field label="Region" {...field('region')} />
+        <S3Fields
+          field={field}
+          secretHint="All nodes store it, in plain unless they are encrypted. Prefer a role, or a key that reaches only this bucket."
+        >
           <Select
             label="Addressing"
             value={field('addressing').value as keyof typeof ADDRESSING}
             options={ADDRESSING}
             onChange={field('addressing').onInput}
           />
-          <SseFields field={field} />
-          <Field
-            label="Access key ID"
-            {...field('accessKeyId')}
-            hint="Empty: each node takes its own variables, ~/.aws or role."
-          />
-          <Field
-            label="Secret access key"
-            type="password"
-            {...field('secretAccessKey')}
-            hint="All nodes store it, in plain unless they are encrypted. Prefer a role, or a key that reaches only this bucket."
-          />
-        </>
+        </S3Fields>
       )}
     </Confirm>
   );

@@ -4,9 +4,10 @@ import * as calls from '../../client/management/calls.js';
 import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { PageHead } from '../parts/page-head.js';
-import { Pending } from '../parts/states.js';
+import { PendingPage } from '../parts/states.js';
 import { say } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
@@ -28,13 +29,8 @@ export function ClusterView(): JSX.Element {
   const state = currentCluster.value;
   const health = currentHealth.value;
   const error = clusterError.value;
-  if (state === null || health === null) {
-    return (
-      <main class="page">
-        <Pending what="the cluster" error={error} onRetry={readClusterAgain} />
-      </main>
-    );
-  }
+  if (state === null || health === null)
+    return <PendingPage what="the cluster" error={error} onRetry={readClusterAgain} />;
   return (
     <main class="page">
       <PageHead
@@ -91,9 +87,8 @@ function UpgradeReminder({ state }: { readonly state: ClusterState }): JSX.Eleme
   const advice = upgradeAdvice(state);
   if (advice === null) return null;
   return (
-    <section class="card" aria-labelledby="upgrade-title">
-      <h2 id="upgrade-title">The upgrade is not finished</h2>
+    <Card name="upgrade" title="The upgrade is not finished">
       <p class="note warning">{advice}</p>
-    </section>
+    </Card>
   );
 }

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import type { EncryptionProgress } from '../../base/cluster-json.js';
-import { TableHead } from '../parts/table-head.js';
+import { Card } from '../parts/card.js';
+import { Table } from '../parts/table-head.js';
 import { bytes } from '../parts/text.js';
 import type { NodeState } from './health.js';
 
@@ -20,28 +21,22 @@ interface EncryptionTableProps {
 /** Each node's keys, and how far it has come with rewriting its files. The node words the advice. */
 export function EncryptionTable({ progress, nodes }: EncryptionTableProps): JSX.Element {
   return (
-    <section class="card" aria-labelledby="encryption-title">
-      <h2 id="encryption-title">Encryption at rest</h2>
+    <Card name="encryption" title="Encryption at rest">
       <p class={progress.isFinished ? 'note' : 'note warning'}>{progress.message}</p>
-      <div class="scroll-x" tabIndex={0} role="group" aria-labelledby="encryption-title">
-        <table>
-          <TableHead columns={COLUMNS} />
-          <tbody>
-            {nodes.map((node) => (
-              <tr key={node.id}>
-                <th scope="row">{node.id}</th>
-                <td>
-                  <DataLabel node={node} />
-                </td>
-                <td>{node.encryption?.key ?? '–'}</td>
-                <td>{node.encryption?.neededKeys.join(', ') || '–'}</td>
-                <td class="number">{node.encryption === null ? '–' : bytes(node.encryption.bytesLeft)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
-    </section>
+      <Table columns={COLUMNS} aria-labelledby="encryption-title">
+        {nodes.map((node) => (
+          <tr key={node.id}>
+            <th scope="row">{node.id}</th>
+            <td>
+              <DataLabel node={node} />
+            </td>
+            <td>{node.encryption?.key ?? '–'}</td>
+            <td>{node.encryption?.neededKeys.join(', ') || '–'}</td>
+            <td class="number">{node.encryption === null ? '–' : bytes(node.encryption.bytesLeft)}</td>
+          </tr>
+        ))}
+      </Table>
+    </Card>
   );
 }
 

@@ -2,7 +2,8 @@ import type { JSX } from 'preact';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
 import { timeOf } from '../api/cluster-time.js';
 import { currentMirror } from '../api/mirror.js';
-import { TableHead } from '../parts/table-head.js';
+import { Card } from '../parts/card.js';
+import { Table } from '../parts/table-head.js';
 import { clockTime, duration, visible } from '../parts/text.js';
 import { addressOf } from '../state/address.js';
 import { quotingCommands } from './health.js';
@@ -103,22 +104,19 @@ function lagSentence({ state, revision, stalenessMs }: MirrorStatusJson): string
 
 function Standbys({ standbys }: { readonly standbys: NonNullable<MirrorStatusJson['standbys']> }): JSX.Element {
   return (
-    <section class="card" aria-labelledby="standbys-title">
-      <h2 id="standbys-title">Standbys of this source</h2>
-      <div class="scroll-x" tabIndex={0} role="group" aria-labelledby="standbys-title">
-        <table>
-          <TableHead columns={{ Standby: 'text', 'Has everything up to': 'text', Lag: 'number' }} />
-          <tbody>
-            {standbys.map(({ name, revision, lagSeconds }) => (
-              <tr key={name}>
-                <th scope="row">{visible(name)}</th>
-                <td>{revision === 0 ? 'nothing yet' : clockTime(timeOf(revision))}</td>
-                <td class="number">{duration(lagSeconds * 1000)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
-    </section>
+    <Card name="standbys" title="Standbys of this source">
+      <Table
+        columns={{ Standby: 'text', 'Has everything up to': 'text', Lag: 'number' }}
+        aria-labelledby="standbys-title"
+      >
+        {standbys.map(({ name, revision, lagSeconds }) => (
+          <tr key={name}>
+            <th scope="row">{visible(name)}</th>
+            <td>{revision === 0 ? 'nothing yet' : clockTime(timeOf(revision))}</td>
+            <td class="number">{duration(lagSeconds * 1000)}</td>
+          </tr>
+        ))}
+      </Table>
+    </Card>
   );
 }

@@ -4,6 +4,7 @@ import * as calls from '../../client/management/calls.js';
 import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { TableHead } from '../parts/table-head.js';
 import { bytes, count, roughly } from '../parts/text.js';
@@ -15,6 +16,7 @@ import type { ClusterState, NodeState } from './health.js';
 
 type Planned = { readonly what: 'drain' | 'undrain' | 'remove'; readonly node: NodeState };
 
+const ACTIONS = { drain: 'Drain', undrain: 'Undrain', remove: 'Remove' };
 const COLUMNS = {
   Node: 'text',
   State: 'text',
@@ -33,8 +35,7 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
   const now = useNow();
   const failedFirst = state.nodes.toSorted((a, b) => Number(a.state === 'serving') - Number(b.state === 'serving'));
   return (
-    <section class="card" aria-labelledby="nodes-title">
-      <h2 id="nodes-title">Nodes</h2>
+    <Card name="nodes" title="Nodes">
       <div class="scroll-x" tabIndex={0} role="group" aria-labelledby="nodes-title">
         <table>
           <TableHead columns={COLUMNS}>
@@ -74,19 +75,13 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
                     )}
                   </td>
                   <td class="row-actions">
-                    {node.member?.state === 'active' ? (
-                      <Button kind="quiet" blocked={blocked} onClick={() => setPlanned({ what: 'drain', node })}>
-                        Drain
-                      </Button>
-                    ) : (
-                      <Button
-                        kind="quiet"
-                        blocked={blocked ?? (node.member === null ? 'The cluster has no map yet' : null)}
-                        onClick={() => setPlanned({ what: 'undrain', node })}
-                      >
-                        Undrain
-                      </Button>
-                    )}
+                    <Button
+                      kind="quiet"
+                      blocked={blocked ?? (node.member === null ? 'The cluster has no map yet' : null)}
+                      onClick={() => setPlanned({ what: drainActionOf(node), node })}
+                    >
+                      {ACTIONS[drainActionOf(node)]}
+                    </Button>
                     <Button
                       kind="quiet"
                       blocked={blocked ?? (state.nodes.length === 1 ? 'The only node can not leave' : null)}
@@ -102,7 +97,7 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
         </table>
       </div>
       {planned !== null && <ChangeDialog planned={planned} state={state} onClose={() => setPlanned(null)} />}
-    </section>
+    </Card>
   );
 }
 
@@ -111,6 +106,10 @@ function byZone(nodes: readonly NodeState[]): [zone: string | null, nodes: NodeS
   const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted((a, b) => (a < b ? -1 : 1));
   const zones = nodes.some(({ zone }) => zone === null) ? [...names, null] : names;
   return zones.map((name) => [name, nodes.filter(({ zone }) => zone === name)]);
+}
+
+function drainActionOf({ member }: NodeState): Planned['what'] {
+  return member?.state === 'active' ? 'drain' : 'undrain';
 }
 
 function StateLabel({ node }: { readonly node: NodeState }): JSX.Element {
@@ -160,7 +159,7 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
   return (
     <Confirm
       title={texts.title}
-      action={what === 'drain' ? 'Drain' : what === 'undrain' ? 'Undrain' : 'Remove'}
+      action={ACTIONS[what]}
       isDangerous={what === 'remove'}
       blocked={blocked}
       snippets={managementSnippets(texts.call, `node ${what}`, [id])}

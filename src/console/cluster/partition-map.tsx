@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import * as calls from '../../client/management/calls.js';
 import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
+import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { Select } from '../parts/fields.js';
 import { TableHead } from '../parts/table-head.js';
@@ -20,8 +21,7 @@ export function PartitionMap({ state }: { readonly state: ClusterState }): JSX.E
   const [open, setOpen] = useState<number | null>(null);
   const chosen = state.partitions.find(({ partition }) => partition === open);
   return (
-    <section class="card" aria-labelledby="partitions-title">
-      <h2 id="partitions-title">Partitions and their leaders</h2>
+    <Card name="partitions" title="Partitions and their leaders">
       <div class="partitions">
         {state.partitions.map((partition) => {
           const lag = Math.max(0, ...partition.lags.values());
@@ -45,7 +45,7 @@ export function PartitionMap({ state }: { readonly state: ClusterState }): JSX.E
         })}
       </div>
       {chosen !== undefined && <PartitionDialog partition={chosen} state={state} onClose={() => setOpen(null)} />}
-    </section>
+    </Card>
   );
 }
 

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import * as calls from '../../client/management/calls.js';
-import { TableHead } from '../parts/table-head.js';
+import { Table } from '../parts/table-head.js';
 import { clockTime } from '../parts/text.js';
 import { Pending } from '../parts/states.js';
 import { usePolledList } from '../state/poll.js';
@@ -28,26 +28,19 @@ export function SlowRequests({ node }: { readonly node: string }): JSX.Element {
       ) : value.length === 0 ? (
         <p class="note">None. A request is slow from 1 second on, or what --slow-request-ms says.</p>
       ) : (
-        <div class="scroll-x short-table" tabIndex={0} role="group" aria-labelledby="slow-title">
-          <table>
-            <TableHead columns={COLUMNS} />
-            <tbody>
-              {value.map((request, i) => (
-                <tr key={`${request.requestId} ${request.at} ${i}`}>
-                  <td>{clockTime(Date.parse(request.at))}</td>
-                  <td class="number">{Math.round(request.durationMs)} ms</td>
-                  <td>{request.kind}</td>
-                  <td>{request.protocol}</td>
-                  <td>{request.status}</td>
-                  <td class="number">
-                    {request.partition === null || request.partition < 0 ? '–' : request.partition}
-                  </td>
-                  <td class="mono">{request.requestId}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
+        <Table columns={COLUMNS} isShort aria-labelledby="slow-title">
+          {value.map((request, i) => (
+            <tr key={`${request.requestId} ${request.at} ${i}`}>
+              <td>{clockTime(Date.parse(request.at))}</td>
+              <td class="number">{Math.round(request.durationMs)} ms</td>
+              <td>{request.kind}</td>
+              <td>{request.protocol}</td>
+              <td>{request.status}</td>
+              <td class="number">{request.partition === null || request.partition < 0 ? '–' : request.partition}</td>
+              <td class="mono">{request.requestId}</td>
+            </tr>
+          ))}
+        </Table>
       )}
     </section>
   );

@@ -5,6 +5,7 @@ import * as calls from '../../client/management/calls.js';
 import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { TableHead } from '../parts/table-head.js';
 import { useBlocked } from '../state/session.js';
@@ -28,8 +29,7 @@ export function ZoneTable({ zones }: { readonly zones: ZoneStatus }): JSX.Elemen
     return trip === undefined ? '–' : `${trip.ms.toFixed(1)} ms`;
   };
   return (
-    <section class="card" aria-labelledby="zones-title">
-      <h2 id="zones-title">Zones and their round trips</h2>
+    <Card name="zones" title="Zones and their round trips">
       {warnings.map(({ code, message }) => (
         <p key={code} class="note warning">
           {quotingCommands(message)}
@@ -77,7 +77,7 @@ export function ZoneTable({ zones }: { readonly zones: ZoneStatus }): JSX.Elemen
         </table>
       </div>
       {planned !== null && <LeaderZoneDialog zone={planned.zone} onClose={() => setPlanned(null)} />}
-    </section>
+    </Card>
   );
 }
 

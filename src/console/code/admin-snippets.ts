@@ -94,16 +94,13 @@ export function setSchemaSnippets(prefix: string, text: string, mode: SchemaMode
   const body = compact(text);
   return snippets(
     calls.setSchema(prefix, body, mode),
-    `printf %s ${shell(body)} \\\n  | ${schemaCommand('set', [prefix], { warn: mode === 'warn' })}`,
+    withInput(body, schemaCommand('set', [prefix], { warn: mode === 'warn' })),
   );
 }
 
 export function checkSchemaSnippets(prefix: string, text: string): Snippets {
   const body = compact(text);
-  return snippets(
-    calls.checkSchema(prefix, body),
-    `printf %s ${shell(body)} \\\n  | ${schemaCommand('check', [prefix, '-'])}`,
-  );
+  return snippets(calls.checkSchema(prefix, body), withInput(body, schemaCommand('check', [prefix, '-'])));
 }
 
 export function deleteSchemaSnippets(prefix: string): Snippets {
@@ -157,7 +154,7 @@ export function stopBackupSnippets(): Snippets {
   return snippets(calls.stopBackup, manage('backup stop'));
 }
 
-/** A call about nodes or partitions. `words` is '' if the `cairn` command has no such action. */
+/** A call about nodes, partitions or plugins. `words` is '' if the `cairn` command has no such action. */
 export function managementSnippets(call: Call, words: string, operands: readonly string[]): Snippets {
   return snippets(call, words && manage(words, operands));
 }
@@ -172,7 +169,7 @@ function withoutLogin(url: string): string {
   return url.replace(/^(s3|https?):\/\/[^@]*:[^@]*@/i, '$1://');
 }
 
-export function snippets(call: Call, cli: string): Snippets {
+function snippets(call: Call, cli: string): Snippets {
   return { curl: curl(call), typescript: typescript(call), cli };
 }
 
@@ -211,8 +208,12 @@ function portAddress(): string {
   return location.protocol === 'https:' ? location.origin : location.host;
 }
 
-export function manage(words: string, operands: readonly string[] = [], options: Options = {}): string {
+function manage(words: string, operands: readonly string[] = [], options: Options = {}): string {
   return command(words, operands, { ...options, management: portAddress() });
+}
+
+function withInput(text: string, cli: string): string {
+  return `printf %s ${shell(text)} \\\n  | ${cli}`;
 }
 
 function schemaCommand(word: string, operands: readonly string[], options: Options = {}): string {

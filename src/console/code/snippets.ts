@@ -21,7 +21,7 @@ export function getSnippets(key: string, at: number | undefined): Snippets {
     typescript: typescript(
       `const found = await cairn.get(${literal(key)}${at === undefined ? '' : `, { at: ${at} }`});`,
     ),
-    cli: cli(`get ${keyWord(key)}${at === undefined ? '' : ` --at ${at}`}`),
+    cli: cli(`get ${keyWord(key)}${atFlag(at)}`),
   };
 }
 

@@ -324,15 +324,7 @@ function Comparison({ name, then }: { readonly name: string; readonly then: Stor
   );
 }
 
-function Bytes({
-  name,
-  stored,
-  at,
-}: {
-  readonly name: string;
-  readonly stored: Stored;
-  readonly at: number | undefined;
-}): JSX.Element {
+function Bytes({ name, stored, at }: Omit<KeyPaneProps, 'activity'> & { readonly stored: Stored }): JSX.Element {
   const address = keyPath(name) + query({ raw: true, at });
   const isImage = /^image\/(?!svg)/.test(stored.contentType);
   return (

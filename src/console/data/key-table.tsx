@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { timeOf } from '../api/cluster-time.js';
-import { readRange, type ListedKey } from '../api/keys.js';
+import { readRange, type KeyPage, type ListedKey } from '../api/keys.js';
 import { isMirrored } from '../api/mirror.js';
 import { Button } from '../parts/button.js';
 import { Empty, Failure, Loading } from '../parts/states.js';
@@ -23,11 +23,8 @@ interface KeyTableProps {
   readonly onNewKey: () => void;
 }
 
-interface Loaded {
-  readonly items: readonly ListedKey[];
-  readonly cursor: string | null;
+interface Loaded extends Pick<KeyPage, 'items' | 'cursor' | 'unreadable'> {
   readonly pages: number;
-  readonly unreadable: number;
 }
 
 const PAGE_KEYS = 60;

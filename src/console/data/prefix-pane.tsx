@@ -154,20 +154,17 @@ function DeleteDialog({ prefix, onClose, onDeleted }: DeleteDialogProps): JSX.El
   const [typed, setTyped] = useState('');
 
   const wanted = prefix === '' ? 'all keys' : prefix;
-  const blocked =
-    error !== null
-      ? 'The keys could not be counted'
-      : found === null
-        ? 'Counting the keys'
-        : typed === wanted
-          ? null
-          : `Type "${wanted}" first`;
+  const whyNotDeleted = (): string | null => {
+    if (error !== null) return 'The keys could not be counted';
+    if (found === null) return 'Counting the keys';
+    return typed === wanted ? null : `Type "${wanted}" first`;
+  };
   return (
     <Confirm
       title={prefix === '' ? 'Delete every key' : `Delete all keys with the prefix ${prefix}`}
       action={found === null ? 'Delete' : `Delete ${count(found.deleted, 'key')}`}
       isDangerous
-      blocked={blocked}
+      blocked={whyNotDeleted()}
       snippets={deletePrefixSnippets(prefix)}
       onClose={onClose}
       onConfirm={async () => {

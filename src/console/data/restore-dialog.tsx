@@ -26,19 +26,11 @@ const CONCURRENT_READS = 6;
 export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.Element {
   const { value: found, error } = useLoaded((signal) => differencesSince(prefix, at, signal), [prefix, at]);
   const number = found?.length ?? 0;
-  const blocked =
-    found === null
-      ? 'Comparing the keys'
-      : number === 0
-        ? 'Nothing has changed since then'
-        : number > MAX_RESTORED
-          ? `At most ${MAX_RESTORED} keys can be restored together. Open a smaller group.`
-          : null;
   return (
     <Confirm
       title={`Restore ${prefix === '' ? 'all keys' : prefix} to ${clockTime(timeOf(at))}`}
       action={number === 0 ? 'Restore' : `Restore ${count(number, 'key')}`}
-      blocked={blocked}
+      blocked={found === null ? 'Comparing the keys' : whyNotRestored(number)}
       onClose={onClose}
       onConfirm={async () => {
         const leftOut = await restoreGroup(found ?? [], at);
@@ -78,6 +70,11 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
   );
 }
 
+function whyNotRestored(keys: number): string | null {
+  if (keys === 0) return 'Nothing has changed since then';
+  return keys > MAX_RESTORED ? `At most ${MAX_RESTORED} keys can be restored together. Open a smaller group.` : null;
+}
+
 /** A key of a group that differs from its past state. Revision 0 means that the key is or was absent. */
 interface Difference {
   readonly key: string;
@@ -98,10 +95,7 @@ async function differencesSince(prefix: string, at: number, signal: AbortSignal)
 async function revisions(prefix: string, at: number | undefined, signal: AbortSignal): Promise<Map<string, number>> {
   const found = new Map<string, number>();
   for (let cursor: string | null | undefined; cursor !== null;) {
-    const page = await readRange(
-      { prefix, at, keysOnly: true, limit: PAGE_KEYS, ...(cursor === undefined ? {} : { cursor }) },
-      signal,
-    );
+    const page = await readRange({ prefix, at, keysOnly: true, limit: PAGE_KEYS, cursor }, signal);
     for (const { key, revision } of page.items) found.set(key, revision);
     cursor = page.cursor;
   }

@@ -209,10 +209,7 @@ async function readLevel(
 ): Promise<LevelPage> {
   const pages = await Promise.all(
     SEPARATORS.map((delimiter) =>
-      readRange(
-        { prefix, delimiter, at, keysOnly: true, limit: PAGE_ENTRIES, ...(from === '' ? {} : { startKey: from }) },
-        signal,
-      ),
+      readRange({ prefix, delimiter, at, keysOnly: true, limit: PAGE_ENTRIES, startKey: from || undefined }, signal),
     ),
   );
   const levels = pages.map((page) => levelOf(page, prefix));

@@ -12,8 +12,9 @@ import {
 import { Code } from '../code/code-block.js';
 import { CodeButton, type Action } from '../code/code-button.js';
 import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
 import { PageHead } from '../parts/page-head.js';
-import { Empty, Failure, Pending } from '../parts/states.js';
+import { Empty, Failure, PendingPage } from '../parts/states.js';
 import { usePolled } from '../state/poll.js';
 import { session, useAccessBlocked } from '../state/session.js';
 import { DeleteFeedDialog, ReplayDialog, SkipDialog } from './feed-dialogs.js';
@@ -29,13 +30,7 @@ export function FeedsView(): JSX.Element {
   const [asked, setAsked] = useState<{ readonly action: FeedAction; readonly name: string } | null>(null);
   const blocked = useAccessBlocked('feeds');
 
-  if (list === null) {
-    return (
-      <main class="page">
-        <Pending what="the feeds" error={error} onRetry={again} />
-      </main>
-    );
-  }
+  if (list === null) return <PendingPage what="the feeds" error={error} onRetry={again} />;
   const askedFeed = list.items.find(({ name }) => name === asked?.name);
   const AskedDialog = asked === null ? null : DIALOGS[asked.action];
   return (
@@ -83,17 +78,15 @@ function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
   return (
     <>
       {needsUpgrade && (
-        <section class="card" aria-labelledby="feed-upgrade-title">
-          <h2 id="feed-upgrade-title">Feeds need a newer cluster version</h2>
+        <Card name="feed-upgrade" title="Feeds need a newer cluster version">
           <div class="card-body">
             <Code text="cairn cluster upgrade" />
             <p>Start every node with this release first. After the command, no node can go back to an earlier one.</p>
           </div>
-        </section>
+        </Card>
       )}
       {allowed.length === 0 && (
-        <section class="card" aria-labelledby="feed-allow-title">
-          <h2 id="feed-allow-title">This node may connect to no sink</h2>
+        <Card name="feed-allow" title="This node may connect to no sink">
           <div class="card-body">
             <Code text="cairn serve --feed-allow https://hooks.example/cairn,nats://bus:4222,s3://lake/cairn,/mnt/feeds" />
             <p>
@@ -101,7 +94,7 @@ function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
               with the same list: any of them may have to deliver.
             </p>
           </div>
-        </section>
+        </Card>
       )}
       {items.length === 0 && whyNoFeed(list) === null && (
         <section class="card">

@@ -3,11 +3,10 @@ import { useRef, useState } from 'preact/hooks';
 import { createFeedCall, readFeeds, type FeedList } from '../api/feeds.js';
 import { createFeedSnippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
-import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
-import { Dialog } from '../parts/dialog.js';
+import { Notice } from '../parts/dialog.js';
 import { Field, Select } from '../parts/fields.js';
-import { SseFields } from '../parts/sse-fields.js';
+import { S3Fields } from '../parts/sse-fields.js';
 import { visible } from '../parts/text.js';
 import { say } from '../parts/toasts.js';
 import { ApiError, send } from '../api/request.js';
@@ -121,24 +120,7 @@ function SinkFields({ kind, field }: { readonly kind: SinkKind | null; readonly 
       </>
     );
   }
-  if (kind !== 's3') return null;
-  return (
-    <>
-      <Field
-        label="Endpoint"
-        {...field('endpoint')}
-        hint="The URL of the store. Empty: that of the nodes, or Amazon."
-      />
-      <Field label="Region" {...field('region')} />
-      <SseFields field={field} />
-      <Field
-        label="Access key ID"
-        {...field('accessKeyId')}
-        hint="Empty: each node takes its own variables, ~/.aws or role."
-      />
-      <Field label="Secret access key" type="password" {...field('secretAccessKey')} hint={stored} />
-    </>
-  );
+  return kind === 's3' ? <S3Fields field={field} secretHint={stored} /> : null;
 }
 
 interface ShownOnceProps {
@@ -149,22 +131,15 @@ interface ShownOnceProps {
 
 function ShownOnce({ name, secret, onClose }: ShownOnceProps): JSX.Element {
   return (
-    <Dialog title={`The secret of the feed ${name}`} onClose={onClose}>
-      <div class="prose">
-        <p>
-          <strong>Copy it now: it is not shown again.</strong> Your receiver verifies each batch with it and any library
-          for Standard Webhooks.
-        </p>
-        <Code text={secret} label="Copy the secret" />
-        <p class="note">
-          <code>cairn feed update {name} --new-secret</code> makes another one.
-        </p>
-      </div>
-      <footer class="dialog-actions">
-        <Button kind="primary" onClick={onClose}>
-          Done
-        </Button>
-      </footer>
-    </Dialog>
+    <Notice title={`The secret of the feed ${name}`} onClose={onClose}>
+      <p>
+        <strong>Copy it now: it is not shown again.</strong> Your receiver verifies each batch with it and any library
+        for Standard Webhooks.
+      </p>
+      <Code text={secret} label="Copy the secret" />
+      <p class="note">
+        <code>cairn feed update {name} --new-secret</code> makes another one.
+      </p>
+    </Notice>
   );
 }

@@ -41,3 +41,17 @@ export function Dialog({ title, onClose, children, isWide = false }: DialogProps
     </dialog>
   );
 }
+
+/** A dialog that only shows information. */
+export function Notice({ children, ...dialog }: DialogProps): JSX.Element {
+  return (
+    <Dialog {...dialog}>
+      <div class="prose">{children}</div>
+      <footer class="dialog-actions">
+        <Button kind="primary" onClick={dialog.onClose}>
+          Done
+        </Button>
+      </footer>
+    </Dialog>
+  );
+}

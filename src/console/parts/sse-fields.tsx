@@ -1,11 +1,13 @@
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { Field, Select } from './fields.js';
 
-interface SseFieldsProps {
-  readonly field: (name: 'sse' | 'sseKmsKeyId') => {
-    readonly value: string;
-    readonly onInput: (value: string) => void;
-  };
+type FieldName = 'endpoint' | 'region' | 'sse' | 'sseKmsKeyId' | 'accessKeyId' | 'secretAccessKey';
+
+interface S3FieldsProps {
+  readonly field: (name: FieldName) => { readonly value: string; readonly onInput: (value: string) => void };
+  readonly secretHint: string;
+  /** Further fields, which follow the region. */
+  readonly children?: ComponentChildren;
 }
 
 const ALGORITHMS: Readonly<Record<string, string>> = {
@@ -14,8 +16,8 @@ const ALGORITHMS: Readonly<Record<string, string>> = {
   'aws:kms': 'aws:kms',
 };
 
-/** The server-side encryption of a backup or a feed in S3. */
-export function SseFields({ field }: SseFieldsProps): JSX.Element {
+/** The location, server-side encryption and credentials of a backup or a feed in S3. */
+export function S3Fields({ field, secretHint, children }: S3FieldsProps): JSX.Element {
   const [sse, key] = [field('sse'), field('sseKmsKeyId')];
   const choose = (algorithm: string): void => {
     sse.onInput(algorithm);
@@ -23,10 +25,23 @@ export function SseFields({ field }: SseFieldsProps): JSX.Element {
   };
   return (
     <>
+      <Field
+        label="Endpoint"
+        {...field('endpoint')}
+        hint="The URL of the store. Empty: that of the nodes, or Amazon."
+      />
+      <Field label="Region" {...field('region')} />
+      {children}
       <Select label="Server-side encryption" value={sse.value} options={ALGORITHMS} onChange={choose} />
       {sse.value === 'aws:kms' && (
         <Field label="KMS key" {...key} hint="Its id, alias or ARN. Empty: the default key." />
       )}
+      <Field
+        label="Access key ID"
+        {...field('accessKeyId')}
+        hint="Empty: each node takes its own variables, ~/.aws or role."
+      />
+      <Field label="Secret access key" type="password" {...field('secretAccessKey')} hint={secretHint} />
     </>
   );
 }

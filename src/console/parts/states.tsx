@@ -119,3 +119,11 @@ function sentence(text: string): string {
   const begun = text.charAt(0).toUpperCase() + text.slice(1);
   return /[.!?]$/.test(begun) ? begun : `${begun}.`;
 }
+
+export function PendingPage(props: Parameters<typeof Pending>[0]): JSX.Element {
+  return (
+    <main class="page">
+      <Pending {...props} />
+    </main>
+  );
+}

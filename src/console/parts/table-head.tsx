@@ -1,4 +1,4 @@
-import type { ComponentChildren, JSX } from 'preact';
+import type { AriaAttributes, ComponentChildren, JSX } from 'preact';
 
 interface TableHeadProps {
   /** The title of each column, and what its cells hold. Numbers are aligned to the right. */
@@ -19,5 +19,22 @@ export function TableHead({ columns, children }: TableHeadProps): JSX.Element {
         {children}
       </tr>
     </thead>
+  );
+}
+
+interface TableProps extends TableHeadProps, AriaAttributes {
+  /** The table has a limited height, and also scrolls vertically. */
+  readonly isShort?: boolean;
+}
+
+/** A table that scrolls horizontally, also by keyboard. The children are its rows. */
+export function Table({ columns, isShort, children, ...label }: TableProps): JSX.Element {
+  return (
+    <div class={isShort ? 'scroll-x short-table' : 'scroll-x'} tabIndex={0} role="group" {...label}>
+      <table>
+        <TableHead columns={columns} />
+        <tbody>{children}</tbody>
+      </table>
+    </div>
   );
 }

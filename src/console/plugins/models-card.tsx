@@ -3,13 +3,14 @@ import * as calls from '../../client/management/calls.js';
 import type { ModelListJson } from '../../plugins/models/model-json.js';
 import { Code } from '../code/code-block.js';
 import { Failure } from '../parts/states.js';
-import { TableHead } from '../parts/table-head.js';
+import { Table } from '../parts/table-head.js';
 import { bytes, visible } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 
 const LIST_MODELS: calls.Call<ModelListJson> = { method: 'GET', path: `${calls.listPlugins.path}/models/v2/models` };
 /** The list reads every version of every model, and these change seldom. */
 const EVERY_MS = 10_000;
+const COLUMNS = { Model: 'text', Version: 'text', Size: 'number', Inputs: 'text', Outputs: 'text' } as const;
 
 export function ModelsCard(): JSX.Element {
   const { value: list, error } = usePolledCall(LIST_MODELS, EVERY_MS);
@@ -24,26 +25,21 @@ export function ModelsCard(): JSX.Element {
         </div>
       )}
       {list !== null && list.items.length > 0 && (
-        <div class="scroll-x short-table" tabIndex={0} role="group" aria-label="Versions of models">
-          <table>
-            <TableHead columns={{ Model: 'text', Version: 'text', Size: 'number', Inputs: 'text', Outputs: 'text' }} />
-            <tbody>
-              {list.items.flatMap(({ name, current, versions }) =>
-                versions.toReversed().map(({ version, bytes: size, inputs, outputs }) => (
-                  <tr key={`${name}/${version}`}>
-                    <th scope="row">{visible(name)}</th>
-                    <td>
-                      {version} {version === current && <span class="label good">current</span>}
-                    </td>
-                    <td class="number">{bytes(size)}</td>
-                    <td>{namesOf(inputs)}</td>
-                    <td>{namesOf(outputs)}</td>
-                  </tr>
-                )),
-              )}
-            </tbody>
-          </table>
-        </div>
+        <Table columns={COLUMNS} isShort aria-label="Versions of models">
+          {list.items.flatMap(({ name, current, versions }) =>
+            versions.toReversed().map(({ version, bytes: size, inputs, outputs }) => (
+              <tr key={`${name}/${version}`}>
+                <th scope="row">{visible(name)}</th>
+                <td>
+                  {version} {version === current && <span class="label good">current</span>}
+                </td>
+                <td class="number">{bytes(size)}</td>
+                <td>{namesOf(inputs)}</td>
+                <td>{namesOf(outputs)}</td>
+              </tr>
+            )),
+          )}
+        </Table>
       )}
     </section>
   );

@@ -1,12 +1,13 @@
 import type { JSX } from 'preact';
 import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
 import * as calls from '../../client/management/calls.js';
-import { manage, snippets } from '../code/admin-snippets.js';
+import { managementSnippets } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
-import { CodeButton, type Action } from '../code/code-button.js';
+import { CodeButton } from '../code/code-button.js';
+import { Card } from '../parts/card.js';
 import { PageHead } from '../parts/page-head.js';
-import { Failure, Pending } from '../parts/states.js';
-import { TableHead } from '../parts/table-head.js';
+import { Failure, PendingPage } from '../parts/states.js';
+import { Table } from '../parts/table-head.js';
 import { count, duration, visible } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 import { ModelsCard } from './models-card.js';
@@ -22,17 +23,11 @@ const UP_TO_DATE_SECONDS = 15;
 
 export function PluginsView(): JSX.Element {
   const { value: list, error, again } = usePolledCall(calls.listPlugins, EVERY_MS);
-  if (list === null) {
-    return (
-      <main class="page">
-        <Pending what="the plugins" error={error} onRetry={again} />
-      </main>
-    );
-  }
+  if (list === null) return <PendingPage what="the plugins" error={error} onRetry={again} />;
   return (
     <main class="page admin">
       <PageHead title="Plugins" text="The routes and triggers that plugins add on this node.">
-        <CodeButton actions={codeActions} />
+        <CodeButton actions={() => [['List the plugins', managementSnippets(calls.listPlugins, 'plugin list', [])]]} />
       </PageHead>
       {error !== null && <Failure error={error} isSmall />}
       {list.items.length === 0 && <FirstSteps />}
@@ -51,8 +46,7 @@ function servesModels({ name, state, routes }: PluginJson): boolean {
 
 function FirstSteps(): JSX.Element {
   return (
-    <section class="card" aria-labelledby="no-plugins-title">
-      <h2 id="no-plugins-title">This node has no plugins</h2>
+    <Card name="no-plugins" title="This node has no plugins">
       <ol class="steps">
         <li>
           <Code text={FIRST_PLUGIN} label="Copy the plugin" />
@@ -69,12 +63,8 @@ function FirstSteps(): JSX.Element {
           </p>
         </li>
       </ol>
-    </section>
+    </Card>
   );
-}
-
-function codeActions(): readonly Action[] {
-  return [['List the plugins', snippets(calls.listPlugins, manage('plugin list'))]];
 }
 
 function PluginCard({ plugin }: { readonly plugin: PluginJson }): JSX.Element {
@@ -115,20 +105,15 @@ function Routes({ plugin: { name, routes } }: { readonly plugin: PluginJson }): 
 function Triggers({ plugin: { name, triggers } }: { readonly plugin: PluginJson }): JSX.Element {
   return (
     <>
-      <div class="scroll-x" tabIndex={0} role="group" aria-label={`Triggers of ${name}`}>
-        <table>
-          <TableHead columns={{ Trigger: 'text', Runs: 'text', Lag: 'text' }} />
-          <tbody>
-            {triggers.map((trigger) => (
-              <tr key={trigger.name}>
-                <th scope="row">{visible(trigger.name)}</th>
-                <td>{trigger.runsHere ? 'on this node' : 'not on this node'}</td>
-                <td>{lagText(trigger)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <Table columns={{ Trigger: 'text', Runs: 'text', Lag: 'text' }} aria-label={`Triggers of ${name}`}>
+        {triggers.map((trigger) => (
+          <tr key={trigger.name}>
+            <th scope="row">{visible(trigger.name)}</th>
+            <td>{trigger.runsHere ? 'on this node' : 'not on this node'}</td>
+            <td>{lagText(trigger)}</td>
+          </tr>
+        ))}
+      </Table>
       {triggers
         .filter(({ error }) => error !== undefined)
         .map((trigger) => (

@@ -17,6 +17,7 @@ import { Editor } from '../json/editor.js';
 import { syntaxProblem } from '../json/syntax.js';
 import { indented } from '../json/text.js';
 import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
 import { Icon } from '../parts/icons.js';
 import { shortcuts } from '../parts/shortcuts.js';
 import { Failure } from '../parts/states.js';
@@ -132,12 +133,11 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
       </div>
       <SchemaCheck prefix={prefix} text={text.value} blocked={noJson} />
       {stored !== undefined && (
-        <section class="card" aria-labelledby="types-title">
-          <h2 id="types-title">TypeScript types for these values</h2>
+        <Card name="types" title="TypeScript types for these values">
           <div class="card-body">
             <Code text={typesCommand(prefix)} />
           </div>
-        </section>
+        </Card>
       )}
       {dialog === 'save' && (
         <SetSchemaDialog
