@@ -6,7 +6,7 @@ import { send } from '../api/request.js';
 import { startBackupSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field, Select } from '../parts/fields.js';
-import { S3Fields } from '../parts/sse-fields.js';
+import { S3Fields } from '../parts/s3-fields.js';
 import { say } from '../parts/toasts.js';
 
 interface StartDialogProps {

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { EncryptionProgress } from '../../base/cluster-json.js';
 import { Card } from '../parts/card.js';
-import { Table } from '../parts/table-head.js';
+import { Table } from '../parts/table.js';
 import { bytes } from '../parts/text.js';
 import type { NodeState } from './health.js';
 

@@ -3,7 +3,7 @@ import type { MirrorStatusJson } from '../../base/mirror-json.js';
 import { timeOf } from '../api/cluster-time.js';
 import { currentMirror } from '../api/mirror.js';
 import { Card } from '../parts/card.js';
-import { Table } from '../parts/table-head.js';
+import { Table } from '../parts/table.js';
 import { clockTime, duration, visible } from '../parts/text.js';
 import { addressOf } from '../state/address.js';
 import { quotingCommands } from './health.js';

@@ -6,7 +6,7 @@ import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
-import { TableHead } from '../parts/table-head.js';
+import { TableHead } from '../parts/table.js';
 import { bytes, count, roughly } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
 import { useNow } from '../state/use-now.js';

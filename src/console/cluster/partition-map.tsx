@@ -6,7 +6,7 @@ import { managementSnippets } from '../code/admin-snippets.js';
 import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { Select } from '../parts/fields.js';
-import { TableHead } from '../parts/table-head.js';
+import { TableHead } from '../parts/table.js';
 import { count } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
 import { readClusterAgain } from './current-cluster.js';

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import * as calls from '../../client/management/calls.js';
-import { Table } from '../parts/table-head.js';
+import { Table } from '../parts/table.js';
 import { clockTime } from '../parts/text.js';
 import { Pending } from '../parts/states.js';
 import { usePolledList } from '../state/poll.js';

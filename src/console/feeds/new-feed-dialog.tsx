@@ -6,7 +6,7 @@ import { Code } from '../code/code-block.js';
 import { Confirm } from '../parts/confirm.js';
 import { Notice } from '../parts/dialog.js';
 import { Field, Select } from '../parts/fields.js';
-import { S3Fields } from '../parts/sse-fields.js';
+import { S3Fields } from '../parts/s3-fields.js';
 import { visible } from '../parts/text.js';
 import { say } from '../parts/toasts.js';
 import { ApiError, send } from '../api/request.js';

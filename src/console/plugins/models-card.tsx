@@ -3,7 +3,7 @@ import * as calls from '../../client/management/calls.js';
 import type { ModelListJson } from '../../plugins/models/model-json.js';
 import { Code } from '../code/code-block.js';
 import { Failure } from '../parts/states.js';
-import { Table } from '../parts/table-head.js';
+import { Table } from '../parts/table.js';
 import { bytes, visible } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 

@@ -7,7 +7,7 @@ import { CodeButton } from '../code/code-button.js';
 import { Card } from '../parts/card.js';
 import { PageHead } from '../parts/page-head.js';
 import { Failure, PendingPage } from '../parts/states.js';
-import { Table } from '../parts/table-head.js';
+import { Table } from '../parts/table.js';
 import { count, duration, visible } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 import { ModelsCard } from './models-card.js';
