@@ -48,25 +48,28 @@ const isText = (value: unknown): boolean => typeof value === 'string';
 const isListOfText = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
 const isFlag = (value: unknown): boolean => typeof value === 'boolean';
 
+function numberRule(expected: string, isUsable: (value: number) => boolean): Rule {
+  return { expected, isType: isNumber, isUsable };
+}
+
 function wholeNumber(from: number, to = Number.MAX_SAFE_INTEGER): Rule {
   const max = to === Number.MAX_SAFE_INTEGER && from >= 0 ? '' : ` to ${to}`;
   const expected = `a whole number from ${from}${max}`;
-  return {
-    expected,
-    isType: isNumber,
-    isUsable: (value: number) => Number.isSafeInteger(value) && value >= from && value <= to,
-  };
+  return numberRule(expected, (value) => Number.isSafeInteger(value) && value >= from && value <= to);
+}
+
+function seconds(from: number, to: number): Rule {
+  return numberRule(`seconds from ${from} to ${to}`, (value) => value >= from && value <= to);
 }
 
 const FLAG: Rule = { expected: 'true or false', isType: isFlag, isUsable: any };
 const TEXT: Rule = { expected: 'a string', isType: isText, isUsable: any };
 /** The limit of timers in Node.js, 24 days. */
 export const MAX_DELAY_MS = 2 ** 31 - 1;
-const MILLISECONDS: Rule = {
-  expected: `milliseconds above 0, at most ${MAX_DELAY_MS}`,
-  isType: isNumber,
-  isUsable: (value: number) => value > 0 && value <= MAX_DELAY_MS,
-};
+const MILLISECONDS: Rule = numberRule(
+  `milliseconds above 0, at most ${MAX_DELAY_MS}`,
+  (value) => value > 0 && value <= MAX_DELAY_MS,
+);
 const FUNCTION: Rule = { expected: 'a function', isType: (value) => typeof value === 'function', isUsable: any };
 const KEY: Rule = {
   expected: 'a string or a Uint8Array',
@@ -113,11 +116,10 @@ const WRITE: Rules<WriteOptions> = {
 /** The limit of the HTTP API, and of `fractional_ttl_seconds` in the protocol. */
 export const MAX_TTL_SECONDS = 1e9;
 const EXPIRY: Rules<Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>> = {
-  ttlSeconds: {
-    expected: 'a number from 0.001 to 1000000000 (leave it out for a key that never expires)',
-    isType: isNumber,
-    isUsable: (value: number) => value >= 0.001 && value <= MAX_TTL_SECONDS,
-  },
+  ttlSeconds: numberRule(
+    'a number from 0.001 to 1000000000 (leave it out for a key that never expires)',
+    (value) => value >= 0.001 && value <= MAX_TTL_SECONDS,
+  ),
   expiresAt: {
     expected: 'a valid Date',
     isType: (value) => value instanceof Date,
@@ -130,11 +132,10 @@ const CONTENT_TYPE: Rule = {
   isUsable: (value: string) => value !== '',
 };
 
-const PATCH_TTL: Rule = {
-  expected: '0 for never, or a number from 0.001 to 1000000000',
-  isType: isNumber,
-  isUsable: (value: number) => value === 0 || EXPIRY.ttlSeconds.isUsable(value as never),
-};
+const PATCH_TTL: Rule = numberRule(
+  '0 for never, or a number from 0.001 to 1000000000',
+  (value) => value === 0 || EXPIRY.ttlSeconds.isUsable(value as never),
+);
 const KEYS = { prefix: KEY, startKey: KEY, endKey: KEY };
 const RANGE: Rules<TransactionRangeOptions> = {
   ...KEYS,
@@ -142,22 +143,13 @@ const RANGE: Rules<TransactionRangeOptions> = {
   limit: wholeNumber(0),
   pageItems: wholeNumber(1, 0xffff_ffff),
 };
-const ATTEMPTS: Rule = {
-  expected: 'a whole number from 1, or Infinity',
-  isType: isNumber,
-  isUsable: (value: number) => value === Infinity || (Number.isSafeInteger(value) && value >= 1),
-};
+const ATTEMPTS: Rule = numberRule(
+  'a whole number from 1, or Infinity',
+  (value) => value === Infinity || (Number.isSafeInteger(value) && value >= 1),
+);
 /** With a shorter ttl a pause of a program, or a new leader, would lose the lock. */
-const LOCK_TTL: Rule = {
-  expected: 'seconds from 1 to 86400',
-  isType: isNumber,
-  isUsable: (value: number) => value >= 1 && value <= 86_400,
-};
-const WAIT: Rule = {
-  expected: 'seconds from 0 to 2000000',
-  isType: isNumber,
-  isUsable: (value: number) => value >= 0 && value <= 2_000_000,
-};
+const LOCK_TTL: Rule = seconds(1, 86_400);
+const WAIT: Rule = seconds(0, 2_000_000);
 const ELECTION: Rules<ElectionOptions> = { ttlSeconds: LOCK_TTL, signal: CALL.signal, holder: TEXT };
 const LIST: Rule = { expected: 'an array', isType: Array.isArray, isUsable: any };
 
@@ -168,11 +160,7 @@ const SELECTION: Rules<SelectionOptions> = {
   prefix: TEXT,
   filter: FILTER,
   index: { expected: 'a name, true or false', isType: (value) => isText(value) || isFlag(value), isUsable: any },
-  timeout: {
-    expected: 'seconds above 0',
-    isType: isNumber,
-    isUsable: (value: number) => value > 0 && value < Infinity,
-  },
+  timeout: numberRule('seconds above 0', (value) => value > 0 && value < Infinity),
 };
 
 const isPem = (value: unknown): boolean => value === undefined || isText(value) || value instanceof Uint8Array;

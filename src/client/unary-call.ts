@@ -53,7 +53,7 @@ export class UnaryCall<T> implements Call {
   readonly #limits: CallLimits;
   readonly #pool: Channels;
   readonly #clock: Clock;
-  readonly #names: SessionSlots | null;
+  readonly #slots: SessionSlots | null;
   readonly #startedMs: number;
   readonly #deadlineAtMs: number;
   #resolve!: (value: T) => void;
@@ -66,9 +66,9 @@ export class UnaryCall<T> implements Call {
   #id = 0;
   #lastError: ClientError | null = null;
   /** The session slot of a write, by which a node recognises a retry. */
-  readonly #name: NamedWrite | null;
+  readonly #slot: NamedWrite | null;
   /** The last attempt was sent with the session slot. */
-  #wasNamed = false;
+  #wasSentWithSlot = false;
   /** An earlier attempt may have been executed, or may still be. */
   #isUncertain = false;
 
@@ -77,11 +77,11 @@ export class UnaryCall<T> implements Call {
     limits: CallLimits,
     pool: Channels,
     ports: ClientPorts,
-    names: SessionSlots | null = null,
+    slots: SessionSlots | null = null,
   ) {
     this.#request = request;
-    this.#names = names;
-    this.#name = request.isRead ? null : (names?.take() ?? null);
+    this.#slots = slots;
+    this.#slot = request.isRead ? null : (slots?.take() ?? null);
     this.#limits = limits;
     this.#pool = pool;
     this.#clock = ports.clock;
@@ -101,7 +101,7 @@ export class UnaryCall<T> implements Call {
   }
 
   encode(id: number): Uint8Array {
-    return this.#request.encode(id, this.#wasNamed ? this.#name : null);
+    return this.#request.encode(id, this.#wasSentWithSlot ? this.#slot : null);
   }
 
   answered(response: ResponseFields): void {
@@ -111,7 +111,7 @@ export class UnaryCall<T> implements Call {
       const error = clientError(errorFromWire(response.error));
       if (channel?.isOutdated(error, this.#startedMs) === true) this.#resend(error);
       else if (error.outcome === 'not_executed') this.#refused(error, channel);
-      else if (this.#wasNamed && mayHelpToRepeat(error)) this.#repeat(error);
+      else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#repeat(error);
       else this.#fail(error);
       return;
     }
@@ -131,14 +131,14 @@ export class UnaryCall<T> implements Call {
     const outcome = executed === 'no' || this.#request.isRead ? 'not_executed' : 'unknown';
     const error = new UnavailableError('unavailable', `the connection was lost: ${cause.message}`, outcome, { cause });
     if (outcome === 'not_executed') this.#resend(error);
-    else if (this.#wasNamed) this.#repeat(error);
+    else if (this.#wasSentWithSlot) this.#repeat(error);
     else this.#fail(error);
   }
 
   /** Retries a write whose outcome is unknown. The node knows from the session slot whether it was executed. */
   #repeat(error: ClientError): void {
     this.#isUncertain = true;
-    this.#name!.repeated = true;
+    this.#slot!.repeated = true;
     this.#resend(error);
   }
 
@@ -178,8 +178,8 @@ export class UnaryCall<T> implements Call {
 
   /** Runs in callbacks of connections and timers, where nobody could catch an encoding error. */
   #send(channel: Channel): void {
-    this.#wasNamed = this.#name !== null && (channel.server.versionMinor ?? 0) > MINOR_WITHOUT_SESSIONS;
-    if (this.#isUncertain && !this.#wasNamed) {
+    this.#wasSentWithSlot = this.#slot !== null && (channel.server.versionMinor ?? 0) > MINOR_WITHOUT_SESSIONS;
+    if (this.#isUncertain && !this.#wasSentWithSlot) {
       this.#fail(this.#lastError);
       return;
     }
@@ -263,7 +263,7 @@ export class UnaryCall<T> implements Call {
 
   #settle(): void {
     this.#settled = true;
-    if (this.#name !== null) this.#names!.giveBack(this.#name);
+    if (this.#slot !== null) this.#slots!.giveBack(this.#slot);
     this.#release();
     this.#timer?.cancel();
     this.#limits.signal?.removeEventListener('abort', this.#onAbort);

@@ -124,3 +124,13 @@ export interface HttpResponse {
   /** What `write` writes leaves in one system call. */
   cork(write: () => void): HttpResponse;
 }
+
+/** A file of the built console (`src/console/`), compressed when it was built. */
+export interface ConsoleFile {
+  /** The name has no folder, for example `main-AB12CD34.js`. */
+  readonly name: string;
+  readonly bytes: Uint8Array;
+  /** Null: compression saves nothing. */
+  readonly gzip: Uint8Array | null;
+  readonly brotli: Uint8Array | null;
+}

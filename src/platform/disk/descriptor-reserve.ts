@@ -35,7 +35,7 @@ export class DescriptorReserve {
   readonly #listeners = new Set<(isShort: boolean) => void>();
   #limit = descriptorLimit();
   #isShort = false;
-  #looks = 0;
+  #polls = 0;
   #warnedMs = -Infinity;
   #timer: NodeJS.Timeout | null = null;
 
@@ -107,9 +107,9 @@ export class DescriptorReserve {
   }
 
   #poll(): void {
-    if (this.#isShort && ++this.#looks % POLLS_PER_COUNT === 0 && this.#hasRoomAgain()) this.#isShort = false;
+    if (this.#isShort && ++this.#polls % POLLS_PER_COUNT === 0 && this.#hasRoomAgain()) this.#isShort = false;
     this.#probe();
-    this.#tell();
+    this.#notifyListeners();
   }
 
   /**
@@ -131,7 +131,7 @@ export class DescriptorReserve {
 
   #beginShortage(): void {
     this.#isShort = true;
-    this.#tell();
+    this.#notifyListeners();
     this.#release();
     if (performance.now() - this.#warnedMs < WARN_EVERY_MS) return;
     this.#warnedMs = performance.now();
@@ -151,7 +151,7 @@ export class DescriptorReserve {
     }
   }
 
-  #tell(): void {
+  #notifyListeners(): void {
     for (const listener of this.#listeners) listener(this.#isShort);
   }
 

@@ -1,21 +1,15 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import type { ConsoleFile } from '../../ports/http.js';
 
 /** Where `scripts/console.mjs` puts the built console. */
 const FOLDER = fileURLToPath(new URL('../../../console/', import.meta.url));
-
-interface BuiltFile {
-  readonly name: string;
-  readonly bytes: Uint8Array;
-  readonly gzip: Uint8Array | null;
-  readonly brotli: Uint8Array | null;
-}
 
 /**
  * The files of the console, each with its compressed twins `.gz` and `.br`. None if it was not
  * built.
  */
-export function readConsole(folder = FOLDER): BuiltFile[] {
+export function readConsole(folder = FOLDER): ConsoleFile[] {
   let names: string[];
   try {
     names = readdirSync(folder);

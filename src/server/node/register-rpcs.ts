@@ -35,12 +35,15 @@ export interface RpcHandlers extends ClusterContext {
 
 /** Serves the RPCs of the data path. Settings, members and reads serve their own when they open. */
 export function registerRpcs(handlers: RpcHandlers): void {
-  const { host, serve, maxValueBytes } = handlers;
+  const { host, clock, logger, serve, map, maxValueBytes } = handlers;
   const { localService, membership, partServer, queries, transactions, claims, watches, access } = handlers;
   const calls = new ForwardedCalls({
-    ...handlers,
     local: localService,
+    map,
     access: access.known,
+    clock,
+    logger,
+    requestTimeoutMs: handlers.requestTimeoutMs,
     onWrite: (partition, through) => host.writeOrigins.cameThrough(partition, through),
     limits: { maxValueBytes },
   });

@@ -1,7 +1,7 @@
 import { Logins } from '../../database/access/logins.js';
 import { RateLimits, type RateLimit } from '../../database/access/rate-limits.js';
 import type { PortName, PluginCalls } from '../api/operations/data-calls.js';
-import type { ConsoleFile, DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
+import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
 import type { AuditLog } from '../observability/audit-log.js';
 import { startHttpServer } from '../api/http/http-server.js';
 import { MetricsHistory, HISTORY } from '../observability/metrics-history.js';
@@ -15,7 +15,7 @@ import type { Logger } from '../../base/logger.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Http } from '../../ports/http.js';
+import type { ConsoleFile, Http } from '../../ports/http.js';
 import type { Network } from '../../ports/network.js';
 import type { Passwords } from '../../ports/passwords.js';
 import type { Random } from '../../ports/random.js';

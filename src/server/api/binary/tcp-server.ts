@@ -61,7 +61,6 @@ export class TcpServer implements ConnectionHost {
   unreadBytes = 0;
   readonly #metrics: RequestMetrics;
   readonly #checkJson: JsonCheck;
-  readonly #network: Network;
   readonly #connections = new Set<ClientConnection>();
   #awake: ClientConnection[] = [];
   #listener: Listener | null = null;
@@ -78,7 +77,6 @@ export class TcpServer implements ConnectionHost {
     this.#checkJson = options.checkJson;
     this.source = options.source ?? null;
     this.requests = this.requestsOf(this.service, '');
-    this.#network = options.network;
     this.clock = options.clock;
     this.#metrics = options.metrics.addProtocol('tcp', statusOfOutcome);
     this.getSeries = this.seriesOf('get');
@@ -88,7 +86,7 @@ export class TcpServer implements ConnectionHost {
   /** Rejects with a NetworkError when the port is taken. */
   static async listen(options: TcpServerOptions): Promise<TcpServer> {
     const server = new TcpServer(options);
-    server.#listener = await server.#network.listen(options.host, options.port, (stream) => {
+    server.#listener = await options.network.listen(options.host, options.port, (stream) => {
       const connection = new ClientConnection(stream, server, server.clock.monotonicMs());
       server.#connections.add(connection);
       if (server.#connections.size > server.limits.maxConnections) {

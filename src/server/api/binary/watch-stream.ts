@@ -8,14 +8,13 @@ import type { Change, ChangeKind } from '../../../database/watch/change.js';
 import type { Watch } from '../../../database/watch/watch.js';
 import { invalidRequest } from '../problem.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
-import { checkBounds } from './requests.js';
+import { checkBounds, NO_BYTES } from './requests.js';
 
 export type WatchFields = NonNullable<Request['watch']>;
 type Part = NonNullable<ResponseFields['watch']>;
 type EventFields = NonNullable<Part['events']>[number];
 
 const MAX_RANGES = 100;
-const NO_BYTES = new Uint8Array(0);
 /** One revision can have more than a frame may hold. */
 const PART_BYTES = 1 << 20;
 const STATE_ITEMS = 1000;

@@ -10,7 +10,6 @@ import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { principalOf, userField, type Principal } from '../../../base/principal.js';
-import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
 import {
   HotRequestReader,
   MAX_PUT_ANSWER_FRAME_BYTES,
@@ -26,25 +25,19 @@ import {
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
-import type { LocalService } from '../../../database/service/service.js';
 import { admitForwarded } from '../admission.js';
 import { DEFAULT_TCP_LIMITS } from '../binary/limits.js';
 import type { CommandChecks, Body } from '../binary/requests.js';
 import { UnaryRequests, type AnswerSink } from '../binary/unary-requests.js';
 import type { BinaryRequest } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
-import { NeverForwards } from './never-forwards.js';
+import { NeverForwards, type NeverForwardsOptions } from './never-forwards.js';
 
-export interface ForwardedCallsOptions {
-  readonly local: LocalService;
-  readonly map: PartitionMap;
+export interface ForwardedCallsOptions extends NeverForwardsOptions {
   /** Default: rights are not checked. */
   readonly access?: Authenticator;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly requestTimeoutMs: number;
-  /** A write was taken that came in through another node. */
-  readonly onWrite?: (partition: number, nodeId: string) => void;
   readonly maxCalls?: number;
   readonly maxBytes?: number;
   readonly limits?: Partial<CommandChecks['limits']>;
@@ -58,49 +51,19 @@ const DEFAULT_MAX_BYTES = 64 << 20;
 const checkedBefore = (): null => null;
 
 export class ForwardedCalls {
-  readonly #requestsFrom: (nodeId: string, user: Principal, isChecked: boolean) => UnaryRequests;
-  readonly #access: Authenticator | undefined;
+  readonly #options: ForwardedCallsOptions;
   /** The key is the sending node, the user, and whether the rights are checked here too. */
   readonly #requests = new Map<string, UnaryRequests>();
-  readonly #clock: Clock;
-  readonly #logger: Logger;
   readonly #reader = new HotRequestReader();
   readonly #maxCalls: number;
   readonly #maxBytes: number;
   #calls = 0;
   #bytes = 0;
 
-  constructor({
-    local,
-    map,
-    access,
-    clock,
-    logger,
-    requestTimeoutMs,
-    onWrite,
-    limits,
-    ...bounds
-  }: ForwardedCallsOptions) {
-    this.#maxCalls = bounds.maxCalls ?? DEFAULT_MAX_CALLS;
-    this.#maxBytes = bounds.maxBytes ?? DEFAULT_MAX_BYTES;
-    this.#access = access;
-    this.#requestsFrom = (nodeId, user, isChecked) => {
-      const service = new NeverForwards({
-        local,
-        map,
-        clock,
-        requestTimeoutMs,
-        onWrite: (partition) => onWrite?.(partition, nodeId),
-      });
-      return new UnaryRequests({
-        service: access !== undefined && isChecked ? new GuardedCalls(service, access.ofUser(user)) : service,
-        user: userField(user)!,
-        limits: { ...DEFAULT_TCP_LIMITS, ...limits },
-        checkJson: checkedBefore,
-      });
-    };
-    this.#clock = clock;
-    this.#logger = logger;
+  constructor(options: ForwardedCallsOptions) {
+    this.#options = options;
+    this.#maxCalls = options.maxCalls ?? DEFAULT_MAX_CALLS;
+    this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
   }
 
   /** Executes an encoded Request, and resolves with the encoded Response. A rejection means that nothing was done. */
@@ -121,7 +84,7 @@ export class ForwardedCalls {
     const requests = this.#of(from, principalOf(request?.user ?? '', request?.roles));
     this.#calls++;
     this.#bytes += length;
-    const call = new ForwardedCall(requests, this.#clock, timeoutMs, this.#logger, (response) => {
+    const call = new ForwardedCall(requests, this.#options, timeoutMs, (response) => {
       this.#calls--;
       this.#bytes -= length;
       answer(response);
@@ -135,7 +98,7 @@ export class ForwardedCalls {
   }
 
   #of(nodeId: string, user: Principal): UnaryRequests {
-    const isChecked = admitForwarded(this.#access, user);
+    const isChecked = admitForwarded(this.#options.access, user);
     const name = user === '' ? nodeId : `${nodeId} ${isChecked} ${user}`;
     let requests = this.#requests.get(name);
     if (requests === undefined) {
@@ -143,6 +106,17 @@ export class ForwardedCalls {
       this.#requests.set(name, (requests = this.#requestsFrom(nodeId, user, isChecked)));
     }
     return requests;
+  }
+
+  #requestsFrom(nodeId: string, user: Principal, isChecked: boolean): UnaryRequests {
+    const { access, limits } = this.#options;
+    const service = new NeverForwards(this.#options, nodeId);
+    return new UnaryRequests({
+      service: access !== undefined && isChecked ? new GuardedCalls(service, access.ofUser(user)) : service,
+      user: userField(user)!,
+      limits: { ...DEFAULT_TCP_LIMITS, ...limits },
+      checkJson: checkedBefore,
+    });
   }
 }
 
@@ -163,9 +137,8 @@ class ForwardedCall implements AnswerSink {
 
   constructor(
     requests: UnaryRequests,
-    clock: Clock,
+    { clock, logger }: ForwardedCallsOptions,
     timeoutMs: number,
-    logger: Logger,
     resolve: (response: Uint8Array) => void,
   ) {
     this.requests = requests;

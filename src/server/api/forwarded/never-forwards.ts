@@ -17,8 +17,8 @@ export interface NeverForwardsOptions {
   readonly clock: Pick<Clock, 'setTimer'>;
   /** How long nodes wait for the answer to a call. */
   readonly requestTimeoutMs: number;
-  /** Called for each write; for a batch once for each partition. */
-  readonly onWrite: (partition: number) => void;
+  /** Called for each write, with the node that has forwarded it; for a batch once for each partition. */
+  readonly onWrite?: (partition: number, nodeId: string) => void;
 }
 
 /**
@@ -36,11 +36,13 @@ export class NeverForwards implements KeyCalls {
   readonly #options: NeverForwardsOptions;
   readonly #local: LocalService;
   readonly #map: PartitionMap;
+  readonly #sender: string;
 
-  constructor(options: NeverForwardsOptions) {
+  constructor(options: NeverForwardsOptions, sender: string) {
     this.#options = options;
     this.#local = options.local;
     this.#map = options.map;
+    this.#sender = sender;
   }
 
   get partitionCount(): number {
@@ -88,7 +90,7 @@ export class NeverForwards implements KeyCalls {
     }
     const leader = this.#map.leaderOf(partition);
     if (leader?.isLocal !== true) return notLeader(partition, leader?.nodeId);
-    this.#options.onWrite(partition);
+    this.#options.onWrite?.(partition, this.#sender);
     return this.#local.write(partition, command, done);
   }
 

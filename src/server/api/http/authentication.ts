@@ -3,19 +3,12 @@ import type { HttpRequest } from '../../../ports/http.js';
 import { isSameHost, type BrowserGuard } from './browser-guard.js';
 
 /** Header names as bytes: uWebSockets looks them up faster than strings. */
-const [AUTHORIZATION, COOKIE, ORIGIN, HOST, FETCH_SITE] = [
-  'authorization',
-  'cookie',
-  'origin',
-  'host',
-  'sec-fetch-site',
-].map((name) => new TextEncoder().encode(name).buffer) as [
-  ArrayBuffer,
-  ArrayBuffer,
-  ArrayBuffer,
-  ArrayBuffer,
-  ArrayBuffer,
-];
+const nameBytes = (name: string): ArrayBuffer => new TextEncoder().encode(name).buffer;
+const AUTHORIZATION = nameBytes('authorization');
+const COOKIE = nameBytes('cookie');
+const ORIGIN = nameBytes('origin');
+const HOST = nameBytes('host');
+const FETCH_SITE = nameBytes('sec-fetch-site');
 const BEARER = 'Bearer ';
 /**
  * Browsers send it back only over HTTPS or to their own machine, and only to the host that has set

@@ -4,6 +4,7 @@ import type { PromotionJson } from '../../../../base/promotion-json.js';
 import type { Access } from '../../../../database/access/access.js';
 import type { DescribedChange } from '../../../../database/access/described-change.js';
 import type { Logins } from '../../../../database/access/logins.js';
+import type { ConsoleFile } from '../../../../ports/http.js';
 import type { Settings } from '../../../../replication/cluster/settings.js';
 import type { Backups } from '../../../../streams/backup/backups.js';
 import type { Feeds } from '../../../../streams/feeds/feeds.js';
@@ -74,14 +75,4 @@ export interface MirrorCalls {
   promote(options: { readonly force: boolean }): Promise<PromotionJson>;
   forgetStandby(name: string): Promise<void>;
   forgetFormerSource(): Promise<void>;
-}
-
-/** A file of the built console (`src/console/`), compressed when it was built. */
-export interface ConsoleFile {
-  /** The name has no folder, for example `main-AB12CD34.js`. */
-  readonly name: string;
-  readonly bytes: Uint8Array;
-  /** Null: compression saves nothing. */
-  readonly gzip: Uint8Array | null;
-  readonly brotli: Uint8Array | null;
 }

@@ -1,8 +1,7 @@
 import { CairnError } from '../../../../base/errors.js';
-import type { HttpRequest } from '../../../../ports/http.js';
+import type { ConsoleFile, HttpRequest } from '../../../../ports/http.js';
 import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
 import { inPath, problem } from '../openapi-parts.js';
-import type { ConsoleFile } from './calls.js';
 import { managementOperation } from './json-route.js';
 
 /** The page at `/`. The others have a hash of their content in their names. */
