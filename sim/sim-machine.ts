@@ -1,4 +1,4 @@
-import type { Prng } from '../src/base/prng.js';
+import type { Prng } from './prng.js';
 import type { JobMap } from '../src/ports/executor.js';
 import { ProcessEvents } from './ports/process-events.js';
 import { Scheduler } from './ports/scheduler.js';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { xxHash32 } from '../../src/base/hash.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { Engine } from '../../src/storage/engine/engine.js';
 import type { EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
 import { LATEST, makeRowKey, readSpace, SPACE_BYTES, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';

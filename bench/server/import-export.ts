@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { runCommand, startCairn } from '../runner/cairn-node.js';
 import { root, runTool } from '../runner/child.js';
 import type { Bench, Figure, Row } from '../runner/row.js';

@@ -1,6 +1,6 @@
 import type { AccessChange, SigningKey } from '../../src/database/access/auth-config.js';
 import { ADMIN_ROLE, type Rule } from '../../src/base/roles.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { AccessChange as SeenChange, AccessState } from '../checkers/access.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { ClientHistory } from './client-history.js';

@@ -1,5 +1,5 @@
 import { DETOURS, FAILPOINTS, type Detour, type Failpoint, type FailpointWatcher } from '../../src/base/failpoints.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { PlannedFault } from './fault-plan.js';
 import type { Host } from './host.js';

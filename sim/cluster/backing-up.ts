@@ -9,7 +9,7 @@ import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
 import { CairnError } from '../../src/base/errors.js';
 import { keyName, PLAIN, type KeyId } from '../../src/base/key-id.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { revisionToMs } from '../../src/base/times.js';
 import { createNodeJobs, type NodeJobs } from '../../src/server/node/node-jobs.js';
 import type { BackupTarget } from '../../src/ports/backup-target.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { RaftTransport } from '../../src/replication/groups/host/raft-transport.js';
 import type { PeerLimits } from '../../src/replication/peers/limits.js';
 import type { Network } from '../../src/ports/network.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { Fault, Swarm } from './swarm.js';
 
 /** One fault of a run. The plan is a list, so that a failing run shrinks by leaving some out. */

@@ -1,4 +1,4 @@
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { isMutation } from '../ports/sim-disk.js';
 import type { MemberId } from '../../src/replication/raft/entry.js';

@@ -1,5 +1,5 @@
 import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { Command } from '../../src/database/commands/command.js';
 import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
 import { deletionOf, putOf, write } from '../writing.js';

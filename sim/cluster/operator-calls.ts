@@ -1,5 +1,5 @@
 import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { Node } from '../../src/server/node/node.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { arriving } from './sim-client.js';

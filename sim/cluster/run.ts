@@ -1,5 +1,5 @@
 import { watchFailpoints } from '../../src/base/failpoints.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../prng.js';
 import { MARK } from '../checkers/encrypted-disks.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { AccessChanges, type AccessChangesOptions } from './access-changes.js';

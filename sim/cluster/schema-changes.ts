@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { SchemaChange as StoredChange } from '../../src/database/schemas/schemas.js';
 import { SCHEMA_PREFIX, type SchemaChange, type SchemaRule } from '../checkers/schemas.js';
 import type { Scheduler } from '../ports/scheduler.js';

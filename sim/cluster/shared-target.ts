@@ -8,7 +8,7 @@ import {
   withoutParts,
 } from '../../src/streams/backup/format/names.js';
 import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
 import type { BackupFile } from '../../src/ports/backup-target.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';

@@ -1,5 +1,5 @@
 import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { Service } from '../../src/database/service/service.js';
 import type { Condition as StoreCondition } from '../../src/database/commands/condition.js';
 import { hashKey, type Key } from '../../src/database/commands/key.js';

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { assert } from '../../src/base/assert.js';
 import { CairnError, CorruptionError } from '../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { initialReplicas } from '../../src/replication/cluster/members/bootstrap.js';
 import type { KeyList } from '../../src/encoding/codec/encryption-keys.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../prng.js';
 import type { GroupHost } from '../../src/replication/groups/group-host.js';
 import { hashKey } from '../../src/database/commands/key.js';
 import { put } from '../writing.js';

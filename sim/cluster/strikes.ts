@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { restart } from './faults/inflict.js';
 import { DEFAULT_LOG_WRITE_MS, type Host } from './host.js';

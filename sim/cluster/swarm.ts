@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 
 /** Everything that may go wrong. */
 export const FAULTS = [

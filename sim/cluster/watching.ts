@@ -1,5 +1,5 @@
 import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { ItemView, VersionView } from '../../src/encoding/codec/versions.js';
 import { recordExpiresAt } from '../../src/storage/lsm/record.js';
 import { RecordView } from '../../src/database/reads/record-view.js';

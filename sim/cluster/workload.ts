@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { FinalValue } from '../checkers/durability.js';
 import type { Call, Condition, Outcome } from '../checkers/operation.js';
 import { compareKeys } from '../checkers/scan.js';

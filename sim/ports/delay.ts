@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 
 /** How long something takes, in milliseconds. */
 export type Delay =

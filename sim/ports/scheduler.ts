@@ -1,5 +1,5 @@
 import { assert } from '../../src/base/assert.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { TraceHash } from './trace-hash.js';
 
 /** For calls to a machine that was switched off: the promise never settles. */

@@ -1,5 +1,5 @@
 import { assert } from '../../src/base/assert.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { NetworkError, type Connection } from '../../src/ports/network.js';
 import type { Scheduler } from './scheduler.js';
 import type { Segment, SimPipe } from './sim-pipe.js';

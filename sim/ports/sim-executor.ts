@@ -1,6 +1,6 @@
 import { assert } from '../../src/base/assert.js';
 import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import type { Executor, JobMap, JobPriority } from '../../src/ports/executor.js';
 import { PowerLoss } from './power-loss.js';
 import { never, type EventSource } from './scheduler.js';

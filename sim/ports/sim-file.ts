@@ -1,5 +1,5 @@
 import { assert } from '../../src/base/assert.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 
 /** What a disk writes as one unit, if all goes well. */
 export const SECTOR_BYTES = 512;

@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { drawDelayMs, type Delay } from './delay.js';
 
 /** How one direction between two hosts treats what it carries. */

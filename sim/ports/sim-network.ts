@@ -1,5 +1,5 @@
 import { xxHash32 } from '../../src/base/hash.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../src/ports/network.js';
 import { uniform } from './delay.js';
 import { never, type Scheduler } from './scheduler.js';

@@ -1,4 +1,4 @@
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../prng.js';
 import type { Random } from '../../src/ports/random.js';
 
 /** Repeatable randomness for one node. */

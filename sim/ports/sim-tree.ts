@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../prng.js';
 import { DiskError } from '../../src/ports/disk.js';
 import { SimFile, type SectorDamage } from './sim-file.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { covers, disjoint, without, type KeyRange } from '../../src/base/key-ranges.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 
 const KEYS = ['', 'a', 'a\0', 'aa', 'b', 'c', 'cc', 'd'].map((key) => Buffer.from(key));
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AssertionFailure } from '../../src/base/assert.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { Semaphore } from '../../src/base/semaphore.js';
 
 test('a released permit goes to the waiter, not to a new caller', async () => {

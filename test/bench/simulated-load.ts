@@ -1,5 +1,5 @@
 import type { Host } from '../../sim/cluster/host.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { CairnError } from '../../src/base/errors.js';
 import { putOf } from '../../sim/writing.js';
 import { Reached } from '../../sim/cluster/reached.js';

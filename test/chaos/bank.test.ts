@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { CairnClient } from '../../src/client/index.js';
 import { startServer } from '../server/api/binary/harness.js';
 import { ACCOUNTS, firstValues, KnownTransfers, LEDGERS, problemOf, type Ledger } from './bank-state.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import { CairnClient, ClientError, ConflictError, type Transaction } from '../../src/client/index.js';
 import { ACCOUNTS, BANK_PREFIX, firstValues, KnownTransfers, LEDGERS, problemOf, type Ledger } from './bank-state.js';
 import type { NodePlace } from './cluster.js';

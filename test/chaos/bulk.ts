@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import type { Operation, Outcome } from '../../sim/checkers/operation.js';
 import type { ClusterClient } from '../../sim/cluster/cluster-client.js';
 import type { RestOfGeneration } from './generation.js';

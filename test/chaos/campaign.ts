@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import { FAULTS, NEEDS_MAJORITY, NETWORK_FAULTS, type FaultName, type Trouble, type World } from './faults.js';
 import type { PartitionProbes } from './partition-probes.js';
 import { milliseconds, sleep } from './system.js';

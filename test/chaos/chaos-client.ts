@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import type { Condition, Outcome } from '../../sim/checkers/operation.js';
 import type {
   BatchEntry,

@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import type { Cluster } from './cluster.js';
 import { FlippedByte } from './flipped-byte.js';
 import type { Links } from './links.js';

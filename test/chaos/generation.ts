@@ -1,4 +1,4 @@
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import { checkDurability, type FinalValue } from '../../sim/checkers/durability.js';
 import { byKey, UndecidedError } from '../../sim/checkers/linearizability.js';
 import type { Operation } from '../../sim/checkers/operation.js';

@@ -1,5 +1,5 @@
 import type { ClusterStatus } from '../../src/base/cluster-json.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import { firstMap, type NodeDescriptor } from '../../src/replication/cluster/members/cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement } from '../../src/replication/cluster/members/desired-placement.js';
 import type { Bank } from './bank.js';

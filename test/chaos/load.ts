@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import { CairnClient } from '../../src/client/index.js';
 import type { ClusterClient } from '../../sim/cluster/cluster-client.js';
 import { HistoryViolation } from '../../sim/cluster/check-history.js';

@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { Loopback } from '../../bench/runner/loopback.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import { Cluster, type NodePlace } from './cluster.js';
 import type { World } from './faults.js';
 import type { HostNamespace } from './host-namespace.js';

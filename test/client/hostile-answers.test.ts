@@ -5,7 +5,7 @@ import net from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { PROTOCOL_MAGIC, encodeResponseFrame, type ResponseFields } from '../../src/encoding/codec/client-protocol.js';
 
 const ORDINARY_CALLS = fileURLToPath(new URL('./ordinary-calls.js', import.meta.url));

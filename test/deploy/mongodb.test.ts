@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type { Collection, Document } from 'mongodb';
 import { startMongo } from '../../bench/runner/mongodb.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import type { GroupsJson, IndexJson, QueryPageJson } from '../../src/base/query-json.js';
 import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
 import { call, keepAliveAgent } from '../integration/http-call.js';

@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import type { RunningNode } from '../../src/main.js';
 import { parseFooter } from '../../src/storage/lsm/table/footer.js';
 import { FOOTER_BYTES } from '../../src/storage/lsm/table/format.js';

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Loopback } from '../../bench/runner/loopback.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { Pair } from '../chaos/standby/pair.js';
 import { Region } from '../chaos/standby/region.js';
 import { setUp } from '../chaos/standby/settings.js';

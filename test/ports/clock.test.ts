@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import type { Clock } from '../../src/ports/clock.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';

@@ -3,7 +3,7 @@ import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { NodeDisk } from '../../src/platform/disk/node-disk.js';
 import { DiskError } from '../../src/ports/disk.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';

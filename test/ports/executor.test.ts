@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
 import { SimExecutor, WorkerKilled, type JobFunctions } from '../../sim/ports/sim-executor.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import net from 'node:net';
 import { test } from 'node:test';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import type { Connection } from '../../src/ports/network.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import type { Timer } from '../../src/ports/clock.js';
 import { SliceScheduler, type SliceSchedulerOptions } from '../../src/ports/slice-scheduler.js';
 

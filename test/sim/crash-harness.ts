@@ -1,4 +1,4 @@
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import { PowerLoss } from '../../sim/ports/power-loss.js';
 import { isMutation, type DiskOperation, type SimDiskOptions } from '../../sim/ports/sim-disk.js';
 import { SimMachine } from '../../sim/sim-machine.js';

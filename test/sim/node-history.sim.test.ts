@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CairnError } from '../../src/base/errors.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import type { StoredVersion } from '../../src/encoding/codec/versions.js';
 import type { Condition } from '../../src/database/commands/condition.js';
 import { hashKey } from '../../src/database/commands/key.js';

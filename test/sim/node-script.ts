@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import assert from 'node:assert/strict';
 import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import { openNode, type Node } from '../../src/server/node/node.js';
 import { createNodeJobs, type NodeJobs } from '../../src/server/node/node-jobs.js';
 import type { MirrorService } from '../../src/streams/mirror/mirror-service.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compareBytes } from '../../src/base/bytes.js';
-import { Prng } from '../../src/base/prng.js';
+import { Prng } from '../../sim/prng.js';
 import type { Revision } from '../../src/base/times.js';
 import { Engine } from '../../src/storage/engine/engine.js';
 import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { equalRanges, writeUint32 } from '../../src/base/bytes.js';
 import { xxHash32 } from '../../src/base/hash.js';
-import type { Prng } from '../../src/base/prng.js';
+import type { Prng } from '../../sim/prng.js';
 import type { Revision } from '../../src/base/times.js';
 import { Engine } from '../../src/storage/engine/engine.js';
 import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.js';

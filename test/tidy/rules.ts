@@ -85,9 +85,8 @@ function arrowViolation({ from, target, kind, isTypeOnly }: Import): string | nu
   const [importer, imported] = [layerOf(from), layerOf(target)];
   if (importer === 'test') return null;
   if (imported === 'test') return 'only tests import from test/';
-  if (importer === 'sim') return null;
-  if (imported === 'sim') return 'only tests import from sim/';
-  if (importer === 'bench') return null;
+  if (importer === 'sim' || importer === 'bench') return null;
+  if (imported === 'sim') return 'only tests and benchmarks import from sim/';
   if (imported === 'bench') return 'only benchmarks and tests import from bench/';
   if (imported === 'workers' && importer !== 'workers')
     return 'workers/ holds entry points, started by path and never imported';
@@ -130,14 +129,6 @@ const BENCH_ENTRIES = [/^bench\/main\.ts$/, /^bench\/micro\/[^/]+\.ts$/];
 const TEST_ENTRIES = [/^test\/.*\.test\.ts$/, /^test\/(?:install|upgrade)\/main\.ts$/];
 
 /**
- * Modules of src/ that only tests reach today, each with the reason why it lies there. An entry
- * that is not needed is a violation too.
- */
-const KEPT: ReadonlyMap<string, string> = new Map([
-  ['src/base/prng.ts', 'the seeded generator of the simulator; Raft takes the same one for its election timeouts'],
-]);
-
-/**
  * Modules that nobody reaches. What ships must be reached from what ships: a test or a benchmark
  * keeps no module of src/ alive. Helpers of tests and benchmarks must be reached from a test or a
  * benchmark.
@@ -153,8 +144,6 @@ export function deadModules(tree: SourceTree): string[] {
     // Declares the types of a package that has none; nobody imports it by its path.
     if (file.endsWith('.d.ts')) return [];
     const ships = file.startsWith('src/') || file.startsWith('workers/');
-    if (ships && KEPT.has(file))
-      return shipped.has(file) ? [`${file} is used by now: take it off the list of kept modules`] : [];
     if (ships) return shipped.has(file) ? [] : [`${file} is reached from no entry point of the product`];
     return measured.has(file) ? [] : [`${file} is reached from no test and no benchmark`];
   });

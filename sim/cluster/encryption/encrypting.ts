@@ -3,7 +3,7 @@
  * restart of one node, and does not wait for the end of the rotation before it. The disks are checked all the time.
  */
 import { keyName, PLAIN } from '../../../src/base/key-id.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import type { KeyList } from '../../../src/encoding/codec/encryption-keys.js';
 import { EncryptedDisks } from '../../checkers/encrypted-disks.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';

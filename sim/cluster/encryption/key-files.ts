@@ -1,6 +1,6 @@
 import { CairnError } from '../../../src/base/errors.js';
 import { keyName, PLAIN } from '../../../src/base/key-id.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import {
   KEY_BYTES,
   masterKey,

@@ -1,5 +1,5 @@
 import { CorruptionError } from '../../../src/base/errors.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { SimDisk } from '../../ports/sim-disk.js';
 
 interface FlippedBit {

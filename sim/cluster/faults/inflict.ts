@@ -1,5 +1,5 @@
 import type { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { ClientHistory } from '../client-history.js';
 import type { Host } from '../host.js';
 import type { SimCluster } from '../sim-cluster.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { Host } from '../host.js';
 import type { SimCluster } from '../sim-cluster.js';
 import { cutPairs, joinAnew, restart, type Inflict } from './inflict.js';

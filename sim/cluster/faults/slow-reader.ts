@@ -1,5 +1,5 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import { collectItems } from '../../../src/database/reads/scan-items.js';
 import type { Scan } from '../../../src/database/reads/scan.js';
 import type { ScanItem } from '../../checkers/scan.js';

@@ -2,7 +2,7 @@
 // attaches them with this class, before the nodes start. It then calls `start`, `inflict`, `heal`,
 // `settle` and `finish`, in this order.
 
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import { BackingUp } from '../backing-up.js';
 import { drawKeyFaults, Encrypting, type KeyFault } from '../encryption/encrypting.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { Identity } from '../../../src/database/access/identity.js';
 import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import type { Feeds } from '../../../src/streams/feeds/feeds.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import { SinkError, type FileSink, type MessageSink, type Sinks } from '../../../src/ports/sink.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { INLINE_COMPRESSOR } from '../../ports/inline-compressor.js';

@@ -3,7 +3,7 @@
 
 import { CairnError } from '../../../src/base/errors.js';
 import { successorOfPrefix, type KeyRange } from '../../../src/base/key-ranges.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { ItemView, StoredVersion } from '../../../src/encoding/codec/versions.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { parseQuery } from '../../../src/encoding/json/query/parse-request.js';

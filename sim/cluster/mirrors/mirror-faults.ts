@@ -1,4 +1,4 @@
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import { uniform } from '../../ports/delay.js';
 import type { LinkProfile } from '../../ports/sim-link.js';
 import type { PlannedFault } from '../fault-plan.js';

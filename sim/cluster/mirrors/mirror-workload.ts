@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import { revisionToMs } from '../../../src/base/times.js';
 import { MARK } from '../../checkers/encrypted-disks.js';
 import { COLORS, type ReadMode } from './clients.js';

@@ -5,7 +5,7 @@
 // of a site do not, and go through `run`.
 
 import assert from 'node:assert/strict';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import type { PromotionJson } from '../../../src/base/promotion-json.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import type { Branch, Fork } from '../../checkers/mirrors/branches.js';

@@ -1,7 +1,7 @@
 // The fault `rewind`: all data directories of the source are put back to an older copy. The source can't
 // know that, and takes new writes. Its mirrors and its backup may have changes that it has lost.
 
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import type { PlannedFault } from '../fault-plan.js';
 import type { MirrorWorld } from './mirror-world.js';
 

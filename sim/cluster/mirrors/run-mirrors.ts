@@ -6,7 +6,7 @@
 // for its backup and feeds, so these begin right after a promotion.
 
 import { watchFailpoints } from '../../../src/base/failpoints.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import type { KeyFault } from '../encryption/encrypting.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { AttachedFeatures } from '../features/attached-features.js';

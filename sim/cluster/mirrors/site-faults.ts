@@ -2,7 +2,7 @@
 // or lose data.
 
 import { FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import { Ambushes, drawAmbushes, type Ambush } from '../ambushes.js';
 import { ClientHistory } from '../client-history.js';
 import { drawFaultPlan, type PlannedFault } from '../fault-plan.js';

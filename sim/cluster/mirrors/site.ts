@@ -1,7 +1,7 @@
 import { TcpServer } from '../../../src/server/api/binary/tcp-server.js';
 import { assert } from '../../../src/base/assert.js';
 import type { MirrorStatusJson } from '../../../src/base/mirror-json.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import { jsonProblem } from '../../../src/encoding/codec/json-scan.js';
 import { groupIds, META_GROUP } from '../../../src/replication/groups/group-ids.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';

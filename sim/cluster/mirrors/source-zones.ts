@@ -1,7 +1,7 @@
 // In a run with zones and mirrors, the source and its standby each have one node in each of three zones.
 // When all other faults are over, the source loses a zone.
 
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { keyIn } from '../zones/key-in.js';

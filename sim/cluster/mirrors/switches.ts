@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { errorOrThrow } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import type { PromotionJson } from '../../../src/base/promotion-json.js';
 import { KEEPS_ITS_MARK } from '../../checkers/mirrors/branches.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';

@@ -4,7 +4,7 @@
 import { LISTED } from '../../../src/database/access/auth-config.js';
 import type { Role } from '../../../src/base/roles.js';
 import { errorOrThrow } from '../../../src/base/errors.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { ADMINISTRATOR } from '../sim-cluster.js';
 import type { MirrorWorld } from './mirror-world.js';

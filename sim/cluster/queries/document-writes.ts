@@ -1,5 +1,5 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type {
   Answer,
   BatchOperation,

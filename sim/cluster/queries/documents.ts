@@ -1,7 +1,7 @@
 // The documents of a run and the questions about them. Members have few different values, so that
 // most filters match some documents, and many documents tie in a sort.
 
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type {
   ComputeJson,
   Filter,

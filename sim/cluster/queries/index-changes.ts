@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { IndexDefinitionJson, IndexJson } from '../../../src/base/query-json.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';

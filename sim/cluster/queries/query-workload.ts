@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { QuerySetup } from '../sim-cluster.js';
 import { DocumentWrites } from './document-writes.js';
 import { anyQuestion, BEHIND_DOCUMENTS, documentKeys } from './documents.js';

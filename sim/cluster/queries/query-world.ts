@@ -1,5 +1,5 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import type { Service } from '../../../src/database/service/service.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import type { Scheduler } from '../../ports/scheduler.js';

@@ -1,4 +1,4 @@
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../prng.js';
 import { MARK } from '../../checkers/encrypted-disks.js';
 import { Scheduler } from '../../ports/scheduler.js';
 import { checkHistory } from '../check-history.js';

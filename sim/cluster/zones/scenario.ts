@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../prng.js';
 import { drawSwarm, mostlyTransactions, withTransactions, type Fault, type Swarm } from '../swarm.js';
 import { linksOf, zonesIn, type ZoneLayout } from './zone-layout.js';
 import { ZONE_LOSSES, type ZoneLoss } from './zoned-cluster.js';

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.js';
 import { Geography, LINKS } from '../zones/geography.js';
 import { runInZones } from '../zones/launch.js';

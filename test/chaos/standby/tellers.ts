@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import { CairnClient, DeadlineError, UnavailableError, type ClientError } from '../../../src/client/index.js';
 import { sleep } from '../system.js';
 import { ChaosViolation } from '../violation.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import { Cluster, type NodePlace } from '../cluster.js';
 import { Load } from '../load.js';
 import { PartitionProbes } from '../partition-probes.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { UnavailableError } from '../../../src/client/errors.js';
 import type { LockCalls } from '../../../src/client/locks/lock-calls.js';
 import { Locks } from '../../../src/client/locks/locks.js';

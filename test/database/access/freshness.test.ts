@@ -3,7 +3,7 @@ import test from 'node:test';
 import { Freshness, type FreshnessOptions } from '../../../src/database/access/freshness.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { peopledAccess } from './memory-access.js';
 
 test('a node asks again at once when the leader changed while it looked for changes of rights', async () => {

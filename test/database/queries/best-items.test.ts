@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { BestItems, MAX_PAGE_BYTES } from '../../../src/database/queries/best-items.js';
 import { RankView } from '../../../src/database/queries/rank.js';
 

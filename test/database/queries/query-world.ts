@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { AggregateJson, GroupsJson, QueryJson, QueryPageJson } from '../../../src/base/query-json.js';
 import { parseAggregate, parseQuery } from '../../../src/encoding/json/query/parse-request.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { SimNode } from '../../server/node/sim-node.js';

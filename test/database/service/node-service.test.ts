@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { NodeService } from '../../../src/database/service/node-service.js';
 import type { NodeStatus } from '../../../src/database/service/service.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { Outcome, Txn } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { plainPut } from '../../../src/database/commands/put.js';
 import type { Put } from '../../../src/database/commands/command.js';

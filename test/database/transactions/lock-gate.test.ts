@@ -6,7 +6,7 @@ import { ATTEMPTS, type Attempt } from '../../../src/database/transactions/attem
 import { LockGate } from '../../../src/database/transactions/lock-gate.js';
 import type { OpenRecords } from '../../../src/database/transactions/open-records.js';
 import type { Outcomes } from '../../../src/database/transactions/outcomes.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 
 test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the intents that it has met', async () => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SmallMap } from '../../../src/base/small-map.js';
 import { ATTEMPTS } from '../../../src/database/transactions/attempt.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
 import { LATEST } from '../../../src/storage/lsm/row-key.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { successorOfPrefix } from '../../../src/base/key-ranges.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { RoundDemand } from '../../../src/database/watch/round-demand.js';
 import type { WatchOptions } from '../../../src/database/watch/watches.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';

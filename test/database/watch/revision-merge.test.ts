@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { RevisionMerge } from '../../../src/database/watch/revision-merge.js';
 
 test('any number of lists merge by revision, and of equal revisions those of an earlier list come first', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Cursor } from '../../../src/storage/lsm/cursor.js';
 import { makeRowKey } from '../../../src/storage/lsm/row-key.js';
 import { keyOf } from '../../../src/database/watch/change.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Change } from '../../../src/database/watch/change.js';
 import { Topic } from '../../../src/database/watch/topic.js';
 import { Watch } from '../../../src/database/watch/watch.js';

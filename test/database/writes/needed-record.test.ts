@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { recordContentType, recordExpiresAt, writeRecordHeader } from '../../../src/storage/lsm/record.js';
 import { RETRIES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import type { Txn } from '../../../src/database/commands/command.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Outcome, Patch } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { ByteWriter, Literal } from '../../../src/encoding/codec/items/byte-writer.js';
 
 test('base64 in pieces is the same as in one, for every length around the end of a piece', () => {

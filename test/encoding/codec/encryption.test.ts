@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyName, parseKeyName, PLAIN } from '../../../src/base/key-id.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.js';
 import { keyLine, MAX_KEYS, parseKeys } from '../../../src/encoding/codec/encryption-keys.js';
 import { Keyring } from '../../../src/encoding/codec/keyring.js';

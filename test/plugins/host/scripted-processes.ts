@@ -1,4 +1,4 @@
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { CallMessage, FromPlugin, ToPlugin } from '../../../src/base/plugin-messages.js';
 import { parsePlugins } from '../../../src/server/config/plugins.js';
 import { Plugins } from '../../../src/plugins/host/plugins.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Message } from '../../../src/replication/raft/message.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 import { SimNode } from '../../server/node/sim-node.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { CairnError } from '../../../src/base/errors.js';
 import type { PeerAddress } from '../../../src/replication/peers/handshake.js';
 import { TraceHash } from '../../../sim/ports/trace-hash.js';

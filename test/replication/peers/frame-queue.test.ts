@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { FrameParts, type FramePart } from '../../../src/replication/peers/frame-parts.js';
 import { FrameQueue } from '../../../src/replication/peers/frame-queue.js';
 import { FrameReader } from '../../../src/replication/peers/frame-reader.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { writeUint32 } from '../../../src/base/bytes.js';
 import { FrameBuilder } from '../../../src/replication/peers/frame-builder.js';
 import { writeMessage } from '../../../src/replication/peers/message-writer.js';

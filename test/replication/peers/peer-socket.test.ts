@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { DEFAULT_PEER_LIMITS } from '../../../src/replication/peers/limits.js';
 import { PeerSocket } from '../../../src/replication/peers/peer-socket.js';
 import type { Connection } from '../../../src/ports/network.js';

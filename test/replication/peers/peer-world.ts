@@ -1,4 +1,4 @@
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Logger } from '../../../src/base/logger.js';
 import type { PeerAddress } from '../../../src/replication/peers/handshake.js';
 import type { PeerLimits } from '../../../src/replication/peers/limits.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { decodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
 import {
   changedConfiguration,

@@ -3,7 +3,7 @@ import { afterEach, test } from 'node:test';
 import { keyName, type KeyId } from '../../../src/base/key-id.js';
 import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { atVersion, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
 import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import type { KeyList } from '../../../src/encoding/codec/encryption-keys.js';

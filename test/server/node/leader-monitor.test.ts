@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogFields, Logger } from '../../../src/base/logger.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { monitorLeaders, type Monitor } from '../../../src/server/node/monitors.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';

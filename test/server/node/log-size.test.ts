@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 import { SimNode } from './sim-node.js';
 

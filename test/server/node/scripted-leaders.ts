@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import { NO_MEMBER, type Entry, type MemberId } from '../../../src/replication/raft/entry.js';
 import type { Message } from '../../../src/replication/raft/message.js';
 import type { Raft } from '../../../src/replication/raft/raft.js';

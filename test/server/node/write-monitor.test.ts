@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { monitorWrites } from '../../../src/server/node/monitors.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { hasOrder } from './every-order.js';
 import { checkLinearizable, UndecidedError } from '../../../sim/checkers/linearizability.js';
 import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.js';

@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.js';
 
 export interface RegisterHistoryOptions {

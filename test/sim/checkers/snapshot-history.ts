@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import type { Operation, Outcome } from '../../../sim/checkers/operation.js';
 import { compareKeys, isInRange, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';
 import {

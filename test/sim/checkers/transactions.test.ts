@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
 import type { Operation } from '../../../sim/checkers/operation.js';
 import { looksOf, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';

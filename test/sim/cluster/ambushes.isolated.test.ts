@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { Ambushes, drawAmbushes } from '../../../sim/cluster/ambushes.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { Settings } from '../../../src/replication/cluster/settings.js';
 import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
 import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';

@@ -8,7 +8,7 @@ import { markerAtHead, ownerOf } from '../../../src/streams/backup/ownership.js'
 import { PastState } from '../../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
 import { keyName } from '../../../src/base/key-id.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { NO_KEYS, type KeyList } from '../../../src/encoding/codec/encryption-keys.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
 import type { Outcome } from '../../../sim/checkers/operation.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';

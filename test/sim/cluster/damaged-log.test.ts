@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { testSeeds } from '../../storage/log/harness.js';
 import { FlippedRecord } from '../../../sim/cluster/flipped-record.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';

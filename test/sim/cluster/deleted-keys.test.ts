@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { remove } from '../../../sim/writing.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { SimCluster } from '../../../sim/cluster/sim-cluster.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { put, type Written } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';

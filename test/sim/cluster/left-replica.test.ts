@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { TIMEOUT_MS } from '../../../src/database/reads/timestamps/all-reached.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { put } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { FlippedRecord } from '../../../sim/cluster/flipped-record.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { put, remove } from '../../../sim/writing.js';

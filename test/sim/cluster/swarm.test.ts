@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { drawFaultPlan } from '../../../sim/cluster/fault-plan.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { CALLS, drawSwarm, FAULTS, TRANSACTION_CALLS, withTransactions } from '../../../sim/cluster/swarm.js';

@@ -1,5 +1,5 @@
 import { xxHash32 } from '../../../src/base/hash.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import type { Condition, Outcome } from '../../../sim/checkers/operation.js';
 import { compareKeys, isInRange } from '../../../sim/checkers/scan.js';
 import { keysOf, type TransactionCall, type TransactionOutcome } from '../../../sim/checkers/transaction.js';

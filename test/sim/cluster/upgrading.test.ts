@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MUTATIONS, plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { runUpgrade } from './upgrading.js';
 

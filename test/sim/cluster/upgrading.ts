@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { putOf, write } from '../../../sim/writing.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
 import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';

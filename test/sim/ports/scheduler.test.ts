@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 
 /** Runs actors that sleep, settle promises and defer. Returns the order in which they ran. */

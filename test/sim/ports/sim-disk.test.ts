@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { makeDirectoryDurablySync, readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
 import { DiskError } from '../../../src/ports/disk.js';
 import { PowerLoss } from '../../../sim/ports/power-loss.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { NetworkError, type Connection } from '../../../src/ports/network.js';
 import { drawDelayMs, uniform, type Delay } from '../../../sim/ports/delay.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createDecipheriv, hkdfSync } from 'node:crypto';
 import { test } from 'node:test';
 import { CorruptionError } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { crc32c } from '../../../src/encoding/codec/crc32c.js';
 import type { DirectoryKeys } from '../../../src/encoding/codec/keyring.js';
 import { Manifest } from '../../../src/storage/engine/manifest/manifest.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { isMutation } from '../../../sim/ports/sim-disk.js';
 import { newDisk } from './engine-harness.js';
 import { ModelWorld } from './model-world.js';

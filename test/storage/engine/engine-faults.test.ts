@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { AssertionFailure } from '../../../src/base/assert.js';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
 import { xxHash32 } from '../../../src/base/hash.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { SILENT_LOGGER, type LogFields } from '../../../src/base/logger.js';
 import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
 import type { Engine } from '../../../src/storage/engine/engine.js';

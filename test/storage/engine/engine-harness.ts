@@ -1,5 +1,5 @@
 import { xxHash32 } from '../../../src/base/hash.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { CapturedState, EngineOptions } from '../../../src/storage/engine/engine-options.js';
 import { Engine } from '../../../src/storage/engine/engine.js';

@@ -1,5 +1,5 @@
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { newDisk } from './engine-harness.js';
 import { ModelWorld } from './model-world.js';
 

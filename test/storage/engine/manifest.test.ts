@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CorruptionError } from '../../../src/base/errors.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
 import { Manifest } from '../../../src/storage/engine/manifest/manifest.js';
 import { applyEdit, type Version } from '../../../src/storage/lsm/version/version.js';

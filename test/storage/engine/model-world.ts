@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { compareBytes } from '../../../src/base/bytes.js';
 import { xxHash32 } from '../../../src/base/hash.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { EngineOptions } from '../../../src/storage/engine/engine-options.js';
 import { ABSENT, FOUND, type Engine } from '../../../src/storage/engine/engine.js';

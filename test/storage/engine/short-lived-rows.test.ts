@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { xxHash32 } from '../../../src/base/hash.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { Engine } from '../../../src/storage/engine/engine.js';
 import { isTombstone, TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { LoggedEntry } from '../../../src/storage/log/entry-reader.js';
 import { FIRST_RECORD_OFFSET, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.js';
 import { append, World, type Life } from './harness.js';

@@ -1,4 +1,4 @@
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { type DirectoryKeys, Keyring } from '../../../src/encoding/codec/keyring.js';
 import { Log } from '../../../src/storage/log/log.js';
 import type { LogOptions } from '../../../src/storage/log/log-options.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type KeyId, keyName, PLAIN, readKeyId } from '../../../src/base/key-id.js';
-import type { Prng } from '../../../src/base/prng.js';
+import type { Prng } from '../../../sim/prng.js';
 import { RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.js';
 import type { Log } from '../../../src/storage/log/log.js';
 import type { SimDisk } from '../../../sim/ports/sim-disk.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { readUint32, writeUint32 } from '../../../src/base/bytes.js';
 import { PowerLoss } from '../../../sim/ports/power-loss.js';
 import { keyPlanOf, type Life, testSeeds, World } from './harness.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { claim } from '../../../src/streams/backup/ownership.js';
 import { Backups } from '../../../src/streams/backup/backups.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { sleep } from '../../../src/ports/backoff.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';

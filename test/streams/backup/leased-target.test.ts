@@ -4,7 +4,7 @@ import { changesName } from '../../../src/streams/backup/format/names.js';
 import { LeasedTarget } from '../../../src/streams/backup/write/leased-target.js';
 import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.js';
 import { isOurs, nextLease, type BackupWriters } from '../../../src/streams/backup/write/writers.js';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 

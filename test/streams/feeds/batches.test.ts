@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../src/base/prng.js';
+import { Prng } from '../../../sim/prng.js';
 import { Batches, type Batch } from '../../../src/streams/feeds/batches.js';
 import type { Feed } from '../../../src/streams/feeds/definition.js';
 import type { Change } from '../../../src/database/watch/change.js';

@@ -2,7 +2,17 @@ import { CairnError, CorruptionError } from '../../../base/errors.js';
 import { instantOfTime, revisionAtMs, revisionToMs, isoTime } from '../../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
 import { jsonOf, missing, readFile } from '../format/file-reader.js';
-import { earlierName, listBackup, partName, reachOf, completeName, type ChangesFile, type FullBackup, type FullBackupRevisions, type Restorable } from '../format/names.js';
+import {
+  earlierName,
+  listBackup,
+  partName,
+  reachOf,
+  completeName,
+  type ChangesFile,
+  type FullBackup,
+  type FullBackupRevisions,
+  type Restorable,
+} from '../format/names.js';
 
 /** A revision or a time. A time includes all changes of its millisecond, because listings truncate times. */
 export type RestoreTarget = number | 'newest' | { readonly timeMs: number };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import type { PartResponse, PartPage, PartRequest } from '../../../../src/encoding/codec/part-protocol.js';
 import { PartServer } from '../../../../src/database/reads/parts/part-server.js';
 import { SimNode } from '../../../server/node/sim-node.js';

@@ -1,6 +1,6 @@
 import { compareBytes } from '../../../../src/base/bytes.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import type { PartResponse, PartRequest } from '../../../../src/encoding/codec/part-protocol.js';
 import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
 import type { Engine } from '../../../../src/storage/engine/engine.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { ByteWriter } from '../../../../src/encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../../src/encoding/codec/items/item-line.js';
 import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';

@@ -8,7 +8,7 @@ import {
   type TimestampRequest,
   EMPTY_TIMESTAMP_RESPONSE,
 } from '../../../../src/encoding/codec/timestamp-protocol.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import type { Group } from '../../../../src/replication/groups/group.js';
 import { NO_ROUND_TRIPS } from '../../../../src/replication/peers/round-trips.js';
 import { Scheduler } from '../../../../sim/ports/scheduler.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import type { BatchOperation } from '../../../../src/database/commands/command.js';
 import { PARTITIONS, TIMEOUT_MS, RoutingWorld, putOperation, type Fate, type Outcome } from './routing-world.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
 import { featuresOf, HIGHEST_VERSION } from '../../../../src/base/versions.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.js';
 import { PeerRequests, type PeerCall } from '../../../../src/replication/peers/rpc.js';
 import { CALL } from '../../../../src/database/service/routing/routed-call.js';

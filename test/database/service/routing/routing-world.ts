@@ -1,7 +1,7 @@
 import { featuresOf, HIGHEST_VERSION } from '../../../../src/base/versions.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.js';
 import { PeerRequests, type Rpc } from '../../../../src/replication/peers/rpc.js';
 import { CALL } from '../../../../src/database/service/routing/routed-call.js';

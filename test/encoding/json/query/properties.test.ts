@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import type { ComputeJson, GroupByJson } from '../../../../src/base/query-json.js';
 import { accumulated, type Grouping, groupsJson, merged } from './aggregating.js';
 import { absolute, aligned, exact, modelGroups, ranked } from '../../../../sim/checkers/queries/query-model.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { initialReplicas } from '../../../../src/replication/cluster/members/bootstrap.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
 import { SimNode } from '../../../server/node/sim-node.js';

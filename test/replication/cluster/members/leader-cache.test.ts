@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { LeaderCache } from '../../../../src/replication/cluster/members/leader-cache.js';
 import { nodeReport } from '../../../../src/replication/cluster/members/node-report.js';
 import {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CorruptionError } from '../../../../src/base/errors.js';
 import { MUTATIONS, plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import type { Prng } from '../../../../src/base/prng.js';
+import type { Prng } from '../../../../sim/prng.js';
 import type { Engine } from '../../../../src/storage/engine/engine.js';
 import { entryKindOf } from '../../../../src/replication/groups/entry-kinds.js';
 import { Group } from '../../../../src/replication/groups/group.js';

@@ -3,7 +3,7 @@ import { afterEach, test } from 'node:test';
 import { xxHash32 } from '../../../../src/base/hash.js';
 import { SILENT_LOGGER, type Logger } from '../../../../src/base/logger.js';
 import { MUTATIONS, plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { readCheckedJson, replaceCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
 import { Manifest } from '../../../../src/storage/engine/manifest/manifest.js';
 import { segmentPath } from '../../../../src/storage/log/file-names.js';

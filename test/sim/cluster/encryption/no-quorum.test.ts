@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { MARK } from '../../../../sim/checkers/encrypted-disks.js';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
 import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.js';

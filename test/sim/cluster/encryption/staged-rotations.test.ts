@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
 import { MARK } from '../../../../sim/checkers/encrypted-disks.js';
 import type { Reached } from '../../../../sim/cluster/reached.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantMutations } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { ClientHistory } from '../../../../sim/cluster/client-history.js';
 import { areLevel } from '../../../../sim/cluster/same-state.js';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';

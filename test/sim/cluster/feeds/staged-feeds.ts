@@ -1,5 +1,5 @@
 import type { Host } from '../../../../sim/cluster/host.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { ClientHistory } from '../../../../sim/cluster/client-history.js';
 import { ClientOracle } from '../../../../sim/cluster/features/client-oracle.js';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import type { QueryJson } from '../../../../src/base/query-json.js';
 import type { Command } from '../../../../src/database/commands/command.js';
 import type { Answer } from '../../../../sim/checkers/queries/answers.js';

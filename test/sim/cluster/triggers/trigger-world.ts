@@ -6,7 +6,7 @@ import type { Host, Running } from '../../../../sim/cluster/host.js';
 import { TcpServer } from '../../../../src/server/api/binary/tcp-server.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
 import type { TriggerJson } from '../../../../src/base/plugin-json.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { BinaryClient } from '../../../../src/client/client.js';
 import { jsonProblem } from '../../../../src/encoding/codec/json-scan.js';
 import { Metrics } from '../../../../src/server/observability/metrics.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { runZones } from '../../../../sim/cluster/zones/run-zones.js';
 import { drawScenario } from '../../../../sim/cluster/zones/scenario.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AssertionFailure } from '../../../../src/base/assert.js';
 import { CairnError, CorruptionError } from '../../../../src/base/errors.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import type { Revision } from '../../../../src/base/times.js';
 import type { Engine } from '../../../../src/storage/engine/engine.js';
 import { DiskError } from '../../../../src/ports/disk.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { compareBytes } from '../../../../src/base/bytes.js';
-import type { Prng } from '../../../../src/base/prng.js';
+import type { Prng } from '../../../../sim/prng.js';
 import type { Revision } from '../../../../src/base/times.js';
 import type { Engine } from '../../../../src/storage/engine/engine.js';
 import type { ReplicaImporter } from '../../../../src/storage/engine/snapshot/replica-importer.js';

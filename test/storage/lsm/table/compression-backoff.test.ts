@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { CompressionBackoff } from '../../../../src/storage/lsm/table/compression-backoff.js';
 import { TableBuilder } from '../../../../src/storage/lsm/table/table-builder.js';
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { writeUint32 } from '../../../../src/base/bytes.js';
 import { keyName, PLAIN, writeKeyId } from '../../../../src/base/key-id.js';
-import { Prng } from '../../../../src/base/prng.js';
+import { Prng } from '../../../../sim/prng.js';
 import { ENVELOPE_BYTES } from '../../../../src/encoding/codec/cipher.js';
 import { Keyring, type DirectoryKeys } from '../../../../src/encoding/codec/keyring.js';
 import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.js';
