@@ -1,4 +1,4 @@
-import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../src/replication/groups/revision-clock.js';
+import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../src/base/times.js';
 import { InvariantViolation } from './invariant-violation.js';
 
 /** How far ahead of the voters' median clock a leader may be (`groups/host/cluster-clocks.ts`). */

@@ -1,4 +1,4 @@
-import { revisionToMs } from '../../src/replication/groups/revision-clock.js';
+import { revisionToMs } from '../../src/base/times.js';
 import type { Condition, Operation } from './operation.js';
 import type { Sighting } from './sighting.js';
 

@@ -1,4 +1,4 @@
-import { instantOfTime, revisionToMs } from '../../src/base/times.js';
+import { readTimestampAtMs, revisionToMs } from '../../src/base/times.js';
 import { KnownWrites } from './known-writes.js';
 import type { Operation } from './operation.js';
 import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.js';
@@ -202,7 +202,7 @@ function withExpiry(event: Handled, i: number, all: readonly Handled[]): Watched
   if (event.expiresAtMs === 0) return { ...event, expiresAt: 0 };
   const next = all.find(({ key }, j) => j > i && key === event.key);
   const isTold = next?.kind === 'expire' && revisionToMs(next.revision) === event.expiresAtMs;
-  return { ...event, expiresAt: isTold ? next.revision : instantOfTime(event.expiresAtMs) };
+  return { ...event, expiresAt: isTold ? next.revision : readTimestampAtMs(event.expiresAtMs) };
 }
 
 function describe({ kind, key, revision }: FedChange): string {

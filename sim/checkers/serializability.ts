@@ -1,4 +1,4 @@
-import { REVISIONS_PER_MS } from '../../src/replication/groups/revision-clock.js';
+import { REVISIONS_PER_MS } from '../../src/base/times.js';
 import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.js';
 import { describeOperation, type Operation } from './operation.js';
 import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.js';

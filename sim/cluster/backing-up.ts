@@ -1,4 +1,5 @@
 import { gzipSync } from 'node:zlib';
+import { createNodeJobs } from '../node-jobs.js';
 import { EncryptedTarget } from '../../src/streams/backup/encrypted-target.js';
 import { ownerOf, type Owner } from '../../src/streams/backup/ownership.js';
 import { BackupRun } from '../../src/streams/backup/write/backup-run.js';
@@ -11,7 +12,7 @@ import { keyName, PLAIN, type KeyId } from '../../src/base/key-id.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { Prng } from '../prng.js';
 import { revisionToMs } from '../../src/base/times.js';
-import { createNodeJobs, type NodeJobs } from '../../src/server/node/node-jobs.js';
+import type { NodeJobs } from '../../src/server/node/node-jobs.js';
 import type { BackupTarget } from '../../src/ports/backup-target.js';
 import type { BackupClaim, Restored, RestoredItem } from '../checkers/backups.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';

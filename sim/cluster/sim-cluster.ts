@@ -1,3 +1,4 @@
+import { createNodeJobs } from '../node-jobs.js';
 import type { NodeOptions } from '../../src/server/node/node-options.js';
 import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
 import { gzipSync } from 'node:zlib';
@@ -15,7 +16,7 @@ import { openNode } from '../../src/server/node/node.js';
 import type { Member } from '../../src/replication/cluster/members/members.js';
 import type { Membership } from '../../src/replication/cluster/members/membership.js';
 import { makeDirectoryDurablySync } from '../../src/ports/file-io.js';
-import { createNodeJobs, type NodeJobs } from '../../src/server/node/node-jobs.js';
+import type { NodeJobs } from '../../src/server/node/node-jobs.js';
 import { ClockCeiling } from '../checkers/clock-ceiling.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { SimDisk } from '../ports/sim-disk.js';

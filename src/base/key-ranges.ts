@@ -61,6 +61,12 @@ export function keyBehind(key: Uint8Array): Uint8Array {
   return behind;
 }
 
+/** The range of all keys that begin with the prefix. */
+export function prefixRange(prefix: string): KeyRange {
+  const startKey = Buffer.from(prefix);
+  return { startKey, endKey: successorOfPrefix(startKey) };
+}
+
 /** The least key above all keys with the prefix, or null if there is none. */
 export function successorOfPrefix(prefix: Uint8Array): Uint8Array | null {
   let length = prefix.length;

@@ -26,7 +26,7 @@ export function revisionAtMs(wallMs: number): number {
  * The timestamp that a time names, wherever a user gives one: the last revision of its millisecond.
  * So it includes every write that is printed with this time. 0 before the epoch.
  */
-export function instantOfTime(wallMs: number): number {
+export function readTimestampAtMs(wallMs: number): number {
   return Math.max(0, revisionAtMs(Math.floor(wallMs) + 1) - 1);
 }
 

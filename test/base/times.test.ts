@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { instantOfTime, REVISION_EPOCH_MS, revisionToMs, timeToMs } from '../../src/base/times.js';
+import { readTimestampAtMs, REVISION_EPOCH_MS, revisionToMs, timeToMs } from '../../src/base/times.js';
 
 test('a time of RFC 3339 is read with its fraction and its offset', () => {
   assert.equal(timeToMs('2026-11-30T05:46:00.5Z'), Date.UTC(2026, 10, 30, 5, 46, 0, 500));
@@ -25,7 +25,7 @@ test('a date or an hour that does not exist is no time, instead of a later one',
 
 test('a time names the last revision that is printed with it', () => {
   const timeMs = Date.UTC(2026, 10, 30);
-  const instant = instantOfTime(timeMs);
+  const instant = readTimestampAtMs(timeMs);
   assert.deepEqual([revisionToMs(instant), revisionToMs(instant + 1)], [timeMs, timeMs + 1]);
-  assert.equal(instantOfTime(REVISION_EPOCH_MS - 1), 0);
+  assert.equal(readTimestampAtMs(REVISION_EPOCH_MS - 1), 0);
 });

@@ -1,9 +1,10 @@
 import { gzipSync } from 'node:zlib';
 import assert from 'node:assert/strict';
+import { createNodeJobs } from '../../sim/node-jobs.js';
 import { CairnError } from '../../src/base/errors.js';
 import type { Prng } from '../../sim/prng.js';
 import { openNode, type Node } from '../../src/server/node/node.js';
-import { createNodeJobs, type NodeJobs } from '../../src/server/node/node-jobs.js';
+import type { NodeJobs } from '../../src/server/node/node-jobs.js';
 import type { MirrorService } from '../../src/streams/mirror/mirror-service.js';
 import type { StoredVersion } from '../../src/encoding/codec/versions.js';
 import type { Condition } from '../../src/database/commands/condition.js';

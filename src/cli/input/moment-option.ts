@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { durationToMs, instantOfTime, timeToMs } from '../../base/times.js';
+import { durationToMs, readTimestampAtMs, timeToMs } from '../../base/times.js';
 import { HistoryGoneError } from '../../client/index.js';
 import { say, timeOf, type Terminal } from '../terminal/output.js';
 
@@ -48,7 +48,7 @@ export async function readAt(
 
 /** A parser for commander. Returns a revision. */
 export function pastRevision(text: string): number {
-  const revision = /^\d+$/.test(text) ? Number(text) : instantOfTime(momentMs(text));
+  const revision = /^\d+$/.test(text) ? Number(text) : readTimestampAtMs(momentMs(text));
   // A read takes 0 as "now".
   if (Number.isSafeInteger(revision) && revision > 0) return revision;
   throw new InvalidArgumentError(`expected ${FORMS}; found "${text}"`);

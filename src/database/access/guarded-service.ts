@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
+import { prefixRange, type KeyRange } from '../../base/key-ranges.js';
 import type { Principal } from '../../base/principal.js';
 import type { VersionView, StoredVersion } from '../../encoding/codec/versions.js';
 import { specOf } from '../commands/command-table.js';
@@ -8,7 +8,6 @@ import type { Key } from '../commands/key.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { firstProblem } from '../commands/write-limits.js';
 import type { QueryOptions } from '../queries/query-options.js';
-import { rangeOf } from '../queries/replica-reads.js';
 import type { NodeStatus, Readiness, Service } from '../service/service.js';
 import type {
   MultiGetResult,
@@ -126,7 +125,7 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
 
   query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
     const { identity } = this;
-    const range = rangeOf(request);
+    const range = prefixRange(request.prefix);
     const refusal = (): CairnError | null => identity.rangeRefusal('read', range);
     const before = refusal();
     if (before !== null) return Promise.reject(before);

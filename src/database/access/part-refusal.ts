@@ -1,7 +1,7 @@
+import { prefixRange } from '../../base/key-ranges.js';
 import type { CairnError } from '../../base/errors.js';
 import type { PartRequest } from '../../encoding/codec/part-protocol.js';
 import { firstProblem } from '../commands/write-limits.js';
-import { rangeOf } from '../queries/replica-reads.js';
 import type { StepRequest } from '../queries/step-rpc.js';
 import type { Authenticator } from './authenticator.js';
 
@@ -20,5 +20,5 @@ export function partRefusal(known: Authenticator, { read }: PartRequest): CairnE
 /** The same for a step of a query. */
 export function stepRefusal(known: Authenticator, { task, user }: StepRequest): CairnError | null {
   if (user === undefined || !known.isEnabled || known.problem !== null) return null;
-  return known.ofUser(user).rangeRefusal('read', rangeOf(task.request));
+  return known.ofUser(user).rangeRefusal('read', prefixRange(task.request.prefix));
 }

@@ -1,6 +1,6 @@
 import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import { MAX_REVISION, REVISIONS_PER_MS, revisionAtMs } from '../../replication/groups/revision-clock.js';
+import { REVISIONS_PER_MS, revisionAtMs, type Revision } from '../../base/times.js';
+import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
 import { JsonPatch } from '../../encoding/json/json-patch.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.js';

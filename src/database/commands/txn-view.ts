@@ -1,9 +1,8 @@
 import type { CairnError } from '../../base/errors.js';
 import { copyBytes } from '../../base/bytes.js';
 import { SmallMap } from '../../base/small-map.js';
-import type { Revision } from '../../base/times.js';
+import { revisionToMs, type Revision } from '../../base/times.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
-import { revisionToMs } from '../../replication/groups/revision-clock.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
 import { holds } from './compare.js';

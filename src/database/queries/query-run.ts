@@ -1,3 +1,4 @@
+import { prefixRange } from '../../base/key-ranges.js';
 import { CairnError } from '../../base/errors.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { Principal } from '../../base/principal.js';
@@ -17,7 +18,6 @@ import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-
 import type { QueryOptions } from './query-options.js';
 import { CancellableSlice, type QuerySlices } from './query-slices.js';
 import type { Order } from './rank.js';
-import { rangeOf } from './replica-reads.js';
 
 export interface QueryRunOptions extends PageReadOptions {
   readonly timestamps: TimestampPins;
@@ -52,7 +52,7 @@ export class QueryRun implements PageReader {
     this.#client = client;
     this.#cursor =
       request.kind === 'query' && request.cursor !== null ? decodeQueryCursor(request.cursor, request) : null;
-    const { startKey, endKey } = rangeOf(request);
+    const { startKey, endKey } = prefixRange(request.prefix);
     const only = partitionOfRange(startKey, endKey, options.allPartitions.length);
     this.#partitions = only < 0 ? options.allPartitions : [only];
   }

@@ -1,5 +1,4 @@
-import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import type { AnyRequest } from '../../encoding/json/query/request.js';
+import { prefixRange } from '../../base/key-ranges.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import type { PartReplicas, PartServerOptions } from '../reads/parts/part-server.js';
 import type { Gate } from '../transactions/lock-gate.js';
@@ -23,11 +22,6 @@ export interface Part extends PartReplicas {
 /** A query checks for cancellation after this many candidates. */
 export const KEYS_AT_ONCE = 1024;
 
-export function rangeOf({ prefix }: AnyRequest): KeyRange {
-  const startKey = Buffer.from(prefix);
-  return { startKey, endKey: successorOfPrefix(startKey) };
-}
-
 /** Reads a part from the local replicas, by the plan of its task. The caller pins the timestamp. */
 export function openCandidates(
   options: ReplicaReadsOptions,
@@ -39,7 +33,7 @@ export function openCandidates(
   const { host, engine, gate, planner } = options;
   const { request, plan, after } = task;
   const groups = partitions.map((partition) => host.groups[partition]!);
-  const range = rangeOf(request);
+  const range = prefixRange(request.prefix);
   const { order } = plan;
   const read = {
     engine,

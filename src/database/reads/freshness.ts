@@ -1,9 +1,8 @@
 import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
+import { revisionToMs, type Revision } from '../../base/times.js';
 import type { RoundTrips } from '../../replication/peers/round-trips.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
-import { revisionToMs } from '../../replication/groups/revision-clock.js';
 
 /**
  * A stale read starts the next round if the last one is older than this. It does not wait for it.

@@ -1,8 +1,7 @@
-import type { Revision } from '../../base/times.js';
+import { revisionToMs, type Revision } from '../../base/times.js';
 import type { ItemView, StoredVersion, VersionView } from '../../encoding/codec/versions.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { recordContentType, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
-import { revisionToMs } from '../../replication/groups/revision-clock.js';
 
 /** Reads a version in place, in a memtable or a block. One object serves many versions in turn. */
 export class RecordView implements VersionView {

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { instantOfTime, isoTime, revisionToMs, type Revision } from '../../base/times.js';
+import { readTimestampAtMs, isoTime, revisionToMs, type Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { PartReads } from './parts/part-reads.js';
@@ -113,7 +113,7 @@ export class TimestampPins {
     };
     let now = await latestClock();
     const aheadMs = revisionToMs(timestamp) - revisionToMs(now);
-    if (timestamp > now && timestamp === instantOfTime(revisionToMs(timestamp)) && aheadMs <= MAX_TIME_AHEAD_MS) {
+    if (timestamp > now && timestamp === readTimestampAtMs(revisionToMs(timestamp)) && aheadMs <= MAX_TIME_AHEAD_MS) {
       // The revision clock runs a little slow while it is ahead of the wall clock.
       await sleep(this.#clock, Math.ceil((aheadMs + 1) * 1.1));
       now = await latestClock();

@@ -1,4 +1,4 @@
-import { revisionAtMs } from '../../replication/groups/revision-clock.js';
+import { revisionAtMs } from '../../base/times.js';
 import type { Answer, Txn } from '../commands/command.js';
 import { TXN } from '../commands/txn.js';
 import { keyName } from '../commands/key.js';

@@ -1,4 +1,4 @@
-import type { Revision } from '../../base/times.js';
+import { revisionAtMs, type Revision } from '../../base/times.js';
 import {
   decodePeerMessage,
   peerWire,
@@ -6,7 +6,7 @@ import {
   type ContentFields,
   type LockedChangeFields,
 } from '../../encoding/codec/peer-protocol.js';
-import { MAX_REVISION, revisionAtMs } from '../../replication/groups/revision-clock.js';
+import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
 import type { Content, FoundContent } from '../commands/content.js';
 import { hashKey, systemKey, type Key } from '../commands/key.js';
 import type { Attempt } from './attempt.js';

@@ -9,12 +9,11 @@
 import { CairnError } from '../../base/errors.js';
 import { groupBy } from '../../base/group-by.js';
 import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { RevisionPin } from '../../storage/engine/tree/history.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import { REVISIONS_PER_MS } from '../../replication/groups/revision-clock.js';
 import { RowReader } from '../../replication/groups/rows.js';
 import { EXPIRIES, TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';

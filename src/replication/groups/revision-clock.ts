@@ -3,8 +3,6 @@ import { revisionAtMs, REVISIONS_PER_MS, type Revision } from '../../base/times.
 import { MAX_PEER_REVISION } from '../../encoding/codec/peer-protocol.js';
 import type { Clock } from '../../ports/clock.js';
 
-export { REVISION_EPOCH_MS, REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../base/times.js';
-
 export const MAX_REVISION: Revision = Number.MAX_SAFE_INTEGER - 1;
 
 /**

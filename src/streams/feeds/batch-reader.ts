@@ -1,3 +1,4 @@
+import { prefixRange } from '../../base/key-ranges.js';
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
 import { Slice } from '../../ports/slice.js';
 import type { Change } from '../../database/watch/change.js';
@@ -5,7 +6,7 @@ import type { Watch } from '../../database/watch/watch.js';
 import type { WatchOptions } from '../../database/watch/watches.js';
 import { Batches, type Batch } from './batches.js';
 import type { Position } from './checkpoints.js';
-import { rangeOf, type Feed } from './definition.js';
+import type { Feed } from './definition.js';
 import type { FeedsContext } from './context.js';
 
 /** The initial state is read in steps of this size. */
@@ -134,7 +135,7 @@ function openWatch({ access, service, watches }: FeedsContext, feed: Feed, posit
   const { revision, stateFrom } = position;
   const isResumed = stateFrom !== null && stateFrom !== '';
   const options: WatchOptions = {
-    ranges: [rangeOf(feed)],
+    ranges: [prefixRange(feed.prefix)],
     since: revision,
     withState: stateFrom !== null,
     withPrevious: feed.prev,

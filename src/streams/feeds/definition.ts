@@ -1,4 +1,3 @@
-import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import type { Principal } from '../../base/principal.js';
 import type { Revision } from '../../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
@@ -98,9 +97,4 @@ export function feedNamed(definitions: FeedDefinitions | null, name: string): Fe
 export function withFeed(definitions: FeedDefinitions | null, name: string, feed: Feed | null): { feeds: Feed[] } {
   const others = definitions?.feeds.filter((each) => each.name !== name) ?? [];
   return { feeds: feed === null ? others : [...others, feed].sort((a, b) => (a.name < b.name ? -1 : 1)) };
-}
-
-export function rangeOf({ prefix }: Pick<Feed, 'prefix'>): KeyRange {
-  const startKey = Buffer.from(prefix);
-  return { startKey, endKey: successorOfPrefix(startKey) };
 }

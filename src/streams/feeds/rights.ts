@@ -1,8 +1,9 @@
+import { prefixRange } from '../../base/key-ranges.js';
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { CairnError } from '../../base/errors.js';
 import { rolesField, userField } from '../../base/principal.js';
-import { rangeOf, type Feed } from './definition.js';
+import type { Feed } from './definition.js';
 
 type FeedUser = Pick<Feed, 'user' | 'claim'>;
 
@@ -37,7 +38,7 @@ function isStored(known: Authenticator, user: string): boolean {
 }
 
 export function prefixRefusal(identity: Identity, feed: Pick<Feed, 'prefix'>): CairnError | null {
-  const { startKey: start, endKey: end } = rangeOf(feed);
+  const { startKey: start, endKey: end } = prefixRange(feed.prefix);
   return identity.rangeRefusal('read', { startKey: start, endKey: end });
 }
 

@@ -5,7 +5,7 @@
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
-import { without, type KeyRange } from '../../base/key-ranges.js';
+import { prefixRange, without, type KeyRange } from '../../base/key-ranges.js';
 import { partitionOf } from '../../base/placement.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
@@ -19,7 +19,6 @@ import { isAbsentAt } from '../../storage/lsm/record.js';
 import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { decodeQueryCursor } from '../../database/queries/query-cursor.js';
 import type { QueryOptions } from '../../database/queries/query-options.js';
-import { rangeOf } from '../../database/queries/replica-reads.js';
 import { noWatermark, type Watermark } from '../../database/reads/mirror-view.js';
 import { readVersion } from '../../database/reads/read-version.js';
 import { RecordView } from '../../database/reads/record-view.js';
@@ -204,7 +203,7 @@ export class MirrorService implements Service {
     const cursor = request.kind === 'query' && request.cursor !== null && decodeQueryCursor(request.cursor, request);
     const at = cursor ? cursor.revision : (request.at ?? 0);
     return this.#read(
-      () => this.#rangeRefusal([rangeOf(request)]),
+      () => this.#rangeRefusal([prefixRange(request.prefix)]),
       at,
       options,
       (readTimestamp, { stalenessMs }) => {

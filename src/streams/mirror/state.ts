@@ -1,7 +1,7 @@
 // All that a cluster knows of its role is one cluster setting. So a watermark, a copy and a promotion change together
 // or not at all, and a restart undoes none of them.
 
-import { disjoint, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import { prefixRange, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
 import type { Watermark } from '../../database/reads/mirror-view.js';
@@ -115,8 +115,7 @@ export const MAX_PREFIXES = 100;
 
 /** The keys with these prefixes, as sorted ranges that do not overlap. */
 export function rangesOf(prefixes: readonly string[]): readonly KeyRange[] {
-  const starts = prefixes.map((prefix) => Buffer.from(prefix));
-  return disjoint(starts.map((startKey) => ({ startKey, endKey: successorOfPrefix(startKey) })));
+  return disjoint(prefixes.map(prefixRange));
 }
 
 export function servedPrefixes({ prefixes, prefixChange }: MirrorState): readonly string[] {

@@ -1,8 +1,8 @@
+import { REVISIONS_PER_MS, revisionToMs } from '../../../src/base/times.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { isTombstone } from '../../../src/storage/lsm/record.js';
 import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
 import { EXPIRIES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { REVISIONS_PER_MS, revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
 import { storedVersion } from '../../../src/database/reads/record-view.js';
 import type {

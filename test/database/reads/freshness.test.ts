@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { revisionAtMs } from '../../../src/base/times.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
-import { revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
 import { Freshness, type Confirmed } from '../../../src/database/reads/freshness.js';
 import { NO_ROUND_TRIPS } from '../../../src/replication/peers/round-trips.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { revisionToMs } from '../../../src/base/times.js';
 import { Prng } from '../../../sim/prng.js';
-import { revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
-import { instantOfTime } from '../../../src/base/times.js';
+import { readTimestampAtMs } from '../../../src/base/times.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
@@ -15,7 +15,7 @@ async function started(): Promise<{
   const key = hashKey(Buffer.from('a'), node.service.partitionCount);
   return {
     node,
-    timeIn: (ms) => instantOfTime(node.machine.clock.wallMs() + ms),
+    timeIn: (ms) => readTimestampAtMs(node.machine.clock.wallMs() + ms),
     read: async (at) => (await node.service.get(key, { at }))?.revision,
   };
 }

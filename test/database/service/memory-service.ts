@@ -1,3 +1,4 @@
+import { REVISION_EPOCH_MS, revisionAtMs } from '../../../src/base/times.js';
 import { assert } from '../../../src/base/assert.js';
 import { compareBytes } from '../../../src/base/bytes.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -20,7 +21,6 @@ import type { Group } from '../../../src/replication/groups/group.js';
 import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { Idempotency } from '../../../src/database/writes/idempotency/idempotency.js';
 import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { REVISION_EPOCH_MS, revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
 import { RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
 import type { Command, Done, Outcome } from '../../../src/database/commands/command.js';
 import { batchAnswer } from '../../../src/database/commands/batch.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/base/times.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
-import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { NodeService } from '../../../src/database/service/node-service.js';
 import type { NodeStatus } from '../../../src/database/service/service.js';
 import { hashKey } from '../../../src/database/commands/key.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
-import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
 import { RowReader } from '../../../src/replication/groups/rows.js';
 import type { CairnError } from '../../../src/base/errors.js';
 import type { Outcome } from '../../../src/database/commands/command.js';

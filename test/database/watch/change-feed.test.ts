@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import { SmallMap } from '../../../src/base/small-map.js';
 import { ATTEMPTS } from '../../../src/database/transactions/attempt.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
 import type { Group } from '../../../src/replication/groups/group.js';
-import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
 import { LATEST } from '../../../src/storage/lsm/row-key.js';
 import { ChangeFeed } from '../../../src/database/watch/change-feed.js';
 import type { PolledPart } from '../../../src/database/watch/resolved-revision.js';

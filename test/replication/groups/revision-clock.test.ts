@@ -1,16 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { REVISION_EPOCH_MS, REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/base/times.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import { MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.js';
-import {
-  MAX_REVISION,
-  REVISION_EPOCH_MS,
-  REVISIONS_PER_MS,
-  RevisionClock,
-  revisionAtMs,
-  revisionToMs,
-} from '../../../src/replication/groups/revision-clock.js';
+import { MAX_REVISION, RevisionClock } from '../../../src/replication/groups/revision-clock.js';
 
 function clockAt(wall: { ms: number; runMs?: number }): Clock {
   return {

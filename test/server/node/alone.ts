@@ -1,5 +1,6 @@
 import { gzipSync } from 'node:zlib';
-import { createNodeJobs, type NodeJobs } from '../../../src/server/node/node-jobs.js';
+import { createNodeJobs } from '../../../sim/node-jobs.js';
+import type { NodeJobs } from '../../../src/server/node/node-jobs.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { SimLogWriter } from '../../../sim/ports/sim-log-writer.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
+import { revisionAtMs } from '../../../src/base/times.js';
 import { ClockCeiling } from '../../../sim/checkers/clock-ceiling.js';
 
 const START_MS = Date.UTC(2026, 0, 1);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionToMs } from '../../../src/replication/groups/revision-clock.js';
+import { revisionToMs } from '../../../src/base/times.js';
 import { expiriesOf, type ReachedAt } from '../../../sim/checkers/expiries.js';
 import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
 import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.js';

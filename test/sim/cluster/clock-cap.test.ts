@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/base/times.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { Prng } from '../../../sim/prng.js';
-import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/replication/groups/revision-clock.js';
 import type { Outcome } from '../../../sim/checkers/operation.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';

@@ -1,10 +1,10 @@
 // What went wrong with watches in etcd, with the numbers of its issues, staged here.
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { WatchedEvent } from '../../../sim/checkers/watched.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
 import { answered, TxnWorld } from '../../database/transactions/txn-world.js';
 import { batch, put, putOperation, remove } from '../../../sim/writing.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { revisionToMs } from '../../../src/base/times.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../sim/prng.js';
-import { revisionToMs } from '../../../src/replication/groups/revision-clock.js';
 import { put as write, type PutOptions } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { Reached } from '../../../sim/cluster/reached.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../sim/prng.js';
-import { REVISIONS_PER_MS } from '../../../src/replication/groups/revision-clock.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { put, remove } from '../../../sim/writing.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';

@@ -1,5 +1,5 @@
 import type { PresentKey } from '../../../streams/backup/restore/differences.js';
-import { successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
+import type { KeyRange } from '../../../base/key-ranges.js';
 import type { CairnClient } from '../../../client/index.js';
 import { keyAfter } from '../../../database/reads/user-keys.js';
 
@@ -27,9 +27,4 @@ export async function* presentKeys(
 export async function revisionNow(client: CairnClient, key: Uint8Array): Promise<number> {
   const { revision } = await client.count({ startKey: key, endKey: Buffer.from([...key, 0]) });
   return revision;
-}
-
-export function spanOf(prefix = ''): KeyRange {
-  const startKey = Buffer.from(prefix);
-  return { startKey, endKey: successorOfPrefix(startKey) };
 }

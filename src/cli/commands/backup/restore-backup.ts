@@ -2,7 +2,7 @@
 // clients. It needs nothing but the client protocol: the command reads the files itself, compares
 // them with the keys that are there now, and writes each difference as a compare-and-swap, so that
 // it never overwrites what a client has written meanwhile. Running it again continues it.
-import { without, type KeyRange } from '../../../base/key-ranges.js';
+import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.js';
 import { PastState } from '../../../streams/backup/restore/past-state.js';
 import { settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
@@ -16,7 +16,7 @@ import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { openBackup, targetText, type OpenOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
-import { revisionNow, spanOf } from './present-keys.js';
+import { revisionNow } from './present-keys.js';
 import { report, sayIfNoKeys } from './restore-report.js';
 import {
   checkIsSource,
@@ -80,7 +80,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     const indexes = hasIndexes ? await missingIndexes(settings.indexes, options) : [];
     tell(`restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
-    const span = spanOf(prefix);
+    const span = prefixRange(prefix ?? '');
     const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);

@@ -7,10 +7,10 @@
  */
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
 import type { PastItem } from '../../../streams/backup/restore/past-state.js';
-import { covers, without } from '../../../base/key-ranges.js';
+import { prefixRange, covers, without } from '../../../base/key-ranges.js';
 import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './conditional-writes.js';
-import { presentKeys, revisionNow, spanOf } from './present-keys.js';
+import { presentKeys, revisionNow } from './present-keys.js';
 import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.js';
 import { bytesOf, writeDifferences, type WriteOptions, type Written } from './write-past.js';
 import { commandName } from '../../command-name.js';
@@ -81,7 +81,7 @@ class PrefixRestore {
    */
   async compare(): Promise<void> {
     const { prefix, at, dryRun } = this.#options;
-    const span = spanOf(prefix);
+    const span = prefixRange(prefix);
     const { write } = await this.#client.rights();
     const forbidden = without(span, write);
     const nowMs = Date.now();

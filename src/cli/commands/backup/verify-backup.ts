@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { ALL_KEYS } from '../../../base/key-ranges.js';
 import { PastState, type PastItem } from '../../../streams/backup/restore/past-state.js';
 import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import { Tally } from '../../../streams/backup/restore/tally.js';
@@ -11,7 +12,6 @@ import { openHome } from '../dev/playground/home.js';
 import { Playground } from '../dev/playground/playground.js';
 import { startProgress } from '../../terminal/progress.js';
 import { openBackup, type OpenOptions } from './backup-target.js';
-import { spanOf } from './present-keys.js';
 import { writePast, type Past } from './write-past.js';
 
 export type VerifyOptions = OpenOptions & { readonly to: RestoreTarget; readonly timeoutMs: number };
@@ -20,7 +20,7 @@ export type VerifyOptions = OpenOptions & { readonly to: RestoreTarget; readonly
 export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
   const source = await openBackup(terminal, name, options);
   const plan = await planRestore(source.target, options.to);
-  const past = await PastState.open(plan, source, spanOf());
+  const past = await PastState.open(plan, source, ALL_KEYS);
   const when = `as it was at ${timeOf(plan.revision)}`;
   await withTemporaryNode(terminal, source.keyId !== undefined, async (endpoints) => {
     say(terminal, `restoring ${source.target.address}, ${when}, into a temporary node`);

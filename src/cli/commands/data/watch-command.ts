@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { instantOfTime } from '../../../base/times.js';
+import { readTimestampAtMs } from '../../../base/times.js';
 import {
   HistoryGoneError,
   type CairnClient,
@@ -94,7 +94,7 @@ Examples:
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
   const { key, limit = Infinity, until = Infinity } = options;
   if (key !== undefined && prefixes.length > 0) throw new UsageError('expected a prefix or --key, found both');
-  if (options.since === undefined && options.initial !== true && until <= instantOfTime(Date.now())) {
+  if (options.since === undefined && options.initial !== true && until <= readTimestampAtMs(Date.now())) {
     throw new UsageError(
       'expected --since with an --until that has passed, found none. ' +
         'Without it a watch begins now, and would print nothing. Try --since 10m',

@@ -1,6 +1,7 @@
 // Chooses between a scan and the indexes that fit a query, and says why (README.md has the steps).
 // It only ever names indexes whose prefix overlaps that of the query, which the user may read.
 
+import { prefixRange } from '../../../base/key-ranges.js';
 import { startsWith } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ExplanationJson, IndexDefinitionJson } from '../../../base/query-json.js';
@@ -10,7 +11,6 @@ import type { Indexes } from '../../indexes/indexes.js';
 import { indexNotFound } from '../../index-catalog/index-definitions.js';
 import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.js';
 import type { Candidates, IndexPlan, Plan, Planner, Planning, PlanRead } from '../plan.js';
-import { rangeOf } from '../replica-reads.js';
 import { AccessPath, wantedOf, type Wanted } from './access-path.js';
 import type { PricedPlan } from './costs.js';
 import { hasFewRows, idealPath, rankPlans, type Contest } from './estimates.js';
@@ -134,7 +134,14 @@ export class IndexPlanner implements Planner {
 
   #sampleOf({ request, groups, partitions, revision, slice }: Planning): Sample {
     const { engine } = this.#options;
-    return new Sample({ engine, groups, partitions: partitions.length, revision, range: rangeOf(request), slice });
+    return new Sample({
+      engine,
+      groups,
+      partitions: partitions.length,
+      revision,
+      range: prefixRange(request.prefix),
+      slice,
+    });
   }
 }
 

@@ -9,7 +9,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { failpoint } from '../../../base/failpoints.js';
-import type { Revision } from '../../../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import {
   type TimestampResponse,
   type TimestampRequest,
@@ -18,7 +18,6 @@ import {
 import { MAX_ROUND_TRIP_MS } from '../../../replication/peers/round-trips.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Group } from '../../../replication/groups/group.js';
-import { REVISIONS_PER_MS } from '../../../replication/groups/revision-clock.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { AHEAD } from '../../../replication/groups/host/cluster-clocks.js';
 import { FENCE_ENDED } from './timestamp-round.js';

@@ -1,6 +1,5 @@
-import type { Revision } from '../../../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { Group } from '../../../replication/groups/group.js';
-import { REVISIONS_PER_MS } from '../../../replication/groups/revision-clock.js';
 import type { RowWriter } from '../../../replication/groups/rows.js';
 import { RETRIES } from '../../../storage/lsm/row-key.js';
 import { systemKey, type Key } from '../../commands/key.js';

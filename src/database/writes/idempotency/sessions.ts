@@ -1,10 +1,10 @@
+import { REVISIONS_PER_MS } from '../../../base/times.js';
 import { readUint53, writeUint53 } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { failpoint } from '../../../base/failpoints.js';
 import { errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
 import type { Group } from '../../../replication/groups/group.js';
-import { REVISIONS_PER_MS } from '../../../replication/groups/revision-clock.js';
 import { RETRIES } from '../../../storage/lsm/row-key.js';
 import type { Command, Outcome, SessionCall } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';

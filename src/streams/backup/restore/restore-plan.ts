@@ -1,5 +1,5 @@
 import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { instantOfTime, revisionAtMs, revisionToMs, isoTime } from '../../../base/times.js';
+import { readTimestampAtMs, revisionAtMs, revisionToMs, isoTime } from '../../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
 import { jsonOf, missing, readFile } from '../format/file-reader.js';
 import {
@@ -62,7 +62,7 @@ function revisionOf(when: RestoreTarget, spans: readonly Restorable[]): number |
   if (when === 'newest') return spans.at(-1)?.to;
   if (typeof when === 'number') return when;
   const first = revisionAtMs(when.timeMs);
-  const last = instantOfTime(when.timeMs);
+  const last = readTimestampAtMs(when.timeMs);
   const span = spans.findLast(({ from, to }) => from <= last && to >= first);
   return span === undefined ? first : Math.min(span.to, last);
 }

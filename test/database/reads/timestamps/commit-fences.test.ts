@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../../src/base/times.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { plantMutations } from '../../../../src/base/mutations.js';
 import { CommitFences } from '../../../../src/database/reads/timestamps/commit-fences.js';
@@ -7,7 +8,6 @@ import { FENCE_ENDED, NO_FIELDS } from '../../../../src/database/reads/timestamp
 import type { TimestampResponse, TimestampRequest } from '../../../../src/encoding/codec/timestamp-protocol.js';
 import type { Clock } from '../../../../src/ports/clock.js';
 import type { Group } from '../../../../src/replication/groups/group.js';
-import { REVISIONS_PER_MS } from '../../../../src/replication/groups/revision-clock.js';
 
 const HOLD_MS = 50;
 const TRUSTED = 1_000_000;

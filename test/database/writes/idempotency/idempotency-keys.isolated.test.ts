@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../../src/base/times.js';
 import type { Host } from '../../../../sim/cluster/host.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { plantMutations } from '../../../../src/base/mutations.js';
 import { watchFailpoints } from '../../../../src/base/failpoints.js';
-import { REVISIONS_PER_MS } from '../../../../src/replication/groups/revision-clock.js';
 import { RETRIES } from '../../../../src/storage/lsm/row-key.js';
 import type { Answer, Command, KeyedCall, Outcome } from '../../../../src/database/commands/command.js';
 import { systemKey } from '../../../../src/database/commands/key.js';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { REVISIONS_PER_MS, revisionToMs } from '../../../../src/base/times.js';
 import { Prng } from '../../../../sim/prng.js';
 import { ClusterClocks } from '../../../../src/replication/groups/host/cluster-clocks.js';
 import {
@@ -7,7 +8,7 @@ import {
   NO_CONFIGURATION,
   type Configuration,
 } from '../../../../src/replication/raft/configuration.js';
-import { REVISIONS_PER_MS, RevisionClock, revisionToMs } from '../../../../src/replication/groups/revision-clock.js';
+import { RevisionClock } from '../../../../src/replication/groups/revision-clock.js';
 import { Scheduler } from '../../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../../sim/ports/sim-clock.js';
 

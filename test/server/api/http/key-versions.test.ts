@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { revisionToMs } from '../../../../src/replication/groups/revision-clock.js';
+import { revisionToMs } from '../../../../src/base/times.js';
 import { problemOf, startFixture, type Fixture } from './http-fixture.js';
 
 interface Version {

@@ -1,4 +1,4 @@
-import { instantOfTime, timeToMs, type Revision } from '../../../../base/times.js';
+import { readTimestampAtMs, timeToMs, type Revision } from '../../../../base/times.js';
 import type { ReadOptions } from '../../../../database/reads/scan.js';
 import { invalidRequest } from '../../problem.js';
 import { decodePercent } from './key.js';
@@ -99,5 +99,5 @@ export function timestampParameter(query: Query, storeBegin: Revision, name: 'at
   if (Number.isNaN(milliseconds)) {
     throw invalidRequest(`${name}: expected a revision or an RFC 3339 time, found "${value}"`);
   }
-  return Math.max(1, storeBegin, instantOfTime(milliseconds));
+  return Math.max(1, storeBegin, readTimestampAtMs(milliseconds));
 }

@@ -3,7 +3,7 @@
 // has no secret.
 
 import { CairnError } from '../../../../base/errors.js';
-import { instantOfTime, timeToMs, type Revision } from '../../../../base/times.js';
+import { readTimestampAtMs, timeToMs, type Revision } from '../../../../base/times.js';
 import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
 import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
 import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.js';
@@ -184,7 +184,7 @@ function sinceOf(members: JsonMembers, storeBegin: Revision): Revision {
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Math.max(1, Number(text));
   const timeMs = timeToMs(text);
   if (Number.isNaN(timeMs)) throw members.wrong('since', 'a revision, or a time such as 2026-12-26T04:00:00Z');
-  return Math.max(1, storeBegin, instantOfTime(timeMs));
+  return Math.max(1, storeBegin, readTimestampAtMs(timeMs));
 }
 
 function optionalFlag(members: JsonMembers, name: string): boolean | undefined {
