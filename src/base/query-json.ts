@@ -29,29 +29,6 @@ export interface Filter<More = never> {
   readonly [path: string]: FilterOperand | More | FilterOperators<More> | readonly Filter<More>[] | undefined;
 }
 
-/** What a query and an aggregate have in common. */
-export interface SelectionJson {
-  /** `''` selects all keys. */
-  readonly prefix: string;
-  readonly filter?: Filter;
-  /** The revision to read at. */
-  readonly at?: number;
-  /** A name demands that index, true demands any index, and false demands a scan. */
-  readonly index?: string | boolean;
-  /** Answers with the plan, and runs nothing. */
-  readonly explain?: boolean;
-  /** In seconds. */
-  readonly timeout?: number;
-}
-
-export interface QueryJson extends SelectionJson {
-  /** Paths. A leading `-` means descending. */
-  readonly sort?: readonly string[];
-  readonly limit?: number;
-  readonly keysOnly?: boolean;
-  readonly cursor?: string;
-}
-
 /** `chars` cuts a string, and `step` rounds a number down to a multiple. */
 export type GroupByJson = string | { readonly path: string; readonly chars?: number; readonly step?: number };
 
@@ -62,11 +39,6 @@ export type ComputeJson =
   | { readonly $max: string }
   | { readonly $quantile: string; readonly q: number };
 
-export interface AggregateJson extends SelectionJson {
-  readonly groupBy?: readonly GroupByJson[];
-  readonly compute?: Readonly<Record<string, ComputeJson>>;
-}
-
 export interface PlanJson {
   /** Null for a scan of the prefix. */
   readonly index: string | null;
@@ -74,15 +46,6 @@ export interface PlanJson {
   readonly sortsInMemory?: boolean;
   /** How many keys under the prefix were examined. Absent in the result of `explain`. */
   readonly examined?: number;
-}
-
-export interface QueryPageJson<Item> {
-  /** They have the members of the items of a range. */
-  readonly items: readonly Item[];
-  readonly revision: number;
-  /** Absent on the last page. */
-  readonly cursor?: string;
-  readonly plan: PlanJson;
 }
 
 export interface GroupJson {

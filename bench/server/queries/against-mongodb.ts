@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Document } from 'mongodb';
-import type { Filter, GroupsJson, QueryPageJson } from '../../../src/base/query-json.js';
+import type { Filter, GroupsJson } from '../../../src/base/query-json.js';
+import type { QueryPageJson } from '../../../sim/checkers/queries/request-json.js';
 import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
 import { compact, post } from '../../runner/data-set.js';
 import { MONGO_PROTOCOL, mongoRequest, startMongo, type Mongo } from '../../runner/mongodb.js';

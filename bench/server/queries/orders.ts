@@ -1,7 +1,8 @@
 // The values that the rows about queries ask for: orders of about 240 bytes.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { AggregateJson, IndexJson } from '../../../src/base/query-json.js';
+import type { IndexJson } from '../../../src/base/query-json.js';
+import type { AggregateJson } from '../../../sim/checkers/queries/request-json.js';
 import type { CairnNode } from '../../runner/cairn-node.js';
 import { preload } from '../../runner/data-set.js';
 

@@ -1,4 +1,5 @@
-import type { AggregateJson, GroupJson, QueryJson } from '../../../src/base/query-json.js';
+import type { GroupJson } from '../../../src/base/query-json.js';
+import type { AggregateJson, QueryJson } from './request-json.js';
 import { modelCompare, modelMatches, modelSortValue } from './filter-model.js';
 import { modelGroups } from './query-model.js';
 import { InvariantViolation } from '../invariant-violation.js';

@@ -1,5 +1,6 @@
 // The groups of an aggregate, slowly: all values are kept, and all numbers are BigInt.
-import type { AggregateJson, ComputeJson } from '../../../src/base/query-json.js';
+import type { ComputeJson } from '../../../src/base/query-json.js';
+import type { AggregateJson } from './request-json.js';
 import { modelCompare, modelValues } from './filter-model.js';
 
 /** `units` × 10^`exponent`, with no zero at the end of `units`. */

@@ -9,8 +9,8 @@ import type {
   FilterOperators,
   GroupByJson,
   IndexDefinitionJson,
-  SelectionJson,
 } from '../../../src/base/query-json.js';
+import type { SelectionJson } from '../../checkers/queries/request-json.js';
 import type { Question } from '../../checkers/queries/answers.js';
 
 export const DOCUMENTS = 'doc:';

@@ -1,5 +1,6 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { GroupsJson, QueryPageJson } from '../../../src/base/query-json.js';
+import type { GroupsJson } from '../../../src/base/query-json.js';
+import type { QueryPageJson } from '../../checkers/queries/request-json.js';
 import { parseAggregate, parseQuery } from '../../../src/encoding/json/query/parse-request.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { checkAgainstScan, type Answer, type AnsweredItem, type Question } from '../../checkers/queries/answers.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { watchFailpoints } from '../../../src/base/failpoints.js';
-import type { AggregateJson } from '../../../src/base/query-json.js';
+import type { AggregateJson } from '../../../sim/checkers/queries/request-json.js';
 import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import { parseAggregate } from '../../../src/encoding/json/query/parse-request.js';
 import { QUERY_STEP } from '../../../src/database/queries/step-rpc.js';

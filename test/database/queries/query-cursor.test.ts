@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueryJson } from '../../../src/base/query-json.js';
+import type { QueryJson } from '../../../sim/checkers/queries/request-json.js';
 import { parseQuery } from '../../../src/encoding/json/query/parse-request.js';
 import type { QueryRequest } from '../../../src/encoding/json/query/request.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from '../../../src/database/queries/query-cursor.js';

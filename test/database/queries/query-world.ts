@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { Prng } from '../../../sim/prng.js';
-import type { AggregateJson, GroupsJson, QueryJson, QueryPageJson } from '../../../src/base/query-json.js';
+import type { GroupsJson } from '../../../src/base/query-json.js';
+import type { AggregateJson, QueryJson, QueryPageJson } from '../../../sim/checkers/queries/request-json.js';
 import { parseAggregate, parseQuery } from '../../../src/encoding/json/query/parse-request.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { openNode, type Node } from '../../../src/server/node/node.js';

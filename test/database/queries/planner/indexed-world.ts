@@ -1,9 +1,5 @@
-import type {
-  AggregateJson,
-  ExplanationJson,
-  IndexDefinitionJson,
-  QueryJson,
-} from '../../../../src/base/query-json.js';
+import type { ExplanationJson, IndexDefinitionJson } from '../../../../src/base/query-json.js';
+import type { AggregateJson, QueryJson } from '../../../../sim/checkers/queries/request-json.js';
 import { parseAggregate, parseQuery } from '../../../../src/encoding/json/query/parse-request.js';
 import type { QueryOptions } from '../../../../src/database/queries/query-options.js';
 import type { QueryWorld } from '../query-world.js';

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
-import type { Filter, QueryJson } from '../../../../src/base/query-json.js';
+import type { Filter } from '../../../../src/base/query-json.js';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
 import { SimRandom } from '../../../../sim/ports/sim-random.js';
 import { aggregate, keysOf, query, QueryWorld } from '../query-world.js';
 import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.js';

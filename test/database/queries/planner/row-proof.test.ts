@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueryJson } from '../../../../src/base/query-json.js';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
 import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
 import { query, QueryWorld } from '../query-world.js';
 import { createIndexes, fill, ROOMY, valuesOf } from './indexed-world.js';

@@ -1,4 +1,4 @@
-import type { AggregateJson } from '../../../../src/base/query-json.js';
+import type { AggregateJson } from '../../../../sim/checkers/queries/request-json.js';
 import { PathReader } from '../../../../src/encoding/json/filter/path-reader.js';
 import { Accumulator } from '../../../../src/encoding/json/query/accumulator.js';
 import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.js';

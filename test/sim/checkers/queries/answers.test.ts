@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueryJson } from '../../../../src/base/query-json.js';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
 import { USER_DATA } from '../../../../src/storage/lsm/row-key.js';
 import { checkAgainstModel, checkAgainstScan, type Answer } from '../../../../sim/checkers/queries/answers.js';
 import { checkRealTime, checkWritesKept } from '../../../../sim/checkers/queries/real-time.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Prng } from '../../../../sim/prng.js';
-import type { QueryJson } from '../../../../src/base/query-json.js';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
 import type { Command } from '../../../../src/database/commands/command.js';
 import type { Answer } from '../../../../sim/checkers/queries/answers.js';
 import { putOf } from '../../../../sim/writing.js';
