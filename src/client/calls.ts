@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { ReadConsistency } from './consistency.js';
-import { ConflictError, UnavailableError, atCaller, invalid } from './errors.js';
+import { ConflictError, type UnavailableError, unavailable, atCaller, invalid } from './errors.js';
 import { found } from './found.js';
 import { KnownCluster } from './known-cluster.js';
 import { Leaders } from './leaders.js';
@@ -21,8 +21,8 @@ export const NO_OPTIONS = {};
 export const CALLS_OF = new WeakMap<object, Calls>();
 
 /**
- * What all calls of one client share: the connections, the limits, and the calls that are under
- * route.
+ * What all calls of one client share: the connections, the limits, and the calls that are in
+ * flight.
  */
 export class Calls {
   readonly pool: EndpointPool;
@@ -146,7 +146,7 @@ export class Calls {
     };
   }
 
-  /** Refuses new calls, and disconnects when `release` and the calls under route have ended. */
+  /** Refuses new calls, and disconnects when `release` and the calls in flight have ended. */
   async close(release: () => Promise<void>): Promise<void> {
     this.isClosed = true;
     await Promise.all([release(), Promise.allSettled(this.#underWay)]);
@@ -165,5 +165,5 @@ function parseEndpoint(endpoint: string): { host: string; port: number } {
 }
 
 export function closedError(): UnavailableError {
-  return new UnavailableError('unavailable', 'the client was closed', 'not_executed');
+  return unavailable('the client was closed');
 }

@@ -95,8 +95,8 @@ export class Channel {
     this.server = server;
     this.#maxFrameBytes = server.maxFrameBytes || DEFAULT_MAX_FRAME_BYTES;
     stream.onData = (chunk) => this.#receive(chunk);
-    stream.onEnd = () => this.#broken(new Error('the server closed the connection'));
-    stream.onClose = (error) => this.#broken(error ?? new Error('the connection closed'));
+    stream.onEnd = () => this.destroy(new Error('the server closed the connection'));
+    stream.onClose = (error) => this.destroy(error ?? new Error('the connection closed'));
   }
 
   /** Connects and says hello. */
@@ -224,7 +224,12 @@ export class Channel {
 
   /** Closes a faulty connection. Its calls are lost. */
   destroy(cause: Error): void {
-    this.#broken(cause);
+    this.usable = false;
+    this.#silence.stop();
+    const calls = [...this.#calls.values()];
+    this.#calls.clear();
+    for (const call of calls) call.lost(this.#drained ? 'no' : 'unknown', cause);
+    this.#stream.destroy();
   }
 
   #receive(chunk: Uint8Array): void {
@@ -263,15 +268,6 @@ export class Channel {
     this.#drained = error.code === 'shutting_down' && error.extra?.['drained'] === true;
     if (error.code === 'shutting_down' && !this.#drained) this.end();
     else this.destroy(error);
-  }
-
-  #broken(cause: Error): void {
-    this.usable = false;
-    this.#silence.stop();
-    const calls = [...this.#calls.values()];
-    this.#calls.clear();
-    for (const call of calls) call.lost(this.#drained ? 'no' : 'unknown', cause);
-    this.#stream.destroy();
   }
 }
 

@@ -85,7 +85,7 @@ import type {
 import { readRights } from './rights.js';
 import { runTransaction } from './run-transaction.js';
 import { TOLERANCES } from './tolerated-options.js';
-import type { ReadEntries, TransactionChanges } from './transaction-attempt.js';
+import type { ReadEntries, TransactionCalls, TransactionChanges } from './transaction-attempt.js';
 import { TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 import { parsedAnswer, sendTxn, txnFields } from './txn.js';
@@ -281,10 +281,9 @@ export class BinaryClient {
     checkOptions(options, OPTIONS.transaction);
     if (typeof work !== 'function') throw new TypeError(`work: expected a function, found ${found(work)}`);
     const limits = { ...this.#calls.limitsOf(options), maxAttempts: options.maxAttempts };
-    const calls = {
-      read: (keys: readonly Uint8Array[], read: ReadOptions & { everywhere?: boolean }) =>
-        this.#readMany(keys, { ...read, consistency: 'linearizable' }),
-      range: (range: RangeOptions, onTimestamp: (revision: number) => void) =>
+    const calls: TransactionCalls = {
+      read: (keys, read) => this.#readMany(keys, { ...read, consistency: 'linearizable' }),
+      range: (range, onTimestamp) =>
         rangeItems(this.#calls, { ...range, consistency: 'linearizable' }, false, onTimestamp),
       commit: this.#commit.bind(this),
     };
@@ -519,7 +518,7 @@ export class BinaryClient {
       consistency,
     };
     try {
-      yield* watchEvents(request, this.#calls.limitsOf(options), this.#calls.pool, this.#calls.ports);
+      yield* watchEvents(request, this.#calls.limitsOf(options), this.#calls);
     } catch (error) {
       throw atCaller(error);
     }

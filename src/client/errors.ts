@@ -47,6 +47,11 @@ export class UnavailableError extends ClientError {
   override readonly name = 'UnavailableError';
 }
 
+/** The error of a call that has reached no node, or whose read was lost. */
+export function unavailable(message: string, cause?: unknown): UnavailableError {
+  return new UnavailableError('unavailable', message, 'not_executed', { cause });
+}
+
 /** The deadline has passed. If a write was already sent, its outcome is unknown. */
 export class DeadlineError extends ClientError {
   override readonly name = 'DeadlineError';
@@ -130,11 +135,6 @@ export class LockHeldError extends ClientError {
     const { holder } = this.extra;
     return typeof holder === 'string' ? holder : null;
   }
-}
-
-export function lockHeld(name: string, holder: string | null): LockHeldError {
-  const problem = `expected the lock ${JSON.stringify(name)} to be free, found it held by ${holder ?? 'others'}`;
-  return new LockHeldError('lock_held', problem, 'refused', holder === null ? {} : { extra: { holder } });
 }
 
 /** The lock was lost. This error is the reason with which the signal of a held lock aborts. */

@@ -1,7 +1,7 @@
 import { CairnError } from '../base/errors.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Channel, Connecting } from './channel.js';
-import { AuthError, type ClientError, UnavailableError, clientError, outcomeOf } from './errors.js';
+import { AuthError, type ClientError, unavailable, clientError, outcomeOf } from './errors.js';
 import type { KnownCluster } from './known-cluster.js';
 
 export interface Endpoint {
@@ -9,7 +9,11 @@ export interface Endpoint {
   readonly port: number;
 }
 
-interface Preference {
+interface FirstChannelOptions {
+  readonly endpoints: readonly Endpoint[];
+  readonly connect: (endpoint: Endpoint) => Connecting;
+  readonly clock: Clock;
+  readonly headStartMs: number;
   readonly cluster: KnownCluster;
   readonly mayChangeCluster: boolean;
 }
@@ -26,13 +30,9 @@ export class FirstChannel {
    * the token.
    */
   readonly opened: Promise<{ readonly channel: Channel; readonly index: number }>;
-  readonly #endpoints: readonly Endpoint[];
-  readonly #connect: (endpoint: Endpoint) => Connecting;
-  readonly #clock: Clock;
-  readonly #headStartMs: number;
+  readonly #options: FirstChannelOptions;
   readonly #attempts: Connecting[] = [];
   readonly #errors: ClientError[] = [];
-  readonly #preference: Preference;
   /** The first channel to another cluster. */
   #fallback: Awaited<FirstChannel['opened']> | null = null;
   #resolve!: (opened: Awaited<FirstChannel['opened']>) => void;
@@ -40,18 +40,8 @@ export class FirstChannel {
   #timer: Timer | null = null;
   #isOver = false;
 
-  constructor(
-    endpoints: readonly Endpoint[],
-    connect: (endpoint: Endpoint) => Connecting,
-    clock: Clock,
-    headStartMs: number,
-    preference: Preference,
-  ) {
-    this.#preference = preference;
-    this.#endpoints = endpoints;
-    this.#connect = connect;
-    this.#clock = clock;
-    this.#headStartMs = headStartMs;
+  constructor(options: FirstChannelOptions) {
+    this.#options = options;
     this.opened = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -61,18 +51,18 @@ export class FirstChannel {
 
   cancel(cause: Error): void {
     this.#end(cause, null);
-    this.#reject(new UnavailableError('unavailable', cause.message, 'not_executed', { cause }));
+    this.#reject(unavailable(cause.message, cause));
   }
 
   #tryNext(): void {
     this.#timer?.cancel();
+    const { endpoints, connect, clock, headStartMs } = this.#options;
     const index = this.#attempts.length;
-    const endpoint = this.#endpoints[index];
+    const endpoint = endpoints[index];
     if (endpoint === undefined) return;
-    const attempt = this.#connect(endpoint);
+    const attempt = connect(endpoint);
     this.#attempts.push(attempt);
-    if (index + 1 < this.#endpoints.length)
-      this.#timer = this.#clock.setTimer(this.#headStartMs, () => this.#tryNext());
+    if (index + 1 < endpoints.length) this.#timer = clock.setTimer(headStartMs, () => this.#tryNext());
     attempt.channel.then(
       (channel) => this.#connected(channel, index),
       (error: Error) => this.#failed(connectError(endpoint, error)),
@@ -81,11 +71,11 @@ export class FirstChannel {
 
   #connected(channel: Channel, index: number): void {
     if (this.#isOver) return;
-    const { cluster, mayChangeCluster } = this.#preference;
+    const { cluster, mayChangeCluster } = this.#options;
     if (cluster.has(channel.server)) return this.#keep({ channel, index });
     if (mayChangeCluster) this.#fallback ??= { channel, index };
     const problem = `${cluster.describeOther(channel)}, and the client has the option sameCluster`;
-    this.#failed(new UnavailableError('unavailable', problem, 'not_executed'));
+    this.#failed(unavailable(problem));
   }
 
   #keep(opened: Awaited<FirstChannel['opened']>): void {
@@ -97,8 +87,8 @@ export class FirstChannel {
     if (this.#isOver) return;
     this.#errors.push(error);
     // All nodes of one cluster know the same users.
-    const isRefused = error instanceof AuthError && this.#preference.cluster.hasId(error.extra['clusterId']);
-    if (!isRefused && this.#errors.length < this.#endpoints.length) return this.#tryNext();
+    const isRefused = error instanceof AuthError && this.#options.cluster.hasId(error.extra['clusterId']);
+    if (!isRefused && this.#errors.length < this.#options.endpoints.length) return this.#tryNext();
     if (!isRefused && this.#fallback?.channel.usable === true) return this.#keep(this.#fallback);
     this.#end(error, null);
     this.#reject(asOne(this.#errors));
@@ -116,13 +106,11 @@ function asOne(errors: readonly ClientError[]): ClientError {
   const refusal = errors.find(({ outcome }) => outcome === 'refused');
   if (refusal !== undefined || errors.length === 1) return refusal ?? errors[0]!;
   const messages = errors.map(({ message }) => message).join('; ');
-  return new UnavailableError('unavailable', messages, 'not_executed', { cause: errors.at(-1) });
+  return unavailable(messages, errors.at(-1));
 }
 
 /** A refusal keeps its code. Any other error means that the node can't be reached. */
 function connectError({ host, port }: Endpoint, error: Error): ClientError {
   if (error instanceof CairnError && outcomeOf(error.code) === 'refused') return clientError(error);
-  return new UnavailableError('unavailable', `${host}:${port} can't be reached: ${error.message}`, 'not_executed', {
-    cause: error,
-  });
+  return unavailable(`${host}:${port} can't be reached: ${error.message}`, error);
 }

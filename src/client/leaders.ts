@@ -3,7 +3,8 @@ import { partitionOf } from '../base/placement.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
-import { UnavailableError } from './errors.js';
+import { unavailable } from './errors.js';
+import type { Endpoint } from './first-channel.js';
 import { EndpointPool, type Channels, type PoolOptions } from './pool.js';
 import { UnaryCall } from './unary-call.js';
 
@@ -48,12 +49,12 @@ export class Leaders {
 
   /** Pings each leader, and closes the connections of those that are silent. */
   suspect(): void {
-    for (const node of this.#nodes.values()) node.suspect();
+    for (const node of this.#nodes.values()) node.pool.suspect();
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const node of this.#nodes.values()) node.close();
+    for (const node of this.#nodes.values()) node.pool.close();
   }
 
   #refresh(): void {
@@ -92,7 +93,7 @@ export class Leaders {
       this.#nodes.set(name, node);
       return node;
     });
-    for (const gone of before.values()) gone.close();
+    for (const gone of before.values()) gone.pool.close();
     this.#leaders = (leaders ?? []).map((position) => listed[position - 1] ?? null);
   }
 
@@ -105,18 +106,17 @@ export class Leaders {
   }
 }
 
-interface NodeName {
+interface NodeName extends Endpoint {
   readonly nodeId: string;
   readonly clusterId: string;
-  readonly host: string;
-  readonly port: number;
 }
 
 /** The route to one leader: a channel to that node if it is connected, otherwise to a configured endpoint. */
 class LeaderNode implements Channels {
+  /** The pool whose only endpoint is this leader. */
+  readonly pool: EndpointPool;
   readonly #name: NodeName;
   readonly #ports: ClientPorts;
-  readonly #own: EndpointPool;
   readonly #others: EndpointPool;
   readonly #onRefused: () => void;
   #avoidUntilMs = -Infinity;
@@ -125,16 +125,16 @@ class LeaderNode implements Channels {
   constructor(name: NodeName, options: PoolOptions, ports: ClientPorts, others: EndpointPool, onRefused: () => void) {
     this.#name = name;
     this.#ports = ports;
-    this.#own = new EndpointPool({ ...options, endpoints: [name] }, ports);
+    this.pool = new EndpointPool({ ...options, endpoints: [name] }, ports);
     this.#others = others;
     this.#onRefused = onRefused;
   }
 
   get ready(): Channel | null {
     if (this.#ports.clock.monotonicMs() < this.#avoidUntilMs) return this.#others.ready;
-    const own = this.#own.ready;
+    const own = this.pool.ready;
     // The client may have gone on in another cluster since this connection was made.
-    if (own !== null && this.#own.cluster.has(own.server)) return own;
+    if (own !== null && this.pool.cluster.has(own.server)) return own;
     own?.end();
     this.#connect();
     return this.#others.ready;
@@ -148,25 +148,17 @@ class LeaderNode implements Channels {
   leave(channel: Channel): void {
     this.#avoidUntilMs = this.#ports.clock.monotonicMs() + AVOID_MS;
     this.#onRefused();
-    if (channel !== this.#own.ready) this.#others.leave(channel);
+    if (channel !== this.pool.ready) this.#others.leave(channel);
   }
 
   pause(failures: number, retryAfterMs?: number): Promise<void> {
     return this.#others.pause(failures, retryAfterMs);
   }
 
-  suspect(): void {
-    this.#own.suspect();
-  }
-
-  close(): void {
-    this.#own.close();
-  }
-
   #connect(): void {
     if (this.#isConnecting) return;
     this.#isConnecting = true;
-    this.#own
+    this.pool
       .connect()
       .then((channel) => {
         const { nodeId, clusterId } = channel.server;
@@ -174,9 +166,7 @@ class LeaderNode implements Channels {
         // From this machine the leader's address leads to another node.
         this.#avoidUntilMs = Infinity;
         const found = `${nodeId} of cluster ${clusterId}`;
-        channel.destroy(
-          new UnavailableError('unavailable', `expected ${this.#name.nodeId}, found ${found}`, 'not_executed'),
-        );
+        channel.destroy(unavailable(`expected ${this.#name.nodeId}, found ${found}`));
       })
       .catch(() => undefined)
       .finally(() => {

@@ -2,7 +2,7 @@ import { backOffMs, sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import { Channel, type ChannelOptions } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
-import { UnavailableError, AuthError } from './errors.js';
+import { unavailable, AuthError } from './errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
 import { found } from './found.js';
 import type { KnownCluster } from './known-cluster.js';
@@ -41,6 +41,7 @@ export interface Channels {
  * its node can't serve.
  */
 export class EndpointPool implements Channels {
+  readonly cluster: KnownCluster;
   readonly #ports: ClientPorts;
   readonly #options: PoolOptions;
   #channel: Channel | null = null;
@@ -50,11 +51,12 @@ export class EndpointPool implements Channels {
   #next = 0;
   #failedRounds = 0;
   #headStartMs = HEAD_START_MS.first;
-  #closed = false;
+  isClosed = false;
 
   constructor(options: PoolOptions, ports: ClientPorts) {
     this.#options = options;
     this.#ports = ports;
+    this.cluster = options.cluster;
   }
 
   get ready(): Channel | null {
@@ -88,17 +90,9 @@ export class EndpointPool implements Channels {
     if (!this.#options.isOnly) this.ready?.suspect();
   }
 
-  get cluster(): KnownCluster {
-    return this.#options.cluster;
-  }
-
-  get isClosed(): boolean {
-    return this.#closed;
-  }
-
   /** Disconnects. Calls under way are lost. */
   close(): void {
-    this.#closed = true;
+    this.isClosed = true;
     const cause = new Error('the client was closed');
     this.#attempt?.cancel(cause);
     this.#channel?.destroy(cause);
@@ -110,14 +104,14 @@ export class EndpointPool implements Channels {
     this.#failedRounds++;
     const { endpoints } = this.#options;
     const token = await this.#token();
-    if (this.#closed) throw new UnavailableError('unavailable', 'the client was closed', 'not_executed');
-    const attempt = new FirstChannel(
-      [...endpoints.slice(this.#next), ...endpoints.slice(0, this.#next)],
-      (endpoint) => Channel.connect({ ...this.#options, ...this.#ports, ...endpoint, token }),
-      this.#ports.clock,
-      this.#headStartMs,
-      this.#options,
-    );
+    if (this.isClosed) throw unavailable('the client was closed');
+    const attempt = new FirstChannel({
+      ...this.#options,
+      endpoints: [...endpoints.slice(this.#next), ...endpoints.slice(0, this.#next)],
+      connect: (endpoint) => Channel.connect({ ...this.#options, ...this.#ports, ...endpoint, token }),
+      clock: this.#ports.clock,
+      headStartMs: this.#headStartMs,
+    });
     this.#attempt = attempt;
     const { channel, index } = await attempt.opened;
     this.#next = (this.#next + index + 1) % endpoints.length;
@@ -129,7 +123,7 @@ export class EndpointPool implements Channels {
   }
 
   #token(): Promise<string> {
-    if (this.#closed) return Promise.resolve('');
+    if (this.isClosed) return Promise.resolve('');
     const request = requestToken(this.#options.token, this.#ports.clock, this.#options.connectTimeoutMs);
     this.#attempt = request;
     return request.token;
@@ -159,7 +153,7 @@ function requestToken(given: Token | undefined, clock: Clock, timeoutMs: number)
     const timer = clock.setTimer(timeoutMs, () => reject(noToken(`a token within ${timeoutMs} ms, found none`)));
     cancel = (cause) => {
       timer.cancel();
-      reject(new UnavailableError('unavailable', cause.message, 'not_executed', { cause }));
+      reject(unavailable(cause.message, cause));
     };
     void called(given)
       .then(resolve, reject)

@@ -6,9 +6,7 @@ import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs, atCaller } from './errors.js';
 import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
-import type { ClientPorts } from './client-ports.js';
 import type { ListOptions, RangeOptions } from './options.js';
-import type { EndpointPool } from './pool.js';
 import type { ListEntry, RawRangeItem } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
 import { TOLERANCES } from './tolerated-options.js';
@@ -112,7 +110,7 @@ export async function* pagesOf(
     ...fields,
   };
   try {
-    yield* rangePages(request, calls.limitsOf(options), calls.pool, calls.ports);
+    yield* rangePages(request, calls.limitsOf(options), calls);
   } catch (error) {
     throw atCaller(error);
   }
@@ -125,8 +123,7 @@ export async function* pagesOf(
 export async function* rangePages(
   request: RangeRequest,
   limits: CallLimits,
-  pool: EndpointPool,
-  ports: ClientPorts,
+  { pool, ports }: Calls,
 ): AsyncGenerator<RangePart, void, undefined> {
   let rest = request;
   let failures = 0;

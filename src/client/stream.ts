@@ -1,7 +1,7 @@
 import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Call, Channel } from './channel.js';
-import { type ClientError, DeadlineError, UnavailableError, clientError } from './errors.js';
+import { type ClientError, DeadlineError, unavailable, clientError } from './errors.js';
 import type { CallLimits } from './unary-call.js';
 
 /**
@@ -54,7 +54,7 @@ export class PageLimit {
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed without a page`;
     const cause = this.lastError;
     if (cause === null) return new DeadlineError('deadline_exceeded', passed, 'not_executed');
-    return new UnavailableError('unavailable', `${passed}: ${cause.message}`, 'not_executed', { cause });
+    return unavailable(`${passed}: ${cause.message}`, cause);
   }
 }
 
@@ -100,9 +100,7 @@ export class PageStream<Page> implements Call {
   lost(_executed: 'no' | 'unknown', cause: Error): void {
     this.#ended = true;
     this.#channel = null;
-    this.#error = new UnavailableError('unavailable', `the connection was lost: ${cause.message}`, 'not_executed', {
-      cause,
-    });
+    this.#error = unavailable(`the connection was lost: ${cause.message}`, cause);
     this.#wake?.();
   }
 

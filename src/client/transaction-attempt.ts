@@ -9,7 +9,6 @@ import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed } f
 import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import type { AttemptKeys } from './transaction-turn.js';
 import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /** The client calls that a transaction uses. */
@@ -49,7 +48,7 @@ const NO_OPTIONS = {};
 const CLOCK_PAUSE_MS = 5;
 
 /** One run of a transaction's function. Keeps what it has read and what it wants to write. */
-export class TransactionAttempt implements Transaction, AttemptKeys {
+export class TransactionAttempt implements Transaction {
   /** A read has followed the first one, so it needed a read timestamp of all partitions. */
   hasReadInSteps = false;
   readonly #calls: TransactionCalls;
@@ -104,16 +103,19 @@ export class TransactionAttempt implements Transaction, AttemptKeys {
     };
   }
 
+  /** The keys on which the attempt can meet a conflict, and whether it writes them too. */
   get readKeys(): WantedKeys {
     const keys = new Map<string, boolean>();
     for (const name of this.#reads.keys()) keys.set(name, this.#writes.has(name));
     return keys;
   }
 
+  /** True while the attempt waits for a node, rather than for the application's function. */
   get isReading(): boolean {
     return this.#readsUnderWay > 0;
   }
 
+  /** The revision that the attempt has read, 0 for an absent key. */
   revisionOf(name: string): number {
     return revisionOf(this.#reads.get(name)?.entry);
   }

@@ -1,5 +1,6 @@
-import { KeyLatches, type LatchRequest, type WantedKeys } from '../base/key-latches.js';
+import { KeyLatches, type LatchRequest } from '../base/key-latches.js';
 import type { Clock, Timer } from '../ports/clock.js';
+import type { TransactionAttempt } from './transaction-attempt.js';
 
 /** A turn lasts for the duration of this many attempts, within the bounds below. */
 const ATTEMPTS_OF_TURN = 4;
@@ -14,17 +15,6 @@ export class TransactionQueues {
   readonly latches = new KeyLatches();
   /** For each key that has a queue: the newest revision that a transaction of this client has overwritten. */
   readonly overwritten = new Map<string, number>();
-}
-
-/** What a turn needs to know of an attempt. */
-export interface AttemptKeys {
-  /** The keys on which it can meet a conflict, and whether it writes them too. */
-  readonly readKeys: WantedKeys;
-  /** True while the attempt waits for a node, rather than for the application's function. */
-  readonly isReading: boolean;
-  /** The revision that it has read, 0 for an absent key. */
-  revisionOf(name: string): number;
-  puts(name: string): boolean;
 }
 
 /**
@@ -61,7 +51,7 @@ export class TransactionTurn {
    * Returns null if the turn begins at once. Otherwise resolves when the turn begins, or when no earlier turn has
    * committed for `maxWaitMs`. `attemptMs` is the duration of an attempt. Call `limit` or `limitCommit` next.
    */
-  take({ readKeys }: AttemptKeys, attemptMs: number, maxWaitMs: number): Promise<void> | null {
+  take({ readKeys }: TransactionAttempt, attemptMs: number, maxWaitMs: number): Promise<void> | null {
     this.end();
     this.wasTaken = true;
     this.#turnMs = Math.min(LONGEST_TURN_MS, Math.max(SHORTEST_TURN_MS, ATTEMPTS_OF_TURN * attemptMs));
@@ -75,7 +65,7 @@ export class TransactionTurn {
   }
 
   /** Bounds the pause or the run of the function that follows. */
-  limit(attempt: AttemptKeys | null): void {
+  limit(attempt: TransactionAttempt | null): void {
     this.#after(this.#turnMs, () => {
       const isYoung = this.#clock.monotonicMs() - this.#beganMs < LONGEST_TURN_MS;
       if (attempt?.isReading === true && isYoung) this.limit(attempt);
@@ -88,7 +78,7 @@ export class TransactionTurn {
   }
 
   /** Whether an earlier turn has overwritten something that the attempt has read. */
-  isOutdated(attempt: AttemptKeys): boolean {
+  isOutdated(attempt: TransactionAttempt): boolean {
     const { overwritten } = this.#queues;
     if (overwritten.size === 0) return false;
     for (const name of attempt.readKeys.keys()) {
@@ -98,7 +88,7 @@ export class TransactionTurn {
   }
 
   /** Ends the turn, and tells those who wait what the attempt has overwritten. */
-  committed(attempt: AttemptKeys): void {
+  committed(attempt: TransactionAttempt): void {
     this.end();
     const { latches, overwritten } = this.#queues;
     if (latches.isEmpty) return;

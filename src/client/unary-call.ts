@@ -11,6 +11,7 @@ import {
   ClientError,
   DeadlineError,
   UnavailableError,
+  unavailable,
   asUncertain,
   clientError,
   isWorthFailover,
@@ -165,8 +166,7 @@ export class UnaryCall<T> implements Call {
       (channel) => {
         if (this.#settled) return;
         if (channel.usable) this.#send(channel);
-        else
-          this.#retry(new UnavailableError('unavailable', `${channel.endpoint} closed the connection`, 'not_executed'));
+        else this.#retry(unavailable(`${channel.endpoint} closed the connection`));
       },
       (error: ClientError) => {
         if (this.#settled) return;
@@ -232,13 +232,8 @@ export class UnaryCall<T> implements Call {
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed`;
     if (channel === null) {
       const reason = this.#lastError === null ? 'no endpoint answered' : this.#lastError.message;
-      if (this.#isUncertain) {
-        this.#fail(new DeadlineError('deadline_exceeded', `${passed}: ${reason}`, 'unknown'));
-        return;
-      }
-      this.#fail(
-        new UnavailableError('unavailable', `${passed}: ${reason}`, 'not_executed', { cause: this.#lastError }),
-      );
+      if (this.#isUncertain) this.#fail(new DeadlineError('deadline_exceeded', `${passed}: ${reason}`, 'unknown'));
+      else this.#fail(unavailable(`${passed}: ${reason}`, this.#lastError));
       return;
     }
     const outcome = this.#request.isRead ? 'not_executed' : 'unknown';

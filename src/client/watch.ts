@@ -1,12 +1,11 @@
 import { keyBehind, disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
+import type { Calls } from './calls.js';
 import type { Channel } from './channel.js';
-import type { ClientPorts } from './client-ports.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.js';
 import { NO_BYTES, parsed, rangeItem, rawEntry, bytesOf } from './fields.js';
 import type { WatchOptions } from './options.js';
-import type { EndpointPool } from './pool.js';
 import { requireQueries } from './query.js';
 import { rangePages } from './range.js';
 import type { RawFilteredWatchEvent, FilteredWatchEvent } from './results.js';
@@ -51,20 +50,19 @@ const TYPES: readonly RawFilteredWatchEvent['type'][] = ['put', 'delete', 'expir
 export async function* watchEvents(
   request: WatchRequest,
   limits: CallLimits,
-  pool: EndpointPool,
-  ports: ClientPorts,
+  calls: Calls,
 ): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
   let { since } = request;
   const received: Received = { left: null, timeline: '', lastChange: 0 };
   // A range has no filter, so with one the watch itself brings the state.
   let isLive = !request.initial || request.filter === null;
   if (request.initial && isLive) {
-    since = yield* state(request, received, limits, pool, ports);
+    since = yield* state(request, received, limits, calls);
     yield markerEvent('live', since);
   }
   // The delivered keys of an incomplete revision. After a lost connection the node sends these keys again.
   const partly = new Map<string, number>();
-  const parts = watchParts({ ...request, since, initial: !isLive }, received, limits, pool, ports);
+  const parts = watchParts({ ...request, since, initial: !isLive }, received, limits, calls);
   for await (const { events, revision, live } of parts) {
     const resolved = revision ?? 0;
     if (!isLive) {
@@ -89,14 +87,13 @@ async function* state(
   { ranges, keysOnly, consistency }: WatchRequest,
   received: Received,
   limits: CallLimits,
-  pool: EndpointPool,
-  ports: ClientPorts,
+  calls: Calls,
 ): AsyncGenerator<RawFilteredWatchEvent, number, undefined> {
   let at = 0;
   for (const range of ranges) {
     const rest = { reverse: false, ...consistency, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
-    for await (const { revision, items } of rangePages({ ...range, ...rest, keysOnly, at }, limits, pool, ports)) {
-      received.left ??= pool.cluster.left;
+    for await (const { revision, items } of rangePages({ ...range, ...rest, keysOnly, at }, limits, calls)) {
+      received.left ??= calls.pool.cluster.left;
       received.left.throwIfAborted();
       at = revision;
       for (const item of items) {
@@ -116,8 +113,7 @@ async function* watchParts(
   request: WatchRequest,
   received: Received,
   limits: CallLimits,
-  pool: EndpointPool,
-  ports: ClientPorts,
+  { pool, ports }: Calls,
 ): AsyncGenerator<Part, void, undefined> {
   let { since } = request;
   /** Null when no state is left to read. */

@@ -1,8 +1,9 @@
 import { Semaphore } from '../../base/semaphore.js';
 import { sleep, succeedsWithin } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
+import { randomHex } from '../../ports/random.js';
 import type { ClientPorts } from '../client-ports.js';
-import { DeadlineError, LockHeldError, UnavailableError, lockHeld } from '../errors.js';
+import { DeadlineError, LockHeldError, UnavailableError } from '../errors.js';
 import type { TxnAnswer, TxnResult } from '../results.js';
 import { renewalSeconds, type Grant, type LockCalls, type LockRequest, type StoredHolder } from './lock-calls.js';
 import type { LockKeys } from './lock-keys.js';
@@ -58,9 +59,7 @@ export class Contender {
     this.#calls = calls;
     this.#ports = ports;
     this.#neighbours = neighbours;
-    const id = new Uint8Array(8);
-    ports.random.fill(id);
-    this.#id = Buffer.from(id).toString('hex');
+    this.#id = randomHex(ports.random, 8);
     this.#left = new Promise((resolve) => (this.#leave = resolve));
   }
 
@@ -284,7 +283,10 @@ export class Contender {
   }
 
   #held(): LockHeldError {
-    return lockHeld(this.#keys.name, this.#seen?.holder ?? null);
+    const { name } = this.#keys;
+    const holder = this.#seen?.holder ?? null;
+    const problem = `expected the lock ${JSON.stringify(name)} to be free, found it held by ${holder ?? 'others'}`;
+    return new LockHeldError('lock_held', problem, 'refused', holder === null ? {} : { extra: { holder } });
   }
 
   #end(): void {

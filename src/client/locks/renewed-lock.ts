@@ -61,10 +61,7 @@ export class RenewedLock implements HeldLock {
       { compare: [{ key: lock, revision: this.token }], success: [{ delete: lock }, { delete: renewal }] },
       { deadlineMs: this.#isLost ? LAST_REQUEST_MS : this.#request.ttlMs },
     );
-    const settled = released.then(
-      () => undefined,
-      () => undefined,
-    );
+    const settled = released.catch(() => undefined);
     if (!this.#isLost) await settled;
   }
 
