@@ -1,4 +1,4 @@
-// The JSON of the routes below /api/v1/cluster. The node, the `cairn` command and the console share these types.
+// The JSON of the routes that describe a cluster. The node, the `cairn` command and the console share these types.
 
 import type { EncryptionStatus } from './encryption-status.js';
 
@@ -182,4 +182,45 @@ export interface ZoneWarning {
   readonly code: (typeof ZONE_WARNING_CODES)[number];
   /** The cause and the remedy. */
   readonly message: string;
+}
+
+/**
+ * Ten seconds of a node, as `GET /api/v1/history` shows them. Null: there was nothing to measure.
+ */
+export interface HistorySample<Value = number> {
+  /** The end of the ten seconds. */
+  readonly at: string;
+  /** Requests per second. */
+  readonly requests: { readonly reads: Value; readonly writes: Value };
+  readonly latencyMs: {
+    readonly readP50: number | null;
+    readonly readP99: number | null;
+    readonly writeP50: number | null;
+    readonly writeP99: number | null;
+  };
+  /** Requests per second that the node could not carry out. */
+  readonly errors: Value;
+  readonly logBytes: Value;
+  readonly tableBytes: Value;
+  readonly freeBytes: number | null;
+  readonly memoryBytes: Value;
+  readonly loopDelayP99Ms: number | null;
+  /** Bytes per second that compactions have written. */
+  readonly compactedBytes: Value;
+}
+
+/** A slow request as `GET /api/v1/slow-requests` shows it. */
+export interface SlowRequestJson {
+  readonly at: string;
+  readonly protocol: string;
+  readonly kind: string;
+  readonly durationMs: number;
+  readonly requestId: string;
+  /**
+   * An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has
+   * left.
+   */
+  readonly status: number | string;
+  /** Null: the request has no key, or several. */
+  readonly partition: number | null;
 }

@@ -309,8 +309,8 @@ Examples:
 async function checkVariables(command: string, terminal: Terminal): Promise<void> {
   // Loading the list of options takes time, and most users set none of them.
   if (command === 'serve' || !mayNameOptions(terminal.environment)) return;
-  const { ignoredVariables, variableHints } = await import('../server/config/load.js');
-  const [ignored, hints] = [ignoredVariables(terminal.environment), variableHints(terminal.environment)];
+  const { ignoredVariables } = await import('../server/config/load.js');
+  const { ignored, hints } = ignoredVariables(terminal.environment);
   if (ignored.length > 0)
     warn(terminal, [`unknown variables are ignored: ${ignored.join(', ')}`, ...hints].join('\n  '));
 }

@@ -89,7 +89,4 @@ export class SinkError extends CairnError {
   }
 }
 
-interface SinkAdvice {
-  readonly retryAfterMs?: number | null;
-  readonly isGone?: boolean;
-}
+type SinkAdvice = Partial<Pick<SinkError, 'retryAfterMs' | 'isGone'>>;

@@ -1,6 +1,6 @@
 // The JSON bodies of the requests and responses in calls.ts. Types that the node uses too are in base/*-json.ts.
 
-import type { NodeAnswers } from '../../base/cluster-json.js';
+import type { HistorySample, NodeAnswers } from '../../base/cluster-json.js';
 import type { Violation } from '../../base/errors.js';
 import type { FeedDefinitionJson } from '../../base/feed-json.js';
 import type { IndexJson } from '../../base/query-json.js';
@@ -17,36 +17,8 @@ export interface NodeChange {
   readonly weight?: number;
 }
 
-type Measured = number | null;
-
-export interface Sample {
-  readonly at: string;
-  readonly requests: { readonly reads: Measured; readonly writes: Measured };
-  readonly latencyMs: {
-    readonly readP50: Measured;
-    readonly readP99: Measured;
-    readonly writeP50: Measured;
-    readonly writeP99: Measured;
-  };
-  readonly errors: Measured;
-  readonly logBytes: Measured;
-  readonly tableBytes: Measured;
-  readonly freeBytes: Measured;
-  readonly memoryBytes: Measured;
-  readonly loopDelayP99Ms: Measured;
-  readonly compactedBytes: Measured;
-}
-
-export interface SlowRequest {
-  readonly at: string;
-  readonly protocol: string;
-  readonly kind: string;
-  readonly durationMs: number;
-  readonly status: number | string;
-  readonly partition: number | null;
-  readonly requestId: string;
-}
-
+/** A sample of one node, or the combined sample of several nodes, in which any value may be missing. */
+export type Sample = HistorySample<number | null>;
 export type NodeSamples = { readonly samples: readonly Sample[] };
 export type ClusterSamples = NodeAnswers<NodeSamples & { readonly nodeId: string }>;
 

@@ -4,7 +4,7 @@
 // uses a token and its own TLS settings (cli/connect/call-http.ts). The console uses a cookie (console/api/request.ts),
 // and also shows each request as code. This folder runs in browsers, so it must not use Node.js.
 
-import type { ClusterStatus, MemberEntry, NodeStatuses } from '../../base/cluster-json.js';
+import type { ClusterStatus, MemberEntry, NodeStatuses, SlowRequestJson } from '../../base/cluster-json.js';
 import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.js';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
 import type { PluginsJson } from '../../base/plugin-json.js';
@@ -41,7 +41,7 @@ export const getCluster: Call<ClusterStatus> = call('GET', '/cluster');
 export const getNodeStatuses: Call<NodeStatuses> = call('GET', '/cluster/nodes');
 export const getSamples: Call<json.NodeSamples> = call('GET', '/history');
 export const getClusterSamples: Call<json.ClusterSamples> = call('GET', '/cluster/history');
-export const listSlowRequests: Call<json.List<json.SlowRequest>> = call('GET', '/slow-requests');
+export const listSlowRequests: Call<json.List<SlowRequestJson>> = call('GET', '/slow-requests');
 export const listPlugins: Call<PluginsJson> = call('GET', '/plugins');
 export const compactTables: Call<{ durationMs: number }> = call('POST', '/compact');
 export const upgradeCluster: Call<{ version: number }> = call('POST', '/cluster/upgrade');

@@ -245,7 +245,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
 }
 
 /** Calls `work` on this node once per interval, until the timer is cancelled. */
-export function every(clock: Clock, intervalMs: number, work: () => void): Timer {
+export function every(clock: Pick<Clock, 'setTimer'>, intervalMs: number, work: () => void): Timer {
   let timer = clock.setTimer(intervalMs, function next() {
     timer = clock.setTimer(intervalMs, next);
     work();

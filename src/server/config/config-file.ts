@@ -9,7 +9,7 @@ import { homedir } from 'node:os';
 import { CairnError } from '../../base/errors.js';
 import { decodeAsciiFormat, decodeText, NotTextError } from '../../platform/disk/user-text.js';
 import type { OptionDefinition } from './option-definition.js';
-import { isMapping, readPluginSettings, type PluginSettings } from './plugins.js';
+import { inSetting, isMapping, readPluginSettings, type PluginSettings } from './plugins.js';
 
 /** The text of each option as its flag would have it, by the name of the flag. */
 export type FileValues = Readonly<Record<string, string>>;
@@ -33,7 +33,7 @@ export function readConfigFile(path: string, options: readonly OptionDefinition[
   try {
     const bytes = readFileSync(path);
     const { typed, verbatim } = parse(decodeAsciiFormat(bytes, path));
-    const plugins = pluginsOf(typed['plugins']);
+    const plugins = inSetting('plugins', () => pluginsOf(typed['plugins']));
     const written = mapValues(typed, (name) => {
       if (name === 'plugins' && plugins !== null) return [...plugins.keys()].join(',');
       const option = options.find(({ flag }) => flag === name);
@@ -56,13 +56,9 @@ export function readConfigFile(path: string, options: readonly OptionDefinition[
 /** Returns the settings under `plugins`. Null if that key is absent, or is a plain list as in the flag. */
 function pluginsOf(value: unknown): PluginSettings | null {
   if (value === null) return new Map();
-  try {
-    if (Array.isArray(value) && value.some(isMapping))
-      throw new Error('expected "name:" lines without "-", found a list');
-    return isMapping(value) ? readPluginSettings(value) : null;
-  } catch (cause) {
-    throw new Error(`plugins: ${(cause as Error).message}`, { cause });
-  }
+  if (Array.isArray(value) && value.some(isMapping))
+    throw new Error('expected "name:" lines without "-", found a list');
+  return isMapping(value) ? readPluginSettings(value) : null;
 }
 
 /** `typed` has numbers and booleans, and `verbatim` the text that stands for them. */

@@ -47,13 +47,7 @@ export function loadConfig(sources: ConfigSources): Config {
   refuseUnknown(Object.keys(fileValues), `${fileName}: `);
   const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
   const values: Partial<Record<OptionName, unknown>> = {};
-  const edgeSizes: {
-    memtableSizeBytes?: number;
-    blockCacheSizeBytes?: number;
-    logSegmentSizeBytes?: number;
-    workers?: number;
-    scanWorkers?: number;
-  } = {};
+  const edgeSizes: { [Name in keyof typeof EDGE_SIZES | 'scanWorkers']?: number } = {};
   for (const name of OPTION_NAMES) {
     const option: OptionDefinition = OPTIONS[name];
     const fromFlag = sources.flags[option.flag];
@@ -114,14 +108,9 @@ function valuesOfFile(
   return chooseReading(file, { path, options: DEFINITIONS, effective, warn });
 }
 
-/** Variables that begin with CAIRN_ but are no options. */
-export function ignoredVariables(environment: Environment): readonly string[] {
-  return readEnvironment(environment, FLAGS).ignored;
-}
-
-/** Returns a "did you mean" hint for each ignored variable whose name is close to that of an option. */
-export function variableHints(environment: Environment): readonly string[] {
-  return readEnvironment(environment, FLAGS).hints;
+/** Returns the variables that begin with CAIRN_ but are no options, and "did you mean" hints for them. */
+export function ignoredVariables(environment: Environment): Pick<ReadEnvironment, 'ignored' | 'hints'> {
+  return readEnvironment(environment, FLAGS);
 }
 
 /** Returns warnings about settings that are valid, but are probably mistakes. */

@@ -47,13 +47,18 @@ export function namesPlugin(text: string, settings: PluginSettings): boolean {
 export function readPluginSettings(mapping: Readonly<Record<string, unknown>>): PluginSettings {
   const entries = Object.entries(mapping).map(([name, settings]): [string, PluginDefinition] => {
     const plugin = withDefaults(name);
-    try {
-      return [name, withSettings(plugin, settings ?? {})];
-    } catch (cause) {
-      throw new Error(`${name}: ${(cause as Error).message}`, { cause });
-    }
+    return [name, inSetting(name, () => withSettings(plugin, settings ?? {}))];
   });
   return new Map(entries);
+}
+
+/** Puts the name of a setting in front of the error that `read` throws. */
+export function inSetting<T>(name: string, read: () => T): T {
+  try {
+    return read();
+  } catch (cause) {
+    throw new Error(`${name}: ${(cause as Error).message}`, { cause });
+  }
 }
 
 export function isMapping(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -76,13 +81,8 @@ function withSettings(plugin: PluginDefinition, settings: unknown): PluginDefini
       nearest === null ? 'the settings of the plugin itself go below "options"' : `did you mean "${nearest}"?`;
     throw new Error(`expected ${SETTINGS.join(', ')}, found ${JSON.stringify(unknown)}; ${hint}`);
   }
-  const read = <T>(name: string, parse: (value: unknown) => T, unset: T): T => {
-    try {
-      return settings[name] === undefined ? unset : parse(settings[name]);
-    } catch (cause) {
-      throw new Error(`${name}: ${(cause as Error).message}`, { cause });
-    }
-  };
+  const read = <T>(name: string, parse: (value: unknown) => T, unset: T): T =>
+    settings[name] === undefined ? unset : inSetting(name, () => parse(settings[name]));
   return {
     name: plugin.name,
     module: read('module', pathOf, plugin.module),

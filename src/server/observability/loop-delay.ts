@@ -2,6 +2,7 @@
 // of two scrapers would miss the stalls that the other has seen. So two histograms record the same
 // delays, a timer resets them in turns, and a scrape reads the older one.
 import type { Clock, Timer } from '../../ports/clock.js';
+import { every } from '../../replication/cluster/jobs.js';
 import type { FinishedSample } from './durations.js';
 
 export const LOOP_DELAY_METRIC = 'cairn_event_loop_delay_seconds';
@@ -27,19 +28,21 @@ export interface LoopDelay {
 }
 
 export class LoopDelaySummary {
-  readonly #clock: Pick<Clock, 'setTimer'>;
   #older: LoopDelay;
   #newer: LoopDelay;
   /** The totals up to the last reset of the newer histogram. */
   #before = { sum: 0, count: 0 };
   #highestSum = 0;
-  #timer: Timer;
+  readonly #timer: Timer;
 
   constructor(clock: Pick<Clock, 'setTimer'>, startHistogram: () => LoopDelay) {
-    this.#clock = clock;
     this.#older = startHistogram();
     this.#newer = startHistogram();
-    this.#timer = this.#rotateLater();
+    this.#timer = every(clock, ROTATION_MS, () => {
+      this.#before = this.#totals();
+      [this.#older, this.#newer] = [this.#newer, this.#older];
+      this.#newer.reset();
+    });
   }
 
   /** As in every summary, sum and count cover the whole life of the process. */
@@ -65,15 +68,6 @@ export class LoopDelaySummary {
     // A timer that fires early lowers the sum, which Prometheus would take for a restart.
     if (count > 0) this.#highestSum = Math.max(this.#highestSum, this.#before.sum + count * delaySeconds(mean));
     return { sum: this.#highestSum, count: this.#before.count + count };
-  }
-
-  #rotateLater(): Timer {
-    return this.#clock.setTimer(ROTATION_MS, () => {
-      this.#before = this.#totals();
-      [this.#older, this.#newer] = [this.#newer, this.#older];
-      this.#newer.reset();
-      this.#timer = this.#rotateLater();
-    });
   }
 }
 

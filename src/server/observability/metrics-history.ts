@@ -1,43 +1,17 @@
+import type { HistorySample } from '../../base/cluster-json.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import { every } from '../../replication/cluster/jobs.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../replication/peers/rpc.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { quantileMs } from './durations.js';
 import type { Traffic, TrafficTotals } from './request-metrics.js';
 
 /** What a node measures all the time. */
-export interface NodeGauges {
-  readonly logBytes: number;
-  readonly tableBytes: number;
+export interface NodeGauges extends Pick<HistorySample, 'logBytes' | 'tableBytes' | 'memoryBytes'> {
   /** The bytes that compactions have written since the start. */
   readonly compactedBytes: number;
-  readonly memoryBytes: number;
   /** Covers the time since the previous sample. Null without a measurement. */
   readonly loopDelayP99Ms: number | null;
-}
-
-/**
- * Ten seconds of a node, as `GET /api/v1/history` shows them. Null: there was nothing to measure.
- */
-export interface HistorySample {
-  /** The end of the ten seconds. */
-  readonly at: string;
-  /** Requests per second. */
-  readonly requests: { readonly reads: number; readonly writes: number };
-  readonly latencyMs: {
-    readonly readP50: number | null;
-    readonly readP99: number | null;
-    readonly writeP50: number | null;
-    readonly writeP99: number | null;
-  };
-  /** Requests per second that the node could not carry out. */
-  readonly errors: number;
-  readonly logBytes: number;
-  readonly tableBytes: number;
-  readonly freeBytes: number | null;
-  readonly memoryBytes: number;
-  readonly loopDelayP99Ms: number | null;
-  /** Bytes per second that compactions have written. */
-  readonly compactedBytes: number;
 }
 
 /** An item of `GET /api/v1/cluster/history`. */
@@ -76,26 +50,21 @@ export class MetricsHistory {
   readonly #options: MetricsHistoryOptions;
   #before: Totals;
   #freeBytes: number | null = null;
-  #timer: Timer;
+  readonly #timer: Timer;
 
   constructor(options: MetricsHistoryOptions) {
     this.#options = options;
     this.#before = this.#totals(options.gauges());
     this.#askDisk();
-    this.#timer = this.#sampleLater();
-  }
-
-  close(): void {
-    this.#timer.cancel();
-  }
-
-  #sampleLater(): Timer {
-    return this.#options.clock.setTimer(STEP_SECONDS * 1000, () => {
-      this.#timer = this.#sampleLater();
+    this.#timer = every(options.clock, STEP_SECONDS * 1000, () => {
       if (this.samples.length === MAX_SAMPLES) this.samples.shift();
       this.samples.push(this.#sample());
       this.#askDisk();
     });
+  }
+
+  close(): void {
+    this.#timer.cancel();
   }
 
   #totals({ compactedBytes }: NodeGauges): Totals {

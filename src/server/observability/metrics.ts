@@ -4,14 +4,7 @@ import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Log } from '../../storage/log/log.js';
 import { Durations, type FinishedSample, type Sample } from './durations.js';
 import { LOOP_DELAY_METRIC, type LoopDelaySummary } from './loop-delay.js';
-import {
-  RequestMetrics,
-  FIELD_NAMES,
-  Traffic,
-  type Protocol,
-  type RequestOutcome,
-  type RequestSeries,
-} from './request-metrics.js';
+import { RequestMetrics, FIELD_NAMES, Traffic, type Protocol, type RequestOutcome } from './request-metrics.js';
 
 const REQUEST_HELP = {
   http: {
@@ -61,18 +54,17 @@ export class Metrics {
     const requests = new RequestMetrics(protocol);
     const { kind, outcome } = FIELD_NAMES[protocol];
     const help = REQUEST_HELP[protocol];
-    const all = (): RequestSeries[] => requests.all;
-    this.traffic.add(all, statusOf);
+    this.traffic.add(requests, statusOf);
     this.counter(`cairn_${protocol}_requests_total`, help.requests, [kind, outcome], () =>
-      all().flatMap(({ label, outcomes }) =>
+      requests.all.flatMap(({ label, outcomes }) =>
         outcomes.map(([name, value]) => ({ labels: { [kind]: label, [outcome]: name }, value })),
       ),
     );
     this.counterOf(`cairn_${protocol}_aborted_total`, help.aborted, () =>
-      all().reduce((sum, { aborted }) => sum + aborted, 0),
+      requests.all.reduce((sum, { aborted }) => sum + aborted, 0),
     );
     this.histogram(`cairn_${protocol}_request_duration_seconds`, help.duration, () =>
-      all().map(({ label, durations }) => [{ [kind]: label }, durations]),
+      requests.all.map(({ label, durations }) => [{ [kind]: label }, durations]),
     );
     return requests;
   }

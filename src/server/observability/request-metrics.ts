@@ -96,18 +96,18 @@ export interface TrafficTotals {
 
 /** Adds up the reads, writes and errors of all protocols. */
 export class Traffic {
-  readonly #protocols: (readonly [() => RequestSeries[], (outcome: RequestOutcome) => number])[] = [];
+  readonly #protocols: (readonly [RequestMetrics, (outcome: RequestOutcome) => number])[] = [];
 
   /** Must be called once for each protocol. */
-  add(series: () => RequestSeries[], statusOf: (outcome: RequestOutcome) => number): void {
-    this.#protocols.push([series, statusOf]);
+  add(requests: RequestMetrics, statusOf: (outcome: RequestOutcome) => number): void {
+    this.#protocols.push([requests, statusOf]);
   }
 
   totals(): TrafficTotals {
     const [reads, writes] = [noCounts(), noCounts()];
     let errors = 0;
-    for (const [series, statusOf] of this.#protocols) {
-      for (const { traffic, durations, outcomes } of series()) {
+    for (const [requests, statusOf] of this.#protocols) {
+      for (const { traffic, durations, outcomes } of requests.all) {
         if (traffic === 'management') continue;
         if (traffic !== 'other') durations.addTo(traffic === 'read' ? reads : writes);
         for (const [outcome, count] of outcomes) if (statusOf(outcome) >= 500) errors += count;

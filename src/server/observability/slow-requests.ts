@@ -1,3 +1,4 @@
+import type { SlowRequestJson } from '../../base/cluster-json.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { FIELD_NAMES, type Protocol, type RequestOutcome } from './request-metrics.js';
@@ -74,18 +75,6 @@ export class SlowRequests implements SlowRequestLog {
   }
 }
 
-/** A slow request as `GET /api/v1/slow-requests` shows it. */
-interface RecentSlowRequest extends Omit<SlowRequest, 'outcome' | 'partition'> {
-  readonly at: string;
-  /**
-   * An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has
-   * left.
-   */
-  readonly status: number | string;
-  /** Null: the request has no key, or several. */
-  readonly partition: number | null;
-}
-
 /**
  * Remembers the last slow requests, also those that are not logged, and passes them on to the log.
  */
@@ -109,7 +98,7 @@ export class RecentSlowRequests implements SlowRequestLog {
   }
 
   /** The newest comes first. */
-  get items(): RecentSlowRequest[] {
+  get items(): SlowRequestJson[] {
     const next = this.#count % MAX_REQUESTS;
     return [...this.#ring.slice(next), ...this.#ring.slice(0, next)].reverse().map(({ endedAtMs, request }) => {
       const { protocol, kind, outcome, partition, durationMs, requestId } = request;

@@ -3,7 +3,7 @@ import type { Logger } from 'pino';
 import type { RunningNode } from '../../../main.js';
 import { OPTIONS } from '../../../server/config/options.js';
 import type { OptionDefinition } from '../../../server/config/option-definition.js';
-import { configWarnings, ignoredVariables, loadConfig, variableHints } from '../../../server/config/load.js';
+import { configWarnings, ignoredVariables, loadConfig } from '../../../server/config/load.js';
 import { environmentName } from '../../../server/config/option-names.js';
 import { machineLimits } from '../../../platform/process/machine-limits.js';
 import { findPluginModule } from '../../../platform/plugins/plugin-module.js';
@@ -83,8 +83,7 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
   for (const plugin of config.plugins) asUsage(() => findPluginModule(plugin));
   const { logger, output } = await openNodeLog(config.logLevel);
   tellSizes(config, machine, logger);
-  const ignored = ignoredVariables(environment);
-  const hints = variableHints(environment);
+  const { ignored, hints } = ignoredVariables(environment);
   if (ignored.length > 0) logger.warn({ variables: ignored, hints }, 'unknown variables are ignored');
   for (const warning of [...warnings, ...configWarnings(config, environment)]) logger.warn({}, warning);
   // A signal still ends the process here, so Ctrl-C works while a pipe or a KMS does not answer.

@@ -19,22 +19,19 @@ import {
 } from '../../../encoding/codec/client-protocol.js';
 import { FrameSplitter } from '../../../encoding/codec/frame.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
-import type { Source } from '../../../streams/mirror/source.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../../ports/network.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import type { Service } from '../../../database/service/service.js';
-import { FOR_KEYS, type Admission, type AuditedCall } from '../admission.js';
+import { FOR_KEYS, type AuditedCall } from '../admission.js';
 import type { BodyBudget } from '../body-budget.js';
 import { networkOf } from '../client-address.js';
 import { keyText, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
 import type { WriterPool } from '../writer-pool.js';
-import type { ClusterMapFields } from './cluster-map-answer.js';
 import { ConnectionOutput, type OutputHost } from './connection-output.js';
 import { ConnectionTimeouts } from './connection-timeouts.js';
 import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
-import type { TcpLimits } from './limits.js';
 import type { PageFrame, PageStream } from './page-stream.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
 import { LATEST_READ, stalenessField, staleRead, type Body } from './requests.js';
@@ -43,13 +40,11 @@ import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-reque
 /** What the connections of one server share. */
 export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObservers {
   readonly logger: Logger;
-  readonly source: Source | null;
   /** Executes the requests of anonymous clients. */
   readonly requests: UnaryRequests;
   requestsOf(service: Service, user: string): UnaryRequests;
   readonly putSeries: RequestSeries;
   seriesOf(body: Body | undefined): RequestSeries;
-  clusterMap(): ClusterMapFields;
   readonly writers: WriterPool;
   readonly reader: HotRequestReader;
   readonly draining: boolean;
@@ -74,7 +69,7 @@ type State =
  * only this connection (rule bad-input-costs-one-connection).
  */
 export class ClientConnection implements Session {
-  readonly #host: ConnectionHost;
+  readonly host: ConnectionHost;
   readonly #stream: Connection;
   readonly #underWay: RequestsUnderWay;
   readonly #output: ConnectionOutput;
@@ -102,7 +97,7 @@ export class ClientConnection implements Session {
 
   constructor(stream: Connection, host: ConnectionHost, nowMs: number) {
     this.#stream = stream;
-    this.#host = host;
+    this.host = host;
     this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, host.bodies);
     this.service = host.service;
     this.requests = host.requests;
@@ -123,24 +118,8 @@ export class ClientConnection implements Session {
     return this.#state !== 'closed';
   }
 
-  get source(): Source | null {
-    return this.#host.source;
-  }
-
-  get limits(): TcpLimits {
-    return this.#host.limits;
-  }
-
-  get admission(): Admission {
-    return this.#host.admission;
-  }
-
   get readMs(): number {
     return this.#underWay.readMs;
-  }
-
-  clusterMap(): ClusterMapFields {
-    return this.#host.clusterMap();
   }
 
   get acceptsPages(): boolean {
@@ -168,7 +147,7 @@ export class ClientConnection implements Session {
         break;
       }
       if (!this.#nextRequest()) break;
-      if (this.#host.writer.pendingBytes >= this.#host.limits.maxBufferedBytes) this.#output.flush();
+      if (this.host.writer.pendingBytes >= this.host.limits.maxBufferedBytes) this.#output.flush();
     }
     this.#output.flush(true);
     this.#reading = false;
@@ -181,7 +160,7 @@ export class ClientConnection implements Session {
   }
 
   #mustWait(): boolean {
-    const limits = this.#host.limits;
+    const limits = this.host.limits;
     return this.#inFlight >= limits.maxInFlight || this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
   }
 
@@ -195,7 +174,7 @@ export class ClientConnection implements Session {
     }
     this.#framesRead++;
     const { bytes, start, end } = this.#splitter;
-    const { reader, getSeries, putSeries } = this.#host;
+    const { reader, getSeries, putSeries } = this.host;
     if (this.#state === 'open') {
       const plain = reader.read(bytes, start, end);
       if (plain !== 'other') {
@@ -210,7 +189,7 @@ export class ClientConnection implements Session {
       this.refuse(errorOrThrow(error));
       return false;
     }
-    this.#admit(request.id, this.#host.seriesOf(request.body), request);
+    this.#admit(request.id, this.host.seriesOf(request.body), request);
     return true;
   }
 
@@ -220,13 +199,13 @@ export class ClientConnection implements Session {
    */
   #admit(id: number, series: RequestSeries, request: Request | null): void {
     const underWay = this.#underWay;
-    underWay.begin(id, series, this.#host.admission.isAudited ? this.#auditedNames(request) : null);
+    underWay.begin(id, series, this.host.admission.isAudited ? this.#auditedNames(request) : null);
     this.#partition = -1;
     if (request !== null && this.#state === 'hello') this.#hello(request);
     else if (id === CONNECTION_ID) {
       const problem = 'expected a request id of at least 1, found 0 or none';
       this.refuse(new CairnError('protocol_error', problem));
-    } else if (this.#host.draining) this.answerError(id, shuttingDown());
+    } else if (this.host.draining) this.answerError(id, shuttingDown());
     else if (this.#mayCall(id) && this.#isWithinLimit(id, request)) {
       if (request !== null) this.#dispatch(request);
       else this.#plain(series);
@@ -236,7 +215,7 @@ export class ClientConnection implements Session {
 
   /** Closes the connection and returns false if its token is no longer valid, or if a token is now required. */
   #mayCall(id: number): boolean {
-    const { admission } = this.#host;
+    const { admission } = this.host;
     if (!admission.needsUser(FOR_KEYS)) {
       if (this.identity !== null) this.#serve(null);
       return true;
@@ -249,7 +228,7 @@ export class ClientConnection implements Session {
 
   /** Rejects the request and returns false if the client has exceeded its rate limit. */
   #isWithinLimit(id: number, request: Request | null): boolean {
-    const allowance = this.#host.admission.allowance(this.identity, this.#network);
+    const allowance = this.host.admission.allowance(this.identity, this.#network);
     if (allowance === null) return true;
     const keys = request === null ? 1 : this.#costOf(request);
     if (keys === 0) return true;
@@ -269,13 +248,13 @@ export class ClientConnection implements Session {
   #auditedNames(request: Request | null): AuditedCall['names'] {
     if (request !== null)
       return request.body === undefined ? {} : operationOf(request.body).request.audited(request[request.body]!);
-    const { keyStart, keyLength } = this.#host.reader;
+    const { keyStart, keyLength } = this.host.reader;
     return { key: keyText(this.#splitter.bytes.subarray(keyStart, keyStart + keyLength)) };
   }
 
   /** Executes the Get or Put that the host's reader has just read. */
   #plain(series: RequestSeries): void {
-    const { reader, putSeries } = this.#host;
+    const { reader, putSeries } = this.host;
     const { bytes } = this.#splitter;
     if (series === putSeries) this.requests.plainPut(this, bytes, reader);
     else
@@ -289,7 +268,7 @@ export class ClientConnection implements Session {
   }
 
   #hello(request: Request): void {
-    const host = this.#host;
+    const host = this.host;
     try {
       const hello = helloOf(request);
       this.#serve(authenticate(host, this.#stream, hello));
@@ -304,11 +283,11 @@ export class ClientConnection implements Session {
   }
 
   #serve(identity: Identity | null): void {
-    const { service, requests } = this.#host;
+    const { service, requests } = this.host;
     this.identity = identity;
     this.#underWay.user = identity?.user ?? null;
     this.service = identity === null ? service : identity.over(service);
-    this.requests = identity === null ? requests : this.#host.requestsOf(this.service, identity.user);
+    this.requests = identity === null ? requests : this.host.requestsOf(this.service, identity.user);
   }
 
   #dispatch(request: Request): void {
@@ -337,7 +316,7 @@ export class ClientConnection implements Session {
       this.answerError(id, problem);
       return;
     }
-    const { writer } = this.#host;
+    const { writer } = this.host;
     const service = this.service;
     const isStale = options.consistency === 'stale';
     const outcome = service.tryGet(bytes, keyStart, keyLength, isStale, options.minRevision);
@@ -369,7 +348,7 @@ export class ClientConnection implements Session {
   }
 
   addStream(stream: PageStream): boolean {
-    const { limits } = this.#host;
+    const { limits } = this.host;
     const { id } = stream;
     if (this.#streams.has(id)) {
       const problem = `expected a new request id, found ${id}, which a range or watch under way has`;
@@ -410,7 +389,7 @@ export class ClientConnection implements Session {
   }
 
   get isDraining(): boolean {
-    return this.#host.draining;
+    return this.host.draining;
   }
 
   watchBegan(id: number): void {
@@ -418,7 +397,7 @@ export class ClientConnection implements Session {
   }
 
   sendPart(id: number, watch: NonNullable<ResponseFields['watch']>): void {
-    const { maxFrameBytes, maxValueBytes } = this.#host.limits;
+    const { maxFrameBytes, maxValueBytes } = this.host.limits;
     this.answer({ id, watch }, maxWatchFrameBytes(maxFrameBytes, maxValueBytes));
     this.#output.flush();
   }
@@ -430,12 +409,12 @@ export class ClientConnection implements Session {
   }
 
   get writers(): WriterPool {
-    return this.#host.writers;
+    return this.host.writers;
   }
 
   sendPage(id: number, page: PageFrame): void {
     if (this.#state === 'closed') return;
-    const { limits } = this.#host;
+    const { limits } = this.host;
     if (page.maxBytes > limits.maxFrameBytes) this.answerError(id, answerTooLarge(limits.maxFrameBytes));
     else this.#output.addPage(page);
     // The stream reads on in the same turn, so `acceptsPages` must already count this page.
@@ -453,7 +432,7 @@ export class ClientConnection implements Session {
     // A broken invariant is not answered: as an unhandled rejection it ends the process.
     if (error instanceof AssertionFailure) throw error;
     const requestId = this.#underWay.nameOf(id);
-    this.#host.logger.error({ err: error, requestId }, 'a client request failed unexpectedly');
+    this.host.logger.error({ err: error, requestId }, 'a client request failed unexpectedly');
     return new CairnError('internal', 'the request failed; the log of the node says why', { cause: error });
   }
 
@@ -475,7 +454,7 @@ export class ClientConnection implements Session {
     this.#output.addPut(id, revision);
   }
 
-  answer(response: ResponseFields, maxFrameBytes = this.#host.limits.maxFrameBytes): void {
+  answer(response: ResponseFields, maxFrameBytes = this.host.limits.maxFrameBytes): void {
     if (this.#state === 'closed') return;
     this.#output.add(response, maxFrameBytes);
     this.#wake();
@@ -488,7 +467,7 @@ export class ClientConnection implements Session {
   #wake(): void {
     if (this.#awake || this.#reading || this.#state === 'closed') return;
     this.#awake = true;
-    this.#host.wake(this);
+    this.host.wake(this);
   }
 
   /** Called at the end of a loop turn in which there were answers. */
@@ -510,7 +489,7 @@ export class ClientConnection implements Session {
 
   /** Answers with the error, then closes. Input that is still to come is dropped. */
   fail(id: number, error: CairnError): void {
-    this.#host.logger.debug(
+    this.host.logger.debug(
       { peer: this.#stream.peer, code: error.code, reason: error.message },
       'closing a client connection',
     );
@@ -569,7 +548,7 @@ export class ClientConnection implements Session {
     this.#splitter.drop();
     this.#underWay.abort();
     this.#stopStreams();
-    this.#host.closed(this);
+    this.host.closed(this);
   }
 
   #stopStreams(): void {
@@ -580,7 +559,7 @@ export class ClientConnection implements Session {
   /** Checks all timeouts. Called every `sweepMs`. */
   sweep(nowMs: number): void {
     if (this.#state === 'closed') return;
-    const { limits, logger } = this.#host;
+    const { limits, logger } = this.host;
     const timeouts = this.#timeouts;
     const { peer, bufferedBytes } = this.#stream;
     const isStalled = timeouts.isOutputStalled(nowMs, bufferedBytes, this.#output.writtenBytes);
@@ -603,7 +582,7 @@ export class ClientConnection implements Session {
 
   #abandon(range: PageStream): void {
     this.#stopStream(range.id);
-    const problem = `expected a request for more pages within ${this.#host.limits.rangeTimeoutMs} ms`;
+    const problem = `expected a request for more pages within ${this.host.limits.rangeTimeoutMs} ms`;
     this.answerError(range.id, new CairnError('deadline_exceeded', problem));
   }
 }

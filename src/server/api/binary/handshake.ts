@@ -10,17 +10,13 @@ import {
   type Request,
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
-import type { Source } from '../../../streams/mirror/source.js';
 import type { Connection } from '../../../ports/network.js';
 import type { Service } from '../../../database/service/service.js';
 import { FOR_KEYS, type Admission } from '../admission.js';
-import type { TcpLimits } from './limits.js';
+import type { SessionHost } from '../operations/binary-request.js';
 
-export interface HandshakeHost {
+export interface HandshakeHost extends SessionHost {
   readonly service: Service;
-  readonly limits: TcpLimits;
-  readonly admission: Admission;
-  readonly source: Pick<Source, 'store'> | null;
 }
 
 type Hello = NonNullable<Request['hello']>;

@@ -20,19 +20,19 @@ export interface StreamOwner {
 }
 
 /** A request with a paged response and credit-based flow control. Each page needs a credit and `acceptsPages`. */
-export abstract class PageStream {
+export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   readonly id: number;
-  readonly #owner: StreamOwner;
+  protected readonly owner: Owner;
+  protected isStopped = false;
   #credits: number;
   #isOpen = false;
   #running = true;
-  #stopped = false;
   /** When the wait for credits or for the peer began; 0 while a page is being read. */
   #waitingSinceMs = 0;
 
-  constructor(id: number, credits: number, owner: StreamOwner) {
+  constructor(id: number, credits: number, owner: Owner) {
     this.id = id;
-    this.#owner = owner;
+    this.owner = owner;
     this.#credits = Math.max(1, credits);
   }
 
@@ -53,13 +53,9 @@ export abstract class PageStream {
     });
   }
 
-  protected get isStopped(): boolean {
-    return this.#stopped;
-  }
-
   /** Whether an extra message may be sent now. One credit is reserved for the page that is being read. */
   protected get mayAdd(): boolean {
-    return this.#credits > 1 && this.#owner.acceptsPages && !this.#stopped;
+    return this.#credits > 1 && this.owner.acceptsPages && !this.isStopped;
   }
 
   /** Takes the credit for an extra message. A page that is split calls this for each message except the last. */
@@ -73,7 +69,7 @@ export abstract class PageStream {
   }
 
   resume(): void {
-    if (this.#running || this.#stopped || !this.#isOpen || !this.#mayRead()) return;
+    if (this.#running || this.isStopped || !this.#isOpen || !this.#mayRead()) return;
     this.#running = true;
     void this.#guarded(() => this.#sendPages());
   }
@@ -85,15 +81,15 @@ export abstract class PageStream {
 
   /** Ends the stream without an answer. */
   stop(): void {
-    if (this.#stopped) return;
-    this.#stopped = true;
+    if (this.isStopped) return;
+    this.isStopped = true;
     // A page being read finds `isStopped`, and the stream is closed after that.
     if (!this.#running) this.close();
   }
 
   /** True when the stream has waited longer than `timeoutMs`. */
   isAbandoned(nowMs: number, timeoutMs: number): boolean {
-    if (this.#running || this.#stopped) {
+    if (this.#running || this.isStopped) {
       this.#waitingSinceMs = 0;
       return false;
     }
@@ -102,15 +98,15 @@ export abstract class PageStream {
   }
 
   #mayRead(): boolean {
-    return this.#credits > 0 && this.#owner.acceptsPages;
+    return this.#credits > 0 && this.owner.acceptsPages;
   }
 
   async #sendPages(): Promise<void> {
-    while (!this.#stopped && this.#mayRead()) {
+    while (!this.isStopped && this.#mayRead()) {
       this.#waitingSinceMs = 0;
       const isLast = await this.sendPage();
       this.#credits--;
-      if (isLast && !this.#stopped) this.#end(null);
+      if (isLast && !this.isStopped) this.#end(null);
     }
   }
 
@@ -119,15 +115,15 @@ export abstract class PageStream {
     try {
       await work();
     } catch (error) {
-      if (!this.#stopped) this.#end(error instanceof CairnError ? error : this.#owner.unexpected(error, this.id));
+      if (!this.isStopped) this.#end(error instanceof CairnError ? error : this.owner.unexpected(error, this.id));
     } finally {
       this.#running = false;
-      if (this.#stopped) this.close();
+      if (this.isStopped) this.close();
     }
   }
 
   #end(error: CairnError | null): void {
-    this.#stopped = true;
-    this.#owner.streamEnded(this.id, error);
+    this.isStopped = true;
+    this.owner.streamEnded(this.id, error);
   }
 }

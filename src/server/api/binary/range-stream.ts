@@ -28,8 +28,7 @@ export interface RangeOwner extends StreamOwner {
 }
 
 /** One range under way. */
-export class RangeStream extends PageStream {
-  readonly #rangeOwner: RangeOwner;
+export class RangeStream extends PageStream<RangeOwner> {
   readonly #pageItems: number;
   readonly #pageBytes: number;
   readonly #countOnly: boolean;
@@ -42,7 +41,6 @@ export class RangeStream extends PageStream {
 
   constructor(id: number, fields: RangeFields, owner: RangeOwner, limits: TcpLimits) {
     super(id, fields.credits ?? 0, owner);
-    this.#rangeOwner = owner;
     this.#pageItems = Math.min(fields.pageItems || limits.rangePageItems, limits.rangePageItems);
     this.#pageBytes = limits.rangePageBytes;
     this.#countOnly = fields.countOnly ?? false;
@@ -72,7 +70,7 @@ export class RangeStream extends PageStream {
   }
 
   protected override sendPage(): Promise<boolean> {
-    return this.#rangeOwner.writers.use((writer) => this.#sendWith(writer));
+    return this.owner.writers.use((writer) => this.#sendWith(writer));
   }
 
   async #sendWith(writer: ByteWriter): Promise<boolean> {
@@ -97,7 +95,7 @@ export class RangeStream extends PageStream {
     const stalenessMs = stalenessField(scan.stalenessMs);
     const done = (scan.done && this.#large === null) || this.#remaining <= 0;
     const items = lines?.end() ?? writer.view();
-    this.#rangeOwner.sendPage(this.id, {
+    this.owner.sendPage(this.id, {
       maxBytes: maxPageFrameBytes(items.length),
       write: (target, offset) => writePageFrame(target, offset, this.id, items, revision, done, stalenessMs),
     });

@@ -54,7 +54,8 @@ export class RequestsUnderWay {
   readonly #observers: RequestObservers;
   readonly #peer: string;
   readonly #waiting = new IdMap<BinaryCall>();
-  #readMs = 0;
+  /** When the requests arrived that are being read. */
+  readMs = 0;
   /** The series of the request that is being read; null when it has been answered. */
   #series: RequestSeries | null = null;
   #id = 0;
@@ -74,12 +75,7 @@ export class RequestsUnderWay {
 
   /** Must be called before requests are read. They share one reading of the clock. */
   readingBegins(): void {
-    this.#readMs = this.#observers.clock.monotonicMs();
-  }
-
-  /** When the requests arrived that are being read. */
-  get readMs(): number {
-    return this.#readMs;
+    this.readMs = this.#observers.clock.monotonicMs();
   }
 
   begin(id: number, series: RequestSeries, names: Names): void {
@@ -112,7 +108,7 @@ export class RequestsUnderWay {
   memoryGet(): void {
     this.#memoryGets++;
     const { admission, clock } = this.#observers;
-    if (admission.isAudited) admission.record(this.#take(-1), OK, clock.monotonicMs() - this.#readMs);
+    if (admission.isAudited) admission.record(this.#take(-1), OK, clock.monotonicMs() - this.readMs);
     this.#series = null;
   }
 
@@ -127,7 +123,7 @@ export class RequestsUnderWay {
   written(): void {
     if (this.#memoryGets === 0) return;
     const { getSeries, clock } = this.#observers;
-    getSeries.count(OK, clock.monotonicMs() - this.#readMs, this.#memoryGets);
+    getSeries.count(OK, clock.monotonicMs() - this.readMs, this.#memoryGets);
     this.#memoryGets = 0;
   }
 

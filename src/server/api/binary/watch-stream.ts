@@ -41,8 +41,7 @@ export interface WatchOwner extends StreamOwner {
 }
 
 /** One watch under way. */
-export class WatchStream extends PageStream {
-  readonly #watchOwner: WatchOwner;
+export class WatchStream extends PageStream<WatchOwner> {
   readonly #keysOnly: boolean;
   #watch: Watch | null = null;
   /** False until the client has all of the state. */
@@ -52,7 +51,6 @@ export class WatchStream extends PageStream {
 
   constructor(id: number, fields: WatchFields, owner: WatchOwner) {
     super(id, fields.credits ?? 0, owner);
-    this.#watchOwner = owner;
     this.#keysOnly = fields.keysOnly ?? false;
     this.#isLive = fields.state !== true;
   }
@@ -80,7 +78,7 @@ export class WatchStream extends PageStream {
         ...(typeof filter === 'string' && { filter }),
       });
       this.#watch.onProgress = (revision) => this.#tellProgress(revision);
-      this.#watchOwner.watchBegan(this.id);
+      this.owner.watchBegan(this.id);
     });
   }
 
@@ -96,7 +94,7 @@ export class WatchStream extends PageStream {
     const before = watch.deliveredRevision;
     const event = await watch.next();
     if (event === null || this.isStopped) return false;
-    if (this.#watchOwner.isDraining) throw shuttingDown();
+    if (this.owner.isDraining) throw shuttingDown();
     if (event.kind === 'stalled') this.#sendPart({ revision: before, stalled: [...event.partitions] });
     else if (event.kind === 'progress') this.#sendProgress(event.revision);
     else this.#sendChanges(event.changes, watch.deliveredRevision);
@@ -108,14 +106,14 @@ export class WatchStream extends PageStream {
     const events: EventFields[] = [];
     await state?.read(STATE_ITEMS, STATE_BYTES, (item) => events.push(stateFields(item, this.#keysOnly)));
     if (this.isStopped) return false;
-    if (this.#watchOwner.isDraining) throw shuttingDown();
+    if (this.owner.isDraining) throw shuttingDown();
     this.#isLive = state?.done ?? true;
     this.#sendPart({ events, revision: from, live: this.#isLive });
     return false;
   }
 
   #tellProgress(revision: number): boolean {
-    if (!this.mayAdd || this.#watchOwner.isDraining) return false;
+    if (!this.mayAdd || this.owner.isDraining) return false;
     this.takeCredit();
     this.#sendProgress(revision);
     return true;
@@ -140,15 +138,15 @@ export class WatchStream extends PageStream {
   }
 
   #sendProgress(revision: number): void {
-    if (this.#changedTimeline() === null) this.#watchOwner.sendProgress(this.id, revision);
+    if (this.#changedTimeline() === null) this.owner.sendProgress(this.id, revision);
     else this.#sendPart({ revision });
   }
 
   #sendPart(part: Part): void {
     const timeline = this.#changedTimeline();
-    if (timeline === null) return this.#watchOwner.sendPart(this.id, part);
+    if (timeline === null) return this.owner.sendPart(this.id, part);
     this.#timeline = timeline;
-    this.#watchOwner.sendPart(this.id, { ...part, timeline, lastChange: this.#watch!.lastChangeBefore });
+    this.owner.sendPart(this.id, { ...part, timeline, lastChange: this.#watch!.lastChangeBefore });
   }
 
   #changedTimeline(): string | null {

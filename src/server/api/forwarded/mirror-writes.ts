@@ -112,7 +112,7 @@ export class MirrorWrite {
   }
 
   /** Returns null while authentication is off. A write without a user is never attributed to the mirror's own user. */
-  #admitClient({ identity, admission, readMs }: Session): Identity | null {
+  #admitClient({ identity, host: { admission }, readMs }: Session): Identity | null {
     if (identity === null) return null;
     const { user, roles } = this.#request;
     if (user === '') throw new CairnError('unauthenticated', 'the source wants a user; send the request with a token');

@@ -1,14 +1,10 @@
 import { CairnError } from '../../../base/errors.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { isSameHost, type BrowserGuard } from './browser-guard.js';
+import { asBytes, FETCH_SITE, HOST, ORIGIN } from './request/request-headers.js';
 
-/** Header names as bytes: uWebSockets looks them up faster than strings. */
-const nameBytes = (name: string): ArrayBuffer => new TextEncoder().encode(name).buffer;
-const AUTHORIZATION = nameBytes('authorization');
-const COOKIE = nameBytes('cookie');
-const ORIGIN = nameBytes('origin');
-const HOST = nameBytes('host');
-const FETCH_SITE = nameBytes('sec-fetch-site');
+const AUTHORIZATION = asBytes('authorization');
+const COOKIE = asBytes('cookie');
 const BEARER = 'Bearer ';
 /**
  * Browsers send it back only over HTTPS or to their own machine, and only to the host that has set

@@ -47,7 +47,8 @@ export class Exchange implements AnswerTarget {
   #isOpen = true;
   /** The request was counted when its answer began. */
   #isCounted = false;
-  #onAborted: (() => void) | null = null;
+  /** Called when the client goes away before the answer is complete. */
+  onAborted: (() => void) | null = null;
 
   constructor(target: AnswerTarget) {
     this.context = target.context;
@@ -79,11 +80,6 @@ export class Exchange implements AnswerTarget {
   /** False once the request is answered or the client has gone. Do not use the response then. */
   get isOpen(): boolean {
     return this.#isOpen;
-  }
-
-  /** Called when the client goes away before the answer is complete. */
-  set onAborted(callback: () => void) {
-    this.#onAborted = callback;
   }
 
   /** Executes a command. With an Idempotency-Key it takes effect once. */
@@ -168,13 +164,13 @@ export class Exchange implements AnswerTarget {
 
   #finish(): void {
     this.#isOpen = false;
-    this.#onAborted = null;
+    this.onAborted = null;
     this.context.end();
   }
 
   #abort(): void {
     if (!this.#isOpen) return;
-    const callback = this.#onAborted;
+    const callback = this.onAborted;
     this.#finish();
     if (!this.#isCounted) requestEnded(this, 'aborted');
     callback?.();

@@ -36,19 +36,24 @@ export interface Handler<B extends Body, Sink, IsForwarded> extends Accounting<B
 
 export type BinaryRequest<B extends Body> = Handler<B, AnswerSink, true> | Handler<B, Session, false>;
 
+/** The server, as a handler sees it. */
+export interface SessionHost {
+  readonly limits: TcpLimits;
+  readonly admission: Admission;
+  /** Serves the mirrors of this cluster. */
+  readonly source: Source | null;
+  clusterMap(): ClusterMapFields;
+}
+
 /** The connection of a client, as a handler sees it. */
 export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   /** Null while authentication is off. */
   readonly identity: Identity | null;
   /** The service as this client may use it. */
   readonly service: Service;
-  readonly limits: TcpLimits;
-  readonly admission: Admission;
+  readonly host: SessionHost;
   /** When the last requests arrived, by the monotonic clock. */
   readonly readMs: number;
-  /** Serves the mirrors of this cluster. */
-  readonly source: Source | null;
-  clusterMap(): ClusterMapFields;
   /** Adds a range or a watch. Returns false if it has refused it. */
   addStream(stream: PageStream): boolean;
   continueStream(id: number, credits: number): void;

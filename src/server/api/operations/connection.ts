@@ -18,7 +18,7 @@ export const PING = connectionOperation<'ping'>({ label: 'ping', traffic: 'other
 
 export const CLUSTER_MAP = connectionOperation<'clusterMap'>(
   { label: 'cluster_map', traffic: 'other' },
-  (session, { id }) => session.answer({ id, clusterMap: session.clusterMap() }),
+  (session, { id }) => session.answer({ id, clusterMap: session.host.clusterMap() }),
 );
 
 export const RIGHTS = connectionOperation<'rights'>({ label: 'rights', traffic: 'other' }, (session, { id }) => {

@@ -31,7 +31,7 @@ export const MIRROR: Operation<'mirror'> = {
     audited: auditedNames,
     isForwarded: false,
     handle(session, { id }, fields) {
-      const { source } = session;
+      const { source } = session.host;
       if (source === null) throw new CairnError('not_implemented', 'this node serves no mirrors');
       const caller = source.admit(session.identity, fields);
       if (fields.write) return forward(source, session, id, caller, MirrorWrite.of(fields.write));
@@ -132,24 +132,14 @@ async function answerOf(
   return {};
 }
 
-class MirrorStream extends PageStream {
-  readonly #session: Session;
-  #pages: PageSource | null = null;
-
-  constructor(id: number, credits: number, session: Session) {
-    super(id, credits, session);
-    this.#session = session;
-  }
+class MirrorStream extends PageStream<Session> {
+  pages: PageSource | null = null;
 
   start(opening: Promise<PageSource>): void {
     this.begin(async () => {
-      this.#pages = await opening;
-      this.#session.watchBegan(this.id);
+      this.pages = await opening;
+      this.owner.watchBegan(this.id);
     });
-  }
-
-  get pages(): PageSource | null {
-    return this.#pages;
   }
 
   /** The stream waits for its next page most of the time. This ends the wait. */
@@ -159,12 +149,11 @@ class MirrorStream extends PageStream {
   }
 
   protected override async sendPage(): Promise<boolean> {
-    const page = await this.#pages!.next();
+    const page = await this.pages!.next();
     if (page === null || this.isStopped) return page === null;
-    if (this.#session.isDraining)
-      throw new CairnError('shutting_down', 'the node is shutting down; follow another one');
+    if (this.owner.isDraining) throw new CairnError('shutting_down', 'the node is shutting down; follow another one');
     const { kind, rows, revision } = page;
-    this.#session.sendPage(this.id, {
+    this.owner.sendPage(this.id, {
       maxBytes: maxMirrorPageFrameBytes(rows.length),
       write: (target, offset) => writeMirrorPageFrame(target, offset, this.id, PAGE_KINDS[kind], rows, revision),
     });
@@ -172,6 +161,6 @@ class MirrorStream extends PageStream {
   }
 
   protected override close(): void {
-    this.#pages?.close();
+    this.pages?.close();
   }
 }

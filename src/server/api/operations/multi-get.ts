@@ -69,7 +69,8 @@ export const MULTI_GET: Operation<'multiGet'> = {
       const keys = fields.keys ?? [];
       const options = readOptionsOf(fields);
       for (const key of keys) throwIf(keyLengthProblem(key.length));
-      if (keys.length > session.limits.maxBatchKeys) throw tooManyKeys(keys.length, session.limits.maxBatchKeys);
+      const { maxBatchKeys } = session.host.limits;
+      if (keys.length > maxBatchKeys) throw tooManyKeys(keys.length, maxBatchKeys);
       answerRead(session, id, -1, readMany(session, keys, options), (multiGet) => ({ id, multiGet }));
     },
   },
@@ -140,7 +141,7 @@ async function read(
 }
 
 async function readMany(
-  { service, limits }: Session,
+  { service, host: { limits } }: Session,
   keys: readonly Uint8Array[],
   options: ReadOptions,
 ): Promise<NonNullable<ResponseFields['multiGet']>> {

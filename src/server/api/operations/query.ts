@@ -142,14 +142,12 @@ interface QueryOwner extends StreamOwner {
  * A query or an aggregate. It has one answer, but may run for minutes. As a stream of one page it
  * can be stopped, and takes no slot of the reads that wait for the disk.
  */
-class QueryStream extends PageStream implements Caller {
-  readonly #owner: QueryOwner;
+class QueryStream extends PageStream<QueryOwner> implements Caller {
   readonly #request: AnyRequest;
   readonly #consistency: Omit<ReadOptions, 'at'>;
 
   constructor(id: number, request: AnyRequest, { at: _, ...consistency }: ReadOptions, owner: QueryOwner) {
     super(id, 1, owner);
-    this.#owner = owner;
     this.#request = request;
     this.#consistency = consistency;
   }
@@ -170,8 +168,8 @@ class QueryStream extends PageStream implements Caller {
   protected async sendPage(): Promise<boolean> {
     let stalenessMs = 0;
     const onStaleness = (ms: number): number => (stalenessMs = stalenessField(ms));
-    const json = await this.#owner.service.query(this.#request, { caller: this, onStaleness, ...this.#consistency });
-    if (this.isOpen) this.#owner.answer({ id: this.id, query: { json, stalenessMs } });
+    const json = await this.owner.service.query(this.#request, { caller: this, onStaleness, ...this.#consistency });
+    if (this.isOpen) this.owner.answer({ id: this.id, query: { json, stalenessMs } });
     return true;
   }
 

@@ -113,7 +113,7 @@ export const RANGE: Operation<'range'> = {
     audited: rangeNames,
     isForwarded: false,
     handle(session, { id }, fields) {
-      const stream = new RangeStream(id, fields, session, session.limits);
+      const stream = new RangeStream(id, fields, session, session.host.limits);
       if (session.addStream(stream)) stream.start(session.service, fields);
     },
   },

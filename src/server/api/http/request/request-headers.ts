@@ -4,16 +4,16 @@ import { invalidRequest } from '../../problem.js';
 import type { Mistake } from './mistakes.js';
 
 /** uWebSockets looks a name up in 28 ns when it is given as bytes, and in 75 ns as a string. */
-function asBytes(name: string): ArrayBuffer {
+export function asBytes(name: string): ArrayBuffer {
   return new TextEncoder().encode(name).buffer;
 }
 
 const CONTENT_LENGTH = asBytes('content-length');
 const TRANSFER_ENCODING = asBytes('transfer-encoding');
 const IF_NONE_MATCH = asBytes('if-none-match');
-const HOST = asBytes('host');
-const ORIGIN = asBytes('origin');
-const FETCH_SITE = asBytes('sec-fetch-site');
+export const HOST = asBytes('host');
+export const ORIGIN = asBytes('origin');
+export const FETCH_SITE = asBytes('sec-fetch-site');
 const REQUEST_ID = asBytes('x-request-id');
 
 /**

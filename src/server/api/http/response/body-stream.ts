@@ -37,7 +37,8 @@ export interface BodyStreamOptions {
 export class BodyStream {
   readonly #exchange: Exchange;
   readonly #options: BodyStreamOptions;
-  #hasBegun = false;
+  /** The answer can be an ordinary error until the stream has begun. */
+  hasBegun = false;
   /** The headers wait here for the first write. */
   #headers = '';
   #rest: Uint8Array = NO_BYTES;
@@ -57,11 +58,6 @@ export class BodyStream {
     exchange.context.clock.defer(() => this.#resume());
   }
 
-  /** The answer can be an ordinary error until the stream has begun. */
-  get hasBegun(): boolean {
-    return this.#hasBegun;
-  }
-
   /** The client has not taken all that it was sent. */
   get isBusy(): boolean {
     return this.#isBlocked || this.#rest.length > 0;
@@ -74,7 +70,7 @@ export class BodyStream {
    */
   send(bytes: Uint8Array): Promise<void> {
     if (!this.#exchange.isOpen) return SENT;
-    if (!this.#hasBegun) this.#begin();
+    if (!this.hasBegun) this.#begin();
     this.#rest = bytes;
     this.#writePieces();
     return this.#rest.length === 0 ? SENT : new Promise((resolve) => (this.#onSent = resolve));
@@ -91,7 +87,7 @@ export class BodyStream {
 
   #begin(): void {
     const { context, response, isLast } = this.#exchange;
-    this.#hasBegun = true;
+    this.hasBegun = true;
     this.#headers = this.#options.begin() + (context.draining || isLast ? '\r\nConnection: close' : '');
     response.onWritable(() => {
       if (this.#rest.length > 0) this.#nextBytes = 1;

@@ -16,7 +16,7 @@ export class RangePage {
   #prefixBytes = 0;
   #items = 0;
   /** Something was left out, so there is another page. */
-  #isCut = false;
+  isCut = false;
 
   constructor(range: RangeRequest, writer: ByteWriter) {
     this.#range = range;
@@ -30,13 +30,9 @@ export class RangePage {
     return this.#items + this.#prefixes.length;
   }
 
-  get isCut(): boolean {
-    return this.#isCut;
-  }
-
   /** With groups, a full page reads one more item, because the remaining keys may all belong to its last group. */
   get itemsLeft(): number {
-    if (this.#isCut) return 0;
+    if (this.isCut) return 0;
     return Math.max(this.#groups === null ? 0 : 1, this.#range.limit - this.count);
   }
 
@@ -45,7 +41,7 @@ export class RangePage {
   }
 
   readonly take = (item: ItemView): void => {
-    if (this.#isCut) return;
+    if (this.isCut) return;
     const { key, keyStart, keyLength } = item;
     const group = this.#groups?.next(key.subarray(keyStart, keyStart + keyLength)) ?? null;
     if (group === 'again') return;
@@ -60,7 +56,7 @@ export class RangePage {
     // Escapes and base64 make items longer than the scan counted. Each page has at least one item.
     if (count === this.#range.limit || (count > 0 && this.bytesLeft < prefix.length)) {
       writer.length = before;
-      this.#isCut = true;
+      this.isCut = true;
       return;
     }
     if (group === null) this.#items++;
