@@ -63,6 +63,15 @@ test('a restore replaces no setting that has rules of its own, and stores no inv
   assert.equal(motto.current, before);
 });
 
+test('a setting that does not fit into a log entry is rejected, and the node goes on', async () => {
+  await assert.rejects(
+    motto.update(() => ({ text: 'x'.repeat(32 * 1024 * 1024) })),
+    { code: 'too_large' },
+  );
+  await motto.update(() => ({ text: 'short' }));
+  assert.equal(motto.current?.text, 'short');
+});
+
 test('a change of a setting makes a node parse no other one, and a read parses nothing again', async () => {
   let parsed = 0;
   const counted = await running.settings.open(

@@ -85,16 +85,22 @@ const SETTING = jsonRpc<SwapRequest, Versioned>(peerWire.Rpc.SETTING, 'a setting
   swap: ({ name, epoch, document }) => typeof name === 'string' && Number.isSafeInteger(epoch) && isObject(document),
 });
 const SWAP_TIMEOUT_MS = 2000;
+/** A node whose compare-and-swap has failed retries within this time, unless the node has given up. */
+const SWAP_RETRY_MS = 2000;
+
+interface SettingsContext extends ClusterContext {
+  readonly maxEntryBytes: number;
+}
 
 /** All settings that are open on this node. */
 export class Settings {
   /** Set by streams/mirror/ before the node serves requests. */
   role: MirrorRole = NO_MIRROR;
-  readonly #context: ClusterContext;
+  readonly #context: SettingsContext;
   readonly #byName = new Map<string, Setting<Versioned>>();
   readonly #endpoint: RpcEndpoint<SwapRequest, Versioned>;
 
-  constructor(context: ClusterContext) {
+  constructor(context: SettingsContext) {
     this.#context = context;
     this.#endpoint = new RpcEndpoint(context, SETTING, SWAP_TIMEOUT_MS, (request) => this.#swap(request));
     context.host.meta.onApplied({ entry: (entry) => this.#refresh(namesIn(entry)), gap: () => this.#refresh(null) });
@@ -164,7 +170,7 @@ export class Setting<T extends Versioned> {
   readonly definition: SettingDefinition<T>;
   /** The row is damaged on this node, so `current` may be missing or old. */
   isUnreadable = false;
-  readonly #context: ClusterContext;
+  readonly #context: SettingsContext;
   readonly #endpoint: RpcEndpoint<SwapRequest, Versioned>;
   readonly #settings: Pick<Settings, 'role' | 'refuseOnMirror'>;
   readonly #onChanged: ((document: T) => void) | undefined;
@@ -176,9 +182,10 @@ export class Setting<T extends Versioned> {
   #refreshCount = 0;
   /** Changes run one after the other. */
   readonly #changes = new Semaphore(1);
+  #contendedUntilMs = -Infinity;
 
   constructor(
-    context: ClusterContext,
+    context: SettingsContext,
     endpoint: RpcEndpoint<SwapRequest, Versioned>,
     settings: Pick<Settings, 'role' | 'refuseOnMirror'>,
     definition: SettingDefinition<T>,
@@ -201,6 +208,14 @@ export class Setting<T extends Versioned> {
   /** On the leader of the meta group: true if `current` reflects every change in the log. */
   get isSettled(): boolean {
     return this.#refreshCount === 0 && !this.#context.host.meta.findUnapplied(CLUSTER_DATA, this.#key);
+  }
+
+  /**
+   * On the leader of the meta group: true while a failed compare-and-swap is about to be retried. Code that changes the
+   * setting many times a second must pause meanwhile, or every retry from a distant node would fail too.
+   */
+  get isContended(): boolean {
+    return this.#context.clock.monotonicMs() < this.#contendedUntilMs;
   }
 
   /** A linearizable read. It rejects while the meta group has no leader. */
@@ -249,6 +264,7 @@ export class Setting<T extends Versioned> {
   compareAndSwap(epoch: number, next: SettingChange<T>): Promise<T | null> {
     return this.change((current) => {
       const found = current?.epoch ?? 0;
+      this.#contendedUntilMs = found === epoch ? -Infinity : this.#context.clock.monotonicMs() + SWAP_RETRY_MS;
       if (found === epoch || bugPlanted('setting-epoch-unchecked')) return next(current);
       const conflict = `the setting "${this.definition.name}" was changed at the same time`;
       throw new CairnError('not_ready', `${conflict} (expected epoch ${epoch}, found ${found}); retry`);
@@ -331,10 +347,15 @@ export class Setting<T extends Versioned> {
   }
 
   #append(value: Uint8Array): Promise<void> {
-    const { host } = this.#context;
+    const { host, maxEntryBytes } = this.#context;
     const { meta } = host;
     return new Promise((resolve, reject) => {
-      host.proposing.rowsOf(meta).put(CLUSTER_DATA, this.#key, value, 0, '');
+      const rows = host.proposing.rowsOf(meta);
+      rows.put(CLUSTER_DATA, this.#key, value, 0, '');
+      if (rows.length > maxEntryBytes) {
+        const expected = `expected at most ${maxEntryBytes} bytes for the setting "${this.definition.name}"`;
+        throw new CairnError('too_large', `${expected}, found ${rows.length}`);
+      }
       const refusal = host.proposing.append(meta, host.nextRevision(meta), null, (error) => {
         if (error === null) resolve();
         else reject(error);

@@ -147,7 +147,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     clusterId: identity.clusterId,
     maxEntryBytes,
     directory,
-    settings: new Settings(cluster),
+    settings: new Settings({ ...cluster, maxEntryBytes }),
     map,
     calls: new LeaderCalls({ ...cluster, map }),
     mirrorView: new MirrorView(options),

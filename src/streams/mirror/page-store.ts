@@ -153,7 +153,8 @@ export class PageStore {
     try {
       do {
         const pause = sleep(clock, MIN_WATERMARK_INTERVAL_MS);
-        if (this.#reached > role.state.mark!.revision) {
+        // A promotion that was requested at another node changes the same setting, and goes first.
+        if (this.#reached > role.state.mark!.revision && !role.setting.isContended) {
           this.#hasNewRows = false;
           await change((state) => ({ mark: this.#watermarkAt(this.#reached, [...this.#indexes], state) }));
         }

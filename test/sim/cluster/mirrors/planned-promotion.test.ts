@@ -255,3 +255,21 @@ const lateRows: Story = async (world) => {
 test('rows of an earlier follower do not reach the new source', async () => {
   await staged(PAIR, lateRows);
 });
+
+test('a node far from the leader of a busy standby begins a promotion, although the watermark keeps changing', () => {
+  const zones = { zones: 'abc', roundTripsMs: { ab: 30, ac: 150, bc: 150 } };
+  return staged({ ...PAIR, sourceNodes: 1, mirrorNodes: 3, zones }, async (world) => {
+    // The writes do not wait for each other, so the standby gets new rows all the time.
+    for (let i = 0; i < 250; i++) {
+      world.scheduler.schedule(
+        i * 20,
+        () => void world.writers.write(world.a, 'single', [{ key: `a/${i}`, value: '1' }]),
+      );
+    }
+    await world.pass(1000);
+    const { node, machine } = world.b.cluster.hosts.findLast((host) => host !== world.b.metaLeader)!.running!;
+    world.promoted(await world.run(machine.events.run(() => node.mirror.promote({ force: false }))));
+    await world.pass(10_000);
+    assert.equal(stateOf(world.b).role, 'source');
+  });
+});
