@@ -43,7 +43,7 @@ export function sendLarge(response: HttpResponse): void {
 
 const ok: RouteHandler = (response) => void response.end('ok');
 
-/** What every implementation of `Http` must do. The time-outs are in `http-timeouts.test.ts`. */
+/** What every implementation of `Http` must do. The time-outs are in `http-timeouts.system.test.ts`. */
 export function httpConformance(server: TestedServer): void {
   const it = (name: string, run: (t: TestContext) => Promise<void>): void => void test(`${server.name}: ${name}`, run);
   const listen = async (

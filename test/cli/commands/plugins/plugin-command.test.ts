@@ -1,4 +1,4 @@
-// test/docs/plugins.test.ts runs the command against real plugins. Here a server gives the answers
+// test/docs/plugins.system.test.ts runs the command against real plugins. Here a server gives the answers
 // that a real node has only for moments, or in an earlier release.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
