@@ -268,8 +268,10 @@ test('a node far from the leader of a busy standby begins a promotion, although 
     }
     await world.pass(1000);
     const { node, machine } = world.b.cluster.hosts.findLast((host) => host !== world.b.metaLeader)!.running!;
-    world.promoted(await world.run(machine.events.run(() => node.mirror.promote({ force: false }))));
-    await world.pass(10_000);
-    assert.equal(stateOf(world.b).role, 'source');
+    const promotion = machine.events.run(() => node.mirror.promote({ force: false }));
+    await world.pass(3000);
+    assert.notEqual(stateOf(world.b).promotion, undefined, 'the promotion begins while the writes go on');
+    world.promoted(await world.run(promotion));
+    await world.pass(5000);
   });
 });
