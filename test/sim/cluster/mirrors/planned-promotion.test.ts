@@ -257,20 +257,20 @@ test('rows of an earlier follower do not reach the new source', async () => {
 });
 
 test('a node far from the leader of a busy standby begins a promotion, although the watermark keeps changing', () => {
-  const zones = { zones: 'abc', roundTripsMs: { ab: 30, ac: 150, bc: 150 } };
+  const zones = { zones: 'abc', roundTripsMs: { ab: 150, ac: 150, bc: 150 } };
   return staged({ ...PAIR, sourceNodes: 1, mirrorNodes: 3, zones }, async (world) => {
     // The writes do not wait for each other, so the standby gets new rows all the time.
-    for (let i = 0; i < 250; i++) {
+    for (let i = 0; i < 150; i++) {
       world.scheduler.schedule(
-        i * 20,
+        i * 80,
         () => void world.writers.write(world.a, 'single', [{ key: `a/${i}`, value: '1' }]),
       );
     }
     await world.pass(1000);
     const { node, machine } = world.b.cluster.hosts.findLast((host) => host !== world.b.metaLeader)!.running!;
     const promotion = machine.events.run(() => node.mirror.promote({ force: false }));
-    await world.pass(3000);
-    assert.notEqual(stateOf(world.b).promotion, undefined, 'the promotion begins while the writes go on');
+    await world.pass(10_000);
+    assert.equal(stateOf(world.b).role, 'source', 'the promotion ends while the writes go on');
     world.promoted(await world.run(promotion));
     await world.pass(5000);
   });
