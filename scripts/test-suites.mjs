@@ -19,7 +19,7 @@ const LARGE_PACKAGE_OF_FOLDER = {
   console: ONNX_RUNTIME,
 };
 
-/** Returns 'quick', 'system', 'sim' or 'check'. `file` is a compiled test, such as `dist/test/client/watch.system.test.js`. */
+/** Returns 'quick', 'system', 'sim' or 'check'. `file` is a compiled test, such as `dist/test/base/fifo.test.js`. */
 export function suiteOf(file) {
   if (file.includes('.system.')) return 'system';
   if (file.includes('.sim.')) return 'sim';
