@@ -57,7 +57,9 @@ export class Freshness {
     const { known } = this.#options;
     known.tick();
     this.#confirm();
-    this.#tickIn(known.problem === null ? TICK_MS : HURRIED_TICK_MS);
+    // With a short `--auth-max-age`, a round whose response is lost must leave time for another round.
+    const tickMs = known.hasUsers ? Math.min(TICK_MS, known.maxAgeMs / 4) : TICK_MS;
+    this.#tickIn(known.problem === null ? tickMs : HURRIED_TICK_MS);
   }
 
   #tickIn(delayMs: number): void {

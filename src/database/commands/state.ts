@@ -25,6 +25,8 @@ export interface State {
   readonly schemaEpoch: number;
   /** How far the revisions lag behind the wall clock. Each ttl is extended by this much. */
   readonly clockLag: Revision;
+  /** The time from which the retention of a retry's record counts (rule retries-meet-their-record). */
+  retentionStart(revision: Revision): Revision;
   readonly indexes: IndexUpkeep;
 }
 

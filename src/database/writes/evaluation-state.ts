@@ -24,7 +24,7 @@ interface MissingKey {
 export class EvaluationState implements State {
   readonly indexes: IndexChanges;
   readonly #engine: Engine;
-  readonly #host: Pick<GroupHost, 'clockLag'>;
+  readonly #host: Pick<GroupHost, 'clockLag' | 'clusterClocks'>;
   readonly #validator: ValueValidator;
   #group: Group | null = null;
   #timestamp: Revision = 0;
@@ -37,7 +37,7 @@ export class EvaluationState implements State {
   /** Keys that must be read from disk first. */
   #missing: MissingKey[] = [];
 
-  constructor(engine: Engine, validator: ValueValidator, host: Pick<GroupHost, 'clockLag'>) {
+  constructor(engine: Engine, validator: ValueValidator, host: Pick<GroupHost, 'clockLag' | 'clusterClocks'>) {
     this.indexes = new IndexChanges(engine);
     this.#engine = engine;
     this.#host = host;
@@ -71,6 +71,10 @@ export class EvaluationState implements State {
 
   get clockLag(): Revision {
     return this.#host.clockLag;
+  }
+
+  retentionStart(revision: Revision): Revision {
+    return Math.max(revision + this.clockLag, this.#host.clusterClocks.upperMedian);
   }
 
   violation(key: Key, value: ValueToStore): CairnError | null {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { GroupHost } from '../../../src/replication/groups/group-host.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { BLOCKED, type Engine } from '../../../src/storage/engine/engine.js';
 import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
@@ -9,7 +10,7 @@ import { leadingGroup } from '../../replication/groups/leading-group.js';
 
 test('a write that waits for a worker is not given the keys that later writes miss', () => {
   const allOnDisk = { lookup: () => BLOCKED } as unknown as Engine;
-  const state = new EvaluationState(allOnDisk, { begin: () => {} } as unknown as ValueValidator, { clockLag: 0 });
+  const state = new EvaluationState(allOnDisk, { begin: () => {} } as unknown as ValueValidator, { clockLag: 0 } as GroupHost);
   const group = leadingGroup();
   const key = hashKey(Buffer.from('a'), 1);
   const ofFirst = state.open(group, 10, null, 0).takeMissing();

@@ -179,7 +179,7 @@ export class IdempotencyKeys {
       const expected = `expected an answer of at most ${MAX_ANSWER_BYTES} bytes to a request with an Idempotency-Key`;
       return new CairnError('too_large', `${expected}, found ${answer.length}`);
     }
-    const expiresAt = revision + state.clockLag + DAY;
+    const expiresAt = state.retentionStart(revision) + DAY;
     // The limit of records bounds these reservations too.
     const reservationKey = this.#ownReservationKey(command, retry);
     if (reservationKey !== null) rows.put(RETRIES, reservationKey, retry.fingerprint, expiresAt, '');

@@ -90,7 +90,7 @@ export class Sessions {
     writeUint53(payload, 0, call.sequence);
     payload.set(answer, SEQUENCE_BYTES);
     const client = this.#clientOf(call);
-    rows.put(RETRIES, this.#keyOf(client, call.slot), payload, revision + state.clockLag + RETENTION, '');
+    rows.put(RETRIES, this.#keyOf(client, call.slot), payload, state.retentionStart(revision) + RETENTION, '');
     const sequences = sequencesOf(client, group);
     if (sequences[call.slot] === undefined) this.#grows();
     // This is also right if the entry is not appended after all: then the row is read once more.

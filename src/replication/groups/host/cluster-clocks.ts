@@ -53,6 +53,7 @@ export class ClusterClocks {
   readonly #startedMs: number;
   #median = -Infinity;
   #renewedMs = -Infinity;
+  #upperMedian: Revision = 0;
 
   /** `meta` is the group that all nodes are members of. `groups` includes it. */
   constructor(meta: Voting, groups: readonly Voting[], clock: Clock, own: Pick<RevisionClock, 'wall'>) {
@@ -75,6 +76,7 @@ export class ClusterClocks {
     if (monotonicMs - this.#renewedMs >= RENEW_MS) {
       this.#renewedMs = monotonicMs;
       this.#median = this.#newMedian(monotonicMs);
+      this.#upperMedian = this.#newUpperMedian(monotonicMs);
     }
     if (bugPlanted('cluster-clock-uncapped')) return Infinity;
     return Math.floor(this.#median + monotonicMs * REVISIONS_PER_MS) + AHEAD;
@@ -86,6 +88,21 @@ export class ClusterClocks {
    */
   get isKnown(): boolean {
     return this.#median !== -Infinity;
+  }
+
+  /**
+   * The time that at least half of the known wall clocks have reached, or 0 on a single node. The revisions of a leader
+   * with a slow clock jump to this time when another node takes over.
+   */
+  get upperMedian(): Revision {
+    return this.#upperMedian;
+  }
+
+  #newUpperMedian(monotonicMs: number): Revision {
+    if (this.#distances.size === 0) return 0;
+    const others = [...this.#distances.values()].map((distance) => distance + monotonicMs * REVISIONS_PER_MS);
+    // The extra value makes the later of two middle clocks the median.
+    return Math.floor(medianOf([Infinity, this.#own.wall, ...others]));
   }
 
   /** The local wall clock in milliseconds, or the majority's clock if the local clock is ahead of it. */
