@@ -164,3 +164,7 @@ const VERDICTS: ReadonlySet<string> = new Set<ErrorCode>([
 export function isVerdict(code: string): boolean {
   return VERDICTS.has(code);
 }
+
+export function invalidRequest(message: string): CairnError {
+  return new CairnError('invalid_request', message);
+}

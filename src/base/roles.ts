@@ -1,4 +1,4 @@
-import { CairnError } from './errors.js';
+import { invalidRequest } from './errors.js';
 
 /** `read` includes watching. */
 export const KEY_RIGHTS = ['read', 'write'] as const;
@@ -34,7 +34,7 @@ const EXAMPLE =
 /** Checks the `allow` of a role that a user has written. Throws `invalid_request`. */
 export function rulesOf(allow: unknown): readonly Rule[] {
   if (!Array.isArray(allow) || allow.length > MAX_RULES) {
-    throw wrong(`allow: expected a list of at most ${MAX_RULES} rules, found ${describe(allow)}`);
+    throw invalidRequest(`allow: expected a list of at most ${MAX_RULES} rules, found ${describe(allow)}`);
   }
   return allow.map((rule: unknown, i) => ruleOf(rule, `allow[${i}]`));
 }
@@ -50,20 +50,16 @@ function ruleOf(rule: unknown, where: string): Rule {
   if (length === 2 && typeof key === 'string' && key !== '' && 'rights' in members) {
     return { key, rights: namesOf(rights, KEY_RIGHTS, `${where}.rights`) };
   }
-  throw wrong(`${where}: expected ${EXAMPLE}, found ${describe(rule)}`);
+  throw invalidRequest(`${where}: expected ${EXAMPLE}, found ${describe(rule)}`);
 }
 
 function namesOf<T extends string>(value: unknown, known: readonly T[], where: string): readonly T[] {
   if (Array.isArray(value) && value.length > 0 && value.every((each) => known.includes(each as T))) {
     return [...new Set(value as T[])];
   }
-  throw wrong(`${where}: expected a list with ${known.join(' or ')}, found ${describe(value)}`);
+  throw invalidRequest(`${where}: expected a list with ${known.join(' or ')}, found ${describe(value)}`);
 }
 
 function describe(value: unknown): string {
   return value === undefined ? 'nothing' : JSON.stringify(value).slice(0, 100);
-}
-
-function wrong(text: string): CairnError {
-  return new CairnError('invalid_request', text);
 }

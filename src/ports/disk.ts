@@ -96,3 +96,7 @@ export class DiskError extends Error {
     this.path = path;
   }
 }
+
+export function isOutOfSpace(error: unknown): error is DiskError & { readonly code: 'ENOSPC' } {
+  return error instanceof DiskError && error.code === 'ENOSPC';
+}

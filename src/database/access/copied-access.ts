@@ -100,6 +100,6 @@ function isRule(rule: AuthConfig['roles'][number]['allow'][number]): boolean {
   return typeof ('key' in rule ? rule.key : rule.prefix) === 'string' && areTexts(rule.rights);
 }
 
-function areTexts(list: unknown): boolean {
+export function areTexts(list: unknown): list is readonly string[] {
   return Array.isArray(list) && list.every((each) => typeof each === 'string');
 }

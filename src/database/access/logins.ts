@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Passwords } from '../../ports/passwords.js';
 import { LOGGED_IN, LOGIN_MS, type User } from './auth-config.js';
@@ -172,10 +172,7 @@ export class Logins {
   async hash(password: string): Promise<string> {
     const { length } = password;
     if (length < 8 || length > MAX_PASSWORD_BYTES) {
-      throw new CairnError(
-        'invalid_request',
-        `password: expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`,
-      );
+      throw invalidRequest(`password: expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`);
     }
     return this.#passwords.hash(password);
   }

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60 };
 /** Clients send several requests at a time, also where the limit is low. */
@@ -34,10 +34,7 @@ export class RateLimit {
     const [, requests = '', unit = ''] = (typeof text === 'string' && /^([1-9]\d{0,8})\/([sm])$/.exec(text)) || [];
     if (requests !== '') return new RateLimit(Number(requests), SECONDS[unit]!);
     const found = JSON.stringify(text)?.slice(0, 100) ?? 'nothing';
-    throw new CairnError(
-      'invalid_request',
-      `expected requests per second or minute, as 5000/s or 300/m, found ${found}`,
-    );
+    throw invalidRequest(`expected requests per second or minute, as 5000/s or 300/m, found ${found}`);
   }
 
   toString(): string {

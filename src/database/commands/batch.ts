@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import {
   errorFromWire,
@@ -46,7 +46,7 @@ export const BATCH: CommandSpec<Batch> = {
       if (problem !== null) return problem;
     }
     if (repeatedKeys(operations).length === 0) return null;
-    return new CairnError('invalid_request', 'expected each key once in a batch, found one twice');
+    return invalidRequest('expected each key once in a batch, found one twice');
   },
 
   evaluate({ operations }, state, limits, revision, rows) {

@@ -1,5 +1,5 @@
 import { compareBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
 import type { DeleteUnchanged, Done, Outcome } from './command.js';
@@ -52,12 +52,12 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
 
 /** Validates a command before it is split, so that an invalid command deletes nothing. */
 export function pageProblem({ keys, upTo }: DeleteUnchanged, maxKeys: number): CairnError | null {
-  if (upTo < 1) return new CairnError('invalid_request', 'up_to: expected a revision, found 0 or none');
-  if (keys.length === 0) return new CairnError('invalid_request', 'keys: expected at least one, found none');
+  if (upTo < 1) return invalidRequest('up_to: expected a revision, found 0 or none');
+  if (keys.length === 0) return invalidRequest('keys: expected at least one, found none');
   if (keys.length > maxKeys) return tooManyKeys(keys.length, maxKeys);
   for (let i = 1; i < keys.length; i++) {
     if (compareBytes(keys[i - 1]!.bytes, keys[i]!.bytes) < 0) continue;
-    return new CairnError('invalid_request', `keys[${i}]: expected a key behind the one before, found another one`);
+    return invalidRequest(`keys[${i}]: expected a key behind the one before, found another one`);
   }
   return firstProblem(keys, keyProblem);
 }

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import { wholeNumber } from '../../encoding/json/decimal.js';
 import { JsonPatch } from '../../encoding/json/json-patch.js';
 import { findValue } from '../../encoding/json/find.js';
@@ -21,7 +21,7 @@ export const INCREMENT: OperationSpec<Increment, OperationFields> = {
 
 function amountProblem(by: number): CairnError | null {
   if (Number.isSafeInteger(by)) return null;
-  return new CairnError('invalid_request', `expected a whole number within 2^53 to add, found ${by}`);
+  return invalidRequest(`expected a whole number within 2^53 to add, found ${by}`);
 }
 
 const NO_MEMBERS = Buffer.from('{}');

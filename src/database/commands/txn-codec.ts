@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
 import { OPERATORS, type Answer, type Compare, type Txn, type TxnOperation } from './command.js';
 import { COMPARE, type CompareFields } from './compare.js';
@@ -42,17 +42,19 @@ function keyOf(bytes: Uint8Array | null | undefined, partitionCount: number): Ke
 
 function compareOf(key: Key, { operator: number, revision, exists, value, path }: CompareFields, i: number): Compare {
   const operator = OPERATORS[number ?? 0];
-  if (operator === undefined) throw unknown(`compare[${i}]: expected an operator from 0 to 5, found ${number}`);
+  if (operator === undefined) throw invalidRequest(`compare[${i}]: expected an operator from 0 to 5, found ${number}`);
   if (typeof revision === 'number') return { target: 'revision', key, operator, revision };
   if (value) return { target: 'value', key, operator, value, path: path ?? '' };
   if (typeof exists === 'boolean' && operator === '=') return { target: 'exists', key, exists };
-  throw unknown(`compare[${i}]: expected a revision, a value, or exists with the operator EQUAL; found none of them`);
+  throw invalidRequest(
+    `compare[${i}]: expected a revision, a value, or exists with the operator EQUAL; found none of them`,
+  );
 }
 
 function operationOf(fields: OperationFields, partitionCount: number, list: string, i: number): TxnOperation {
   const { put, delete: deletion, get, patch, increment } = fields;
   if (put?.condition || deletion?.condition || patch?.condition) {
-    throw unknown(`${list}[${i}]: expected no condition, found one: conditions belong into compare`);
+    throw invalidRequest(`${list}[${i}]: expected no condition, found one: conditions belong into compare`);
   }
   const key = keyOf((put ?? deletion ?? patch ?? increment ?? get)?.key, partitionCount);
   // Without a condition, as checked above.
@@ -62,11 +64,7 @@ function operationOf(fields: OperationFields, partitionCount: number, list: stri
   if (increment) return { kind: 'increment', key, path: increment.path ?? '', by: increment.by ?? 0 };
   if (get && !get.at && !get.consistency) return { kind: 'get', key };
   const expected = 'expected a put, delete, patch, increment, or a get of a key alone';
-  throw unknown(`${list}[${i}]: ${expected}; found none of them`);
-}
-
-function unknown(message: string): CairnError {
-  return new CairnError('invalid_request', message);
+  throw invalidRequest(`${list}[${i}]: ${expected}; found none of them`);
 }
 
 export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): TxnAnswerFields {

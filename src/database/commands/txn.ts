@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { CommandSpec } from './command-spec.js';
 import type { Compare, Txn, TxnOperation } from './command.js';
 import { COMPARE } from './compare.js';
@@ -113,7 +113,7 @@ export function isGet({ kind }: TxnOperation): boolean {
 export function lengthProblem(...lengths: readonly number[]): CairnError | null {
   const longest = Math.max(...lengths);
   if (longest === 0) {
-    return new CairnError('invalid_request', 'expected a transaction that names a key, found an empty one');
+    return invalidRequest('expected a transaction that names a key, found an empty one');
   }
   if (longest <= MAX_TXN_OPERATIONS) return null;
   const expected = `expected at most ${MAX_TXN_OPERATIONS} entries in each list of a transaction`;

@@ -1,5 +1,5 @@
 import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import { without, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
@@ -77,7 +77,7 @@ export async function deleteStep(
   const scan = await service.openScan(isDry && deletion.upTo === 0 ? { ...range, countOnly: true } : range);
   try {
     const upTo = deletion.upTo || scan.revision;
-    if (upTo > scan.revision) throw new CairnError('invalid_request', `revision ${upTo} is in the future`);
+    if (upTo > scan.revision) throw invalidRequest(`revision ${upTo} is in the future`);
     if (isDry) return { deleted: await countUnchanged(scan, upTo, caller), upTo, lastKey: null };
     let deleted = 0;
     for (const part of without({ startKey, endKey }, writable)) {

@@ -13,7 +13,7 @@
 // details.
 
 import { assert } from '../../base/assert.js';
-import { CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
+import { invalidRequest, CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
@@ -340,5 +340,5 @@ function tooLargeIn(parts: readonly PreparedTxnPart[]): CairnError | null {
 
 function answerOfAnother(): CairnError {
   const found = 'found the recorded answer of another request';
-  return new CairnError('invalid_request', `expected a new sequence number for each write of a session, ${found}`);
+  return invalidRequest(`expected a new sequence number for each write of a session, ${found}`);
 }

@@ -5,7 +5,7 @@
 // a topic. A change marks its topics. When the resolved revision has passed it, it is read once and
 // published as one list. Clients pull: one that has missed a list reads it from the MVCC history.
 
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
 import { ALL_KEYS, disjoint, without, type KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -199,7 +199,7 @@ export class Watches implements WatchHost {
     const { ranges, since, withPrevious } = options;
     if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
     const own = disjoint(ranges);
-    if (own.length === 0) throw new CairnError('invalid_request', 'expected keys to watch, found an empty range');
+    if (own.length === 0) throw invalidRequest('expected keys to watch, found an empty range');
     const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious);
     let topic: Topic | null = null;
     let state: StateScan | null = null;

@@ -80,12 +80,13 @@ class RequestReader extends Uint53Reader {
   }
 }
 
-function decode<T>(
+/** Throws `protocol_error` for bytes that are no such message. */
+export function decode<T>(
   type: { decode(reader: protobuf.Reader): T },
   bytes: Uint8Array,
   start: number,
   end: number,
-  Reader = Uint53Reader,
+  Reader: new (bytes: Uint8Array) => protobuf.Reader = Uint53Reader,
 ): T {
   try {
     return type.decode(new Reader(bytes.subarray(start, end)));

@@ -1,5 +1,5 @@
 import protobuf from 'protobufjs/minimal.js';
-import { CairnError } from '../../base/errors.js';
+import { decode } from './client-protocol.js';
 import { cairn } from './generated/peer.js';
 import { encodePeerFrame } from './peer-frame.js';
 
@@ -117,24 +117,14 @@ function checked(value: number): number {
   return value;
 }
 
-function decode<T>(type: { decode(reader: protobuf.Reader): T }, bytes: Uint8Array, start: number, end: number): T {
-  try {
-    return type.decode(new PeerReader(bytes.subarray(start, end)));
-  } catch (error) {
-    throw new CairnError('protocol_error', `expected a protobuf message in the frame: ${(error as Error).message}`, {
-      cause: error,
-    });
-  }
-}
-
 /** Decodes the body of a frame. Throws `protocol_error`. Byte fields are views of `bytes`. */
 export function decodePeerFrame(bytes: Uint8Array, start: number, end: number): PeerFrame {
-  return decode(peerWire.PeerFrame, bytes, start, end);
+  return decode(peerWire.PeerFrame, bytes, start, end, PeerReader);
 }
 
 /** Decodes a message that travels as an opaque body. Throws `protocol_error`. */
 export function decodePeerMessage<T>(type: { decode(reader: protobuf.Reader): T }, bytes: Uint8Array): T {
-  return decode(type, bytes, 0, bytes.length);
+  return decode(type, bytes, 0, bytes.length, PeerReader);
 }
 
 export function encodeSnapshotFields(fields: SnapshotFields): Uint8Array {

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import { validateJson } from '../codec/json-scan.js';
 import { JsonText } from './json-text.js';
 import { ABSENT, MemberFinder } from './member-finder.js';
@@ -215,5 +215,5 @@ function checkMembers(patch: JsonText, value: number, before: number): number {
 }
 
 function refusal(expected: string): CairnError {
-  return new CairnError('invalid_request', `the merge patch: expected ${expected}`);
+  return invalidRequest(`the merge patch: expected ${expected}`);
 }

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import { validateJson } from '../codec/json-scan.js';
 import { TextValue } from './draft.js';
 import { JsonText } from './json-text.js';
@@ -75,7 +75,7 @@ function parseOperation(text: JsonText, entry: number): Operation {
 }
 
 function refusal(where: string, expected: string): CairnError {
-  return new CairnError('invalid_request', `${where === '' ? '' : `${where}: `}expected ${expected}`);
+  return invalidRequest(`${where === '' ? '' : `${where}: `}expected ${expected}`);
 }
 
 /** Describes a value in an error. It names only the kind, because errors may be logged. */

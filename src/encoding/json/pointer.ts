@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import { MAX_JSON_DEPTH } from '../codec/json-scan.js';
 
 /** A JSON pointer (RFC 6901). */
@@ -22,7 +22,7 @@ export function parsePointer(text: string): Pointer {
 }
 
 function refusal(text: string, expected: string): CairnError {
-  return new CairnError('invalid_request', `expected ${expected}, found ${JSON.stringify(shortened(text))}`);
+  return invalidRequest(`expected ${expected}, found ${JSON.stringify(shortened(text))}`);
 }
 
 export function pointerTo(steps: readonly string[]): string {

@@ -147,7 +147,3 @@ export function throwIf(problem: CairnError | null): void {
 export function prefixed(prefix: string, error: CairnError): CairnError {
   return new CairnError(error.code, `${prefix}${error.message}`, { extra: error.extra ?? {}, cause: error });
 }
-
-export function invalidRequest(message: string): CairnError {
-  return new CairnError('invalid_request', message);
-}

@@ -16,8 +16,7 @@ import {
 } from '../../replication/cluster/members/node-identity.js';
 import { NO_KEYS, type KeyList } from '../../encoding/codec/encryption-keys.js';
 import { missingKeys } from '../../encoding/codec/keyring.js';
-import { isOutOfSpace } from '../../storage/engine/retry.js';
-import type { SyncDisk } from '../../ports/disk.js';
+import { isOutOfSpace, type SyncDisk } from '../../ports/disk.js';
 
 /** Returns the listed keys. They include PLAIN if a file may be unencrypted. */
 export function keysInUse(dataDir: string, { keysInUse: names, logId }: NodeIdentity): KeyId[] {

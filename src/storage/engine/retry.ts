@@ -1,15 +1,11 @@
 import { CairnError } from '../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
-import { DiskError, type Disk } from '../../ports/disk.js';
+import { isOutOfSpace, DiskError, type Disk } from '../../ports/disk.js';
 
 const FIRST_DELAY_MS = 50;
 const LONGEST_DELAY_MS = 5_000;
 const SPACE_CHECK_MS = 500;
-
-export function isOutOfSpace(error: unknown): boolean {
-  return error instanceof DiskError && error.code === 'ENOSPC';
-}
 
 /** A worker died, or no file descriptor was left: the same work may succeed later. */
 export function isTransient(error: unknown): boolean {

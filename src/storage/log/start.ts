@@ -2,7 +2,7 @@ import { CorruptionError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Keyring } from '../../encoding/codec/keyring.js';
-import { DiskError, type SyncDisk } from '../../ports/disk.js';
+import { isOutOfSpace, DiskError, type SyncDisk } from '../../ports/disk.js';
 import type { Random } from '../../ports/random.js';
 import { makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.js';
 import { copyRecords, fitsCopies } from './copy-records.js';
@@ -184,7 +184,7 @@ function takeFile(
     makeZerosSync(disk, directory, files.nextSpareNumber++, segmentBytes, path);
     return { path, isShortOfSpace: false };
   } catch (error) {
-    if (!isDiskFull(error) || segments.length === 0) throw error;
+    if (!isOutOfSpace(error) || segments.length === 0) throw error;
     const reserve = files.reserves.shift();
     if (reserve !== undefined) return { path: reservePath(directory, reserve), isShortOfSpace: true };
     return { path: makeSmallFile(options, files, segments, error), isShortOfSpace: true };
@@ -214,14 +214,10 @@ function makeSmallFile(
       return path;
     } catch (error) {
       // The free bytes may include some that the file system needs for itself.
-      if (!isDiskFull(error)) throw error;
+      if (!isOutOfSpace(error)) throw error;
     }
   }
   throw fullDisk;
-}
-
-function isDiskFull(error: unknown): error is DiskError {
-  return error instanceof DiskError && error.code === 'ENOSPC';
 }
 
 /**

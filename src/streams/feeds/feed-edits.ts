@@ -6,7 +6,7 @@
 // that it is stored. So a replay raises `run` by one, however often its write is repeated.
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
-import { CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
 import { randomHex } from '../../ports/random.js';
@@ -130,7 +130,7 @@ export class FeedEdits {
     const { prefix, filter = null, prev = false, keysOnly = false, since, initial = false } = request;
     if (prefix === undefined || request.sink === undefined) {
       const missing = prefix === undefined ? 'prefix (an empty one is all keys)' : 'sink';
-      throw invalid(`expected prefix and sink for the new feed "${name}", found no ${missing}`);
+      throw invalidRequest(`expected prefix and sink for the new feed "${name}", found no ${missing}`);
     }
     const refusal = by && prefixRefusal(by, { prefix });
     if (refusal !== null) throw refusal;
@@ -265,25 +265,26 @@ function checkRequest(name: string, request: FeedRequest): void {
   const { prefix = '', filter, prev, keysOnly, maxBytes = 1 } = request;
   if (!FEED_NAME.test(name)) {
     const expected = 'expected 1 to 64 letters, digits, ".", "_" and "-", with a letter or digit first';
-    throw invalid(`name: ${expected}, found ${JSON.stringify(name.slice(0, 100))}`);
+    throw invalidRequest(`name: ${expected}, found ${JSON.stringify(name.slice(0, 100))}`);
   }
   const bytes = Buffer.from(prefix);
-  if (bytes.toString() !== prefix) throw invalid('prefix: expected Unicode text, found half of a surrogate pair');
+  if (bytes.toString() !== prefix)
+    throw invalidRequest('prefix: expected Unicode text, found half of a surrogate pair');
   if (bytes.length > MAX_USER_KEY_BYTES) {
-    throw invalid(`prefix: expected at most ${MAX_USER_KEY_BYTES} bytes, found ${bytes.length}`);
+    throw invalidRequest(`prefix: expected at most ${MAX_USER_KEY_BYTES} bytes, found ${bytes.length}`);
   }
   if (!Number.isInteger(maxBytes) || maxBytes < 1 || maxBytes > MAX_BATCH_BYTES) {
-    throw invalid(`maxBytes: expected an integer from 1 to ${MAX_BATCH_BYTES}, found ${maxBytes}`);
+    throw invalidRequest(`maxBytes: expected an integer from 1 to ${MAX_BATCH_BYTES}, found ${maxBytes}`);
   }
-  if (prev === true && keysOnly === true) throw invalid('expected prev or keysOnly, found both');
+  if (prev === true && keysOnly === true) throw invalidRequest('expected prev or keysOnly, found both');
   checkStart(request);
   if (filter !== undefined) void new Matcher(parseFilterText(filter));
 }
 
 function checkStart({ since, initial }: FeedStart): void {
   if (since === undefined) return;
-  if (initial === true) throw invalid('expected since or initial, found both');
-  if (!Number.isSafeInteger(since) || since < 0) throw invalid(`since: expected a revision, found ${since}`);
+  if (initial === true) throw invalidRequest('expected since or initial, found both');
+  if (!Number.isSafeInteger(since) || since < 0) throw invalidRequest(`since: expected a revision, found ${since}`);
 }
 
 /** A file sink uses the backup's line format, which has no initial state and no previous values. */
@@ -291,7 +292,7 @@ function checkFits({ sink, prev, keysOnly }: Pick<Feed, 'sink' | 'prev' | 'keysO
   const found = Object.entries({ initial, prev, keysOnly }).find(([, isSet]) => isSet)?.[0];
   if (sink.type !== 'files' || found === undefined) return;
   const remedy = initial ? 'begin the feed from now, then copy the keys with `cairn export`' : 'leave it out';
-  throw invalid(`expected no initial, prev or keysOnly with a sink of files, found ${found}; ${remedy}`);
+  throw invalidRequest(`expected no initial, prev or keysOnly with a sink of files, found ${found}; ${remedy}`);
 }
 
 /** Throws `feed_refused` if the request changes more of the feed than its sink and `maxBytes`. */
@@ -310,8 +311,4 @@ function checkUnchanged({ name, prefix, filter, prev, keysOnly, asked }: Feed, r
 /** Removes white space from JSON text. Parsing and printing the text would round long numbers. */
 function withoutSpace(json: string): string {
   return json.replace(/("(?:[^"\\]|\\.)*")|\s+/g, '$1');
-}
-
-function invalid(message: string): CairnError {
-  return new CairnError('invalid_request', message);
 }

@@ -3,7 +3,7 @@
 
 import type { Identity } from '../../database/access/identity.js';
 import { copyBytes } from '../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { invalidRequest, CairnError, errorOrThrow } from '../../base/errors.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
@@ -251,7 +251,7 @@ function roleChanged(): CairnError {
 }
 
 function problemOf({ prefixes, standby }: MirrorCaller): CairnError | null {
-  const wrong = (text: string): CairnError => new CairnError('invalid_request', text);
+  const wrong = (text: string): CairnError => invalidRequest(text);
   if (prefixes.length === 0 || prefixes.length > MAX_PREFIXES) {
     return wrong(`expected 1 to ${MAX_PREFIXES} prefixes to follow, found ${prefixes.length}`);
   }

@@ -12,7 +12,10 @@ const NO_INDEXES: IndexUpkeep = {
 };
 
 /** What a `State` knows where a test has no schemas or indexes, and all clocks are right. */
-export const PLAIN_STATE: Pick<State, 'violation' | 'schemaEpoch' | 'clockLag' | 'retentionStart' | 'lastChange' | 'indexes'> = {
+export const PLAIN_STATE: Pick<
+  State,
+  'violation' | 'schemaEpoch' | 'clockLag' | 'retentionStart' | 'lastChange' | 'indexes'
+> = {
   lastChange: 0,
   violation: () => null,
   schemaEpoch: 0,

@@ -10,7 +10,11 @@ import { leadingGroup } from '../../replication/groups/leading-group.js';
 
 test('a write that waits for a worker is not given the keys that later writes miss', () => {
   const allOnDisk = { lookup: () => BLOCKED } as unknown as Engine;
-  const state = new EvaluationState(allOnDisk, { begin: () => {} } as unknown as ValueValidator, { clockLag: 0 } as GroupHost);
+  const state = new EvaluationState(
+    allOnDisk,
+    { begin: () => {} } as unknown as ValueValidator,
+    { clockLag: 0 } as GroupHost,
+  );
   const group = leadingGroup();
   const key = hashKey(Buffer.from('a'), 1);
   const ofFirst = state.open(group, 10, null, 0).takeMissing();

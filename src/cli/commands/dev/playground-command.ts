@@ -1,4 +1,5 @@
 import { Option, type Command } from 'commander';
+import { shellWord } from '../../../base/shell-word.js';
 import { neverBlock, openLineOutput } from '../../../platform/process/line-output.js';
 import { commandName } from '../../command-name.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
@@ -6,7 +7,7 @@ import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { colour, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { openHome, type Home } from './playground/home.js';
-import { Playground, quoted, type PlaygroundNode } from './playground/playground.js';
+import { Playground, type PlaygroundNode } from './playground/playground.js';
 import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
 import { zoneList } from './playground/zones.js';
 import { asWrittenTo } from '../../terminal/terminal-guard.js';
@@ -178,8 +179,8 @@ export function examples(
     ...(administrator === null
       ? []
       : [
-          `export CAIRN_TLS_CA=${quoted(administrator.caFile)}`,
-          `export CAIRN_TOKEN=$(cat ${quoted(administrator.tokenFile)})`,
+          `export CAIRN_TLS_CA=${shellWord(administrator.caFile)}`,
+          `export CAIRN_TOKEN=$(cat ${shellWord(administrator.tokenFile)})`,
         ]),
     `${curl} -X PUT ${first.http}/api/v1/kv/${KEY} -d '{"value": {"name": "John", "age": 30}}'`,
     `${curl} ${last.http}/api/v1/kv/${KEY}`,

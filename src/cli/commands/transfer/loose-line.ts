@@ -10,7 +10,7 @@ import {
   type OperationLine,
 } from '../../../streams/backup/format/line-reader.js';
 import { isConditionName } from '../../../base/condition-name.js';
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { parseDuration, timeToMs } from '../../../base/times.js';
 import { fromBase64 } from '../../../encoding/codec/base64.js';
 import { membersOf } from './import/json-members.js';
@@ -66,10 +66,7 @@ function refuseConditions(members: ReadonlyMap<string, string>): void {
   for (const [name, json] of members) {
     if (!isConditionName(name) || json === 'false') continue;
     const problem = `expected no condition, found ${JSON.stringify(name.slice(0, 100))}`;
-    throw new CairnError(
-      'invalid_request',
-      `${problem}; a batch can't honour it, so use \`cairn put\` or \`cairn txn\``,
-    );
+    throw invalidRequest(`${problem}; a batch can't honour it, so use \`cairn put\` or \`cairn txn\``);
   }
 }
 

@@ -1,5 +1,5 @@
 import { copyInto, equalRanges } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Features } from '../../../base/versions.js';
@@ -45,7 +45,7 @@ export function withRetry<T extends Command>(command: T, name: string, fingerpri
   const rowKey = rowKeyOf(name, user);
   if (rowKey === null) {
     const expected = `Idempotency-Key: expected 1 to ${MAX_NAME_LENGTH} characters of printable ASCII`;
-    throw new CairnError('invalid_request', `${expected}, found ${JSON.stringify(name.slice(0, 40))}`);
+    throw invalidRequest(`${expected}, found ${JSON.stringify(name.slice(0, 40))}`);
   }
   const isKnown = fingerprint.length === FINGERPRINT_BYTES;
   const bytes = isKnown ? Uint8Array.from(Buffer.from(fingerprint, 'latin1')) : fingerprintOf(command);

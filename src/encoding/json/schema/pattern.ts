@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import type { RE2JS } from 're2js';
 import { nameKey } from '../../../base/chosen-names.js';
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { shortened } from '../pointer.js';
 import { searchByDfa, type Search } from './metered-dfa.js';
 import { translatePattern } from './translate-pattern.js';
@@ -27,7 +27,7 @@ export class Patterns {
     this.#instructions += pattern.instructions;
     if (this.#instructions > MAX_INSTRUCTIONS) {
       const expected = `expected patterns of at most ${MAX_INSTRUCTIONS} instructions in all when they are compiled`;
-      throw new CairnError('invalid_request', `${expected}, found more at ${shortened(source)}`);
+      throw invalidRequest(`${expected}, found more at ${shortened(source)}`);
     }
     this.#known.set(nameKey(source), pattern);
     return pattern;
@@ -41,8 +41,7 @@ export class Pattern {
 
   /** Throws `invalid_request` for a pattern that JavaScript or RE2 does not know. */
   constructor(source: string, ignoresCase = false) {
-    const fail = (reason: string): CairnError =>
-      new CairnError('invalid_request', `pattern ${shortened(source)}: expected ${reason}`);
+    const fail = (reason: string): CairnError => invalidRequest(`pattern ${shortened(source)}: expected ${reason}`);
     try {
       void new RegExp(source, 'u');
     } catch {

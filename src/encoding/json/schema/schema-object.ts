@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest } from '../../../base/errors.js';
 import type { JsonText } from '../json-text.js';
 import type { Subschema } from './check-run.js';
 import { KNOWN_KEYWORDS, WITH_LIST, WITH_NAMED, WITH_SCHEMA } from './meta-schema.js';
@@ -39,10 +39,7 @@ export class SchemaObject {
   number(keyword: string): string {
     const source = this.text.source(this.position(keyword));
     if (source.length <= MAX_DIGITS) return source;
-    throw new CairnError(
-      'invalid_request',
-      `${keyword}: expected at most ${MAX_DIGITS} digits, found ${source.length}`,
-    );
+    throw invalidRequest(`${keyword}: expected at most ${MAX_DIGITS} digits, found ${source.length}`);
   }
 
   /** A whole number that is not negative, or `otherwise` without the keyword. */

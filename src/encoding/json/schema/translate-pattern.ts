@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest } from '../../../base/errors.js';
 
 /** The white space of JavaScript's `\s`, and everything else, as parts of a class. */
 const SPACE =
@@ -85,10 +85,10 @@ export function translatePattern(source: string): string {
       result += `\\x{${((parseInt(high, 16) - 0xd800) * 0x400 + parseInt(low, 16) - 0xdc00 + 0x10000).toString(16)}}`;
     } else if (control !== undefined) result += `\\x{${(control.charCodeAt(0) % 32).toString(16)}}`;
     else if (property !== undefined && name !== undefined) result += `\\${property}{${propertyOf(name)}}`;
-    else if (reference !== undefined) throw refusal('a reference to a group');
+    else if (reference !== undefined) throw invalidRequest('a reference to a group');
     else if (escaped !== undefined) result += translateEscape(escaped, isInClass);
     else if (empty !== undefined) result += empty === '[]' ? '[^\\x{0}-\\x{10ffff}]' : '[\\x{0}-\\x{10ffff}]';
-    else if (look !== undefined) throw refusal(look.startsWith('<') ? 'a lookbehind' : 'a lookahead');
+    else if (look !== undefined) throw invalidRequest(look.startsWith('<') ? 'a lookbehind' : 'a lookahead');
     else if (plain === undefined) result += '(?:';
     else if (isInClass) {
       isInClass = plain !== ']';
@@ -123,9 +123,5 @@ function propertyOf(name: string): string {
   if (value === undefined) return CATEGORIES[key] ?? key;
   if (['General_Category', 'gc'].includes(key)) return CATEGORIES[value] ?? value;
   if (['Script', 'sc'].includes(key)) return value;
-  throw refusal(`the property ${name}`);
-}
-
-function refusal(what: string): CairnError {
-  return new CairnError('invalid_request', what);
+  throw invalidRequest(`the property ${name}`);
 }

@@ -8,8 +8,7 @@ import {
   type Feature,
   type Features,
 } from '../../../base/versions.js';
-import { isOutOfSpace } from '../../../storage/engine/retry.js';
-import type { SyncDisk } from '../../../ports/disk.js';
+import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.js';
 import { atVersion, changeIdentity, type NodeIdentity } from './node-identity.js';
 
 export interface ClusterVersionOptions {

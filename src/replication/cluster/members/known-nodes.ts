@@ -1,5 +1,5 @@
+import { isOutOfSpace } from '../../../ports/disk.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import { isOutOfSpace } from '../../../storage/engine/retry.js';
 import type { Contact, NodeIdentity } from './node-identity.js';
 import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity, PeerAddress } from '../../peers/handshake.js';

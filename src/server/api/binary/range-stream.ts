@@ -1,3 +1,4 @@
+import { invalidRequest } from '../../../base/errors.js';
 import { copyBytes } from '../../../base/bytes.js';
 import { maxPageFrameBytes, writePageFrame, writePageItem } from '../../../encoding/codec/client-hot-codec.js';
 import type { Request } from '../../../encoding/codec/client-protocol.js';
@@ -9,7 +10,6 @@ import { countItems, giveItem, LastKey } from '../../../database/reads/scan-item
 import type { Scan } from '../../../database/reads/scan.js';
 import { shortBound } from '../../../database/reads/user-keys.js';
 import type { Service } from '../../../database/service/service.js';
-import { invalidRequest } from '../problem.js';
 import type { TcpLimits } from './limits.js';
 import { PageStream, type PageFrame, type StreamOwner } from './page-stream.js';
 import { checkBounds, readOptionsOf, stalenessField } from './requests.js';

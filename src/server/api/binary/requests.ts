@@ -1,5 +1,5 @@
 import { copyBytes, equalRanges } from '../../../base/bytes.js';
-import type { CairnError } from '../../../base/errors.js';
+import { invalidRequest, type CairnError } from '../../../base/errors.js';
 import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.js';
 import { wire, type ResponseFields, type Request } from '../../../encoding/codec/client-protocol.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
@@ -13,7 +13,7 @@ import {
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import { MAX_BOUND_BYTES } from '../../../database/reads/user-keys.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
-import { invalidRequest, throwIf } from '../problem.js';
+import { throwIf } from '../problem.js';
 import type { TcpLimits } from './limits.js';
 
 /** The members of the `oneof` of a Request in proto/client.proto. */

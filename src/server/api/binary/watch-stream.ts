@@ -1,12 +1,11 @@
 import { copyBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { wire, type Request, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { RecordView } from '../../../database/reads/record-view.js';
 import type { Service } from '../../../database/service/service.js';
 import type { Change, ChangeKind } from '../../../database/watch/change.js';
 import type { Watch } from '../../../database/watch/watch.js';
-import { invalidRequest } from '../problem.js';
 import { PageStream, type StreamOwner } from './page-stream.js';
 import { checkBounds, NO_BYTES } from './requests.js';
 

@@ -9,7 +9,7 @@
 import { GuardedCalls } from '../../../database/access/guarded-service.js';
 import type { Identity } from '../../../database/access/identity.js';
 import { copyBytes } from '../../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
 import { principalOf } from '../../../base/principal.js';
 import {
   decodeRequest,
@@ -32,7 +32,7 @@ import { PATCH } from '../operations/patch.js';
 import { PUT } from '../operations/put.js';
 import { DELETE_UNCHANGED } from '../operations/range-delete.js';
 import { TXN } from '../operations/txn.js';
-import { invalidRequest, throwIf } from '../problem.js';
+import { throwIf } from '../problem.js';
 
 /** The table of operations has `Mirror` itself, so it can't be imported here. */
 const WRITES: Readonly<Record<Command['kind'], BinaryRequest<Body>>> = {

@@ -2,7 +2,7 @@
 // framing, origin, token and rate limit. It then validates the query and the headers against the OpenAPI description of
 // the route, so a handler gets only the parameters that it describes.
 
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { FOREIGN_USER_NAME } from '../../../database/access/auth-config.js';
 import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
@@ -14,7 +14,6 @@ import { addressText, networkOf } from '../client-address.js';
 import type { DataCalls } from '../operations/data-calls.js';
 import type { Parameter } from '../operations/openapi-parts.js';
 import type { Route } from '../operations/operation.js';
-import { invalidRequest } from '../problem.js';
 import { tokenOf } from './authentication.js';
 import type { HttpContext } from './context.js';
 import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';

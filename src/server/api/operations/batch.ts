@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import type { BatchOperation, Command, Outcome } from '../../../database/commands/command.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
 import { putOf } from '../../../database/commands/put.js';
@@ -14,7 +14,7 @@ import { errorText } from '../http/request/key-list.js';
 import { clip } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { invalidRequest, prefixed } from '../problem.js';
+import { prefixed } from '../problem.js';
 import { commandRequest, NO_NAMES } from './binary-request.js';
 import { deleteProblem } from './delete.js';
 import {

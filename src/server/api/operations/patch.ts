@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { parseDuration } from '../../../base/times.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../../database/commands/command.js';
@@ -15,7 +15,7 @@ import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import type { Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten } from '../http/response/written-answer.js';
-import { invalidRequest, throwIf } from '../problem.js';
+import { throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
   duration,

@@ -3,7 +3,7 @@
 // finds the handler.
 
 import { isUtf8 } from 'node:buffer';
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import type { PluginsJson } from '../../../base/plugin-json.js';
 import type { AnswerMessage, PluginProblem } from '../../../base/plugin-messages.js';
 import type { HttpRequest } from '../../../ports/http.js';
@@ -14,15 +14,7 @@ import { readBody } from '../http/request/body.js';
 import { isJsonContentType, mediaTypeOf } from '../http/request/content-type.js';
 import { clip, decodePercent } from '../http/request/key.js';
 import { writeJson, type AnswerTarget } from '../http/response/answer.js';
-import {
-  PLUGIN_LABEL,
-  throwIf,
-  invalidRequest,
-  isErrorCode,
-  problemObject,
-  RETRY_AFTER_SECONDS,
-  statusOf,
-} from '../problem.js';
+import { PLUGIN_LABEL, throwIf, isErrorCode, problemObject, RETRY_AFTER_SECONDS, statusOf } from '../problem.js';
 import type { DataCalls, PluginCall } from './data-calls.js';
 import {
   array,

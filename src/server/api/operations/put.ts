@@ -1,4 +1,4 @@
-import { errorOrThrow, type CairnError } from '../../../base/errors.js';
+import { invalidRequest, errorOrThrow, type CairnError } from '../../../base/errors.js';
 import type { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { NEVER, type Put } from '../../../database/commands/command.js';
 import type { Condition } from '../../../database/commands/condition.js';
@@ -17,7 +17,7 @@ import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import { parseTtl } from '../http/request/ttl.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten, type WrittenKey } from '../http/response/written-answer.js';
-import { invalidRequest, prefixed, throwIf } from '../problem.js';
+import { prefixed, throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
   IDEMPOTENCY_KEY,

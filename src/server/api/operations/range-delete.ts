@@ -1,3 +1,4 @@
+import { invalidRequest } from '../../../base/errors.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { ALL_KEYS, keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
 import { pageProblem } from '../../../database/commands/delete-unchanged.js';
@@ -10,7 +11,7 @@ import { receiveJson } from '../http/request/body.js';
 import { readMembers, type JsonMembers } from '../http/request/json-members.js';
 import { decodeCursor, encodeCursor } from '../http/request/pages.js';
 import { boundaryBytes } from '../http/request/range-query.js';
-import { invalidRequest, throwIf } from '../problem.js';
+import { throwIf } from '../problem.js';
 import { commandRequest, rangeNames } from './binary-request.js';
 import {
   boolean,

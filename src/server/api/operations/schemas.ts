@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import type { HttpRequest } from '../../../ports/http.js';
@@ -16,7 +16,7 @@ import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.j
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
-import { invalidRequest, throwIf } from '../problem.js';
+import { throwIf } from '../problem.js';
 import type { SchemaCalls, DataCalls } from './data-calls.js';
 import {
   array,

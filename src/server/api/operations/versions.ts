@@ -1,5 +1,5 @@
 import { compareBytes, copyBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writePastVersion } from '../../../encoding/codec/items/list-item.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
@@ -17,7 +17,7 @@ import {
 } from '../http/request/pages.js';
 import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { invalidRequest, throwIf } from '../problem.js';
+import { throwIf } from '../problem.js';
 import { ONE_KEY_REQUEST } from './binary-request.js';
 import type { Operation } from './operation.js';
 

@@ -6,9 +6,9 @@ import { keyIdOfEnvelope } from '../../../encoding/codec/cipher.js';
 import { decodeEdit, encodeEdit } from '../../lsm/version/edit-codec.js';
 import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
-import type { Disk, DiskFile } from '../../../ports/disk.js';
+import { isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
 import { readExactly, writeFully, writeNewFile } from '../../../ports/file-io.js';
-import { isOutOfSpace, isTransient } from '../retry.js';
+import { isTransient } from '../retry.js';
 import {
   CURRENT_NAME,
   CURRENT_TEMPORARY_NAME,

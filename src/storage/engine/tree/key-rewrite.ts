@@ -6,6 +6,7 @@
  * writes are slowed down, and never takes the disk space that flushes need. All new tables use the current key, so the
  * set of old tables only shrinks.
  */
+import { isOutOfSpace } from '../../../ports/disk.js';
 import { CairnError } from '../../../base/errors.js';
 import type { KeyId } from '../../../base/key-id.js';
 import type { Logger } from '../../../base/logger.js';
@@ -13,7 +14,7 @@ import { bugPlanted } from '../../../base/mutations.js';
 import { pickForLevel0, planRewrite, type Compaction } from '../../lsm/compaction/picker.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { Manifest } from '../manifest/manifest.js';
-import { EngineClosing, isOutOfSpace } from '../retry.js';
+import { EngineClosing } from '../retry.js';
 import type { Compactor, CompactorContext } from './compactor.js';
 
 export interface KeyRewriteContext extends Pick<

@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { parseDuration, timeToMs } from '../../../base/times.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../database/commands/command.js';
@@ -70,13 +70,13 @@ function putOf(members: Members): LinePut {
   const put = members.key('key');
   const value = members.json('value');
   if ((value === undefined) === !members.has('valueBase64')) {
-    throw wrong('expected one of "value" and "valueBase64"');
+    throw invalidRequest('expected one of "value" and "valueBase64"');
   }
   if (value === undefined) {
     const contentType = members.text('contentType') ?? 'application/octet-stream';
     return { put, bytes: members.base64('valueBase64'), contentType, ...expiry };
   }
-  if (members.has('contentType')) throw wrong('expected "contentType" beside "valueBase64", found "value"');
+  if (members.has('contentType')) throw invalidRequest('expected "contentType" beside "valueBase64", found "value"');
   return { put, bytes: value, contentType: 'application/json', ...expiry };
 }
 
@@ -86,26 +86,26 @@ function exportEnd(members: Members): ExportEnd {
   // The node failed after it had sent a part: {"done":false,"error":{"detail":...}}.
   if (done !== 'true') {
     const reason = members.json('error')?.toString('utf8') ?? `"done":${done}`;
-    throw wrong(`the export is not complete: ${reason}`);
+    throw invalidRequest(`the export is not complete: ${reason}`);
   }
   const count = members.json('count')?.toString('utf8') ?? 'no "count"';
   if (/^\d+$/.test(count)) return { count: Number(count) };
-  throw wrong(`expected a whole number in "count" beside "done", found ${count}`);
+  throw invalidRequest(`expected a whole number in "count" beside "done", found ${count}`);
 }
 
 function expiryOf(members: Members): Pick<LinePut, 'ttlSeconds' | 'expiresAt'> {
   const ttl = members.json('ttl')?.toString();
   const expiresAt = members.text('expiresAt');
-  if (ttl !== undefined && expiresAt !== undefined) throw wrong('expected "ttl" or "expiresAt", found both');
+  if (ttl !== undefined && expiresAt !== undefined) throw invalidRequest('expected "ttl" or "expiresAt", found both');
   if (ttl !== undefined) {
     const seconds = parseDuration(ttl.startsWith('"') ? ttl.slice(1, -1) : ttl, 's');
     if (seconds >= MIN_TTL_SECONDS && seconds <= MAX_TTL_SECONDS) return { ttlSeconds: seconds };
-    throw wrong(`expected "ttl" in seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, found ${ttl}`);
+    throw invalidRequest(`expected "ttl" in seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, found ${ttl}`);
   }
   if (expiresAt === undefined) return {};
   const time = new Date(timeToMs(expiresAt));
   if (!Number.isNaN(time.getTime())) return { expiresAt: time };
-  throw wrong(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found ${JSON.stringify(expiresAt)}`);
+  throw invalidRequest(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found ${JSON.stringify(expiresAt)}`);
 }
 
 /** The members of an object, as JSON text. */
@@ -118,7 +118,8 @@ class Members {
       scanner.enterObject();
       while (scanner.nextMember()) {
         const name = scanner.name();
-        if (this.#json.has(name)) throw wrong(`expected each member once, found ${JSON.stringify(name)} again`);
+        if (this.#json.has(name))
+          throw invalidRequest(`expected each member once, found ${JSON.stringify(name)} again`);
         scanner.value();
         this.#json.set(name, line.subarray(scanner.valueStart, scanner.valueEnd));
       }
@@ -133,7 +134,7 @@ class Members {
     const other = [...this.#json.keys()].find((name) => !known.includes(name));
     if (other === undefined) return;
     const isKnown = PUT_MEMBERS.includes(other);
-    throw wrong(
+    throw invalidRequest(
       isKnown
         ? `expected nothing beside "${this.has('done') ? 'done' : 'delete'}", found ${JSON.stringify(other)}`
         : `unknown member ${JSON.stringify(other)}; a put has ${PUT_MEMBERS.join(', ')}; a delete has delete or deleteBase64`,
@@ -153,26 +154,22 @@ class Members {
     if (json === undefined) return undefined;
     const value: unknown = JSON.parse(json);
     if (typeof value === 'string' && value.isWellFormed()) return value;
-    throw wrong(`expected a string of Unicode characters in "${name}", found ${json.slice(0, 100)}`);
+    throw invalidRequest(`expected a string of Unicode characters in "${name}", found ${json.slice(0, 100)}`);
   }
 
   base64(name: string): Buffer {
     const text = this.text(name)!;
     const bytes = fromBase64(text);
     if (bytes !== null) return bytes;
-    throw wrong(`expected base64 in "${name}", found ${JSON.stringify(text.slice(0, 100))}`);
+    throw invalidRequest(`expected base64 in "${name}", found ${JSON.stringify(text.slice(0, 100))}`);
   }
 
   /** `name` as text, or its bytes in `nameBase64`. */
   key(name: string): string | Uint8Array {
     const text = this.text(name);
     if ((text === undefined) === !this.has(`${name}Base64`)) {
-      throw wrong(`expected one of "${name}" and "${name}Base64"`);
+      throw invalidRequest(`expected one of "${name}" and "${name}Base64"`);
     }
     return text ?? this.base64(`${name}Base64`);
   }
-}
-
-function wrong(message: string): CairnError {
-  return new CairnError('invalid_request', message);
 }

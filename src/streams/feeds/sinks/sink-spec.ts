@@ -1,6 +1,6 @@
 // The JSON of a sink: how a request becomes what a feed stores, and what an answer may show of it.
 // No error repeats a value of the request that could be a secret.
-import { CairnError } from '../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { sseProblem } from '../../../base/s3-encryption.js';
 import { credentialsOf, HIDDEN, parseSinkAddress, shownAddress, type SinkAddress } from '../../../base/sink-address.js';
 import type { Random } from '../../../ports/random.js';
@@ -184,7 +184,7 @@ function checkStore(settings: Omit<FilesSpec, 'type' | 'address'>): void {
   if (addressing !== undefined && addressing !== 'path' && addressing !== 'virtual')
     throw wrong('.addressing', '"path" or "virtual"', quoted(addressing));
   const wrongSse = sseProblem(settings);
-  if (wrongSse !== null) throw new CairnError('invalid_request', `sink.${wrongSse}`);
+  if (wrongSse !== null) throw invalidRequest(`sink.${wrongSse}`);
   if (accessKeyId === undefined ? (secretAccessKey ?? sessionToken) !== undefined : secretAccessKey === undefined)
     throw wrong('', 'accessKeyId and secretAccessKey together, or no keys for those of the node', 'only a part');
   // They become headers, and the error for a wrong header would quote them.
@@ -248,5 +248,5 @@ function quoted(address: string): string {
 }
 
 function wrong(member: string, expected: string, found: string): CairnError {
-  return new CairnError('invalid_request', `sink${member}: expected ${expected}, found ${found}`);
+  return invalidRequest(`sink${member}: expected ${expected}, found ${found}`);
 }

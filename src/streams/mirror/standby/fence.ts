@@ -8,7 +8,7 @@
 // Whatever can make a planned fence wait is checked by an earlier call that changes nothing. The fence itself is
 // rejected only for permanent reasons, so a late copy of a refused request fences nothing.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
 import { revisionToMs, type Revision } from '../../../base/times.js';
 import type { MirrorAnswer, MirrorFields } from '../link.js';
 import type { MirrorState } from '../state.js';
@@ -37,7 +37,7 @@ export class Fences {
     const { standby: successor, historyId } = caller;
     const successorId = request.successorId ?? '';
     if (successor === '' || !HISTORY_ID.test(successorId)) {
-      throw new CairnError('invalid_request', 'expected a fence to name a standby, and the id of its new history');
+      throw invalidRequest('expected a fence to name a standby, and the id of its new history');
     }
     const before = outcomeOf(await role.latest(), historyId, successorId);
     if (request.isCheck === true && before === 'ready') return this.#check(successor);

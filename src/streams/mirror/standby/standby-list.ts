@@ -3,7 +3,7 @@
 // of their last heartbeat, and each node holds the history from there on, within the limits of feeds (rule
 // consumers-keep-their-history).
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { StandbyJson } from '../../../base/mirror-json.js';
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
@@ -113,7 +113,7 @@ export class StandbyList {
     if (isAhead(host.now())) {
       const timestamp = await takeTimestamp();
       const text = `expected a standby at a revision that this source has reached (${timestamp}), found ${highest}`;
-      if (isAhead(timestamp)) throw new CairnError('invalid_request', text);
+      if (isAhead(timestamp)) throw invalidRequest(text);
     }
     const heartbeat = this.#notAhead(claimed);
     const { name } = heartbeat;

@@ -1,4 +1,5 @@
 import { setTimeout as after } from 'node:timers/promises';
+import { shellWord } from '../../../../base/shell-word.js';
 import type { ClusterStatus } from '../../../../base/cluster-json.js';
 import { OPTIONS } from '../../../../server/config/options.js';
 import { commandName } from '../../../command-name.js';
@@ -182,18 +183,13 @@ export class Playground {
     const last = lastLines.map((line) => `\n  ${nodeId} | ${readLogLine(line).text}`).join('');
     this.#options.say(
       `node ${nodeId} ended: ${ending}. Its last lines:${last}\n` +
-        `To start it again: ${cairn} serve ${flags.map(quoted).join(' ')}`,
+        `To start it again: ${cairn} serve ${flags.map(shellWord).join(' ')}`,
     );
   }
 }
 
 function zoneOf({ zones }: Home, index: number): string | undefined {
   return zones.length === 0 ? undefined : zones[index % zones.length];
-}
-
-/** Quotes a word for a shell. */
-export function quoted(word: string): string {
-  return /^[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
 interface LogLine {

@@ -3,7 +3,7 @@
 
 import { copyBytes } from '../../../../base/bytes.js';
 import { nameKey } from '../../../../base/chosen-names.js';
-import type { CairnError } from '../../../../base/errors.js';
+import { invalidRequest, type CairnError } from '../../../../base/errors.js';
 import type { BatchOperation } from '../../../../database/commands/command.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
 import { plainPut } from '../../../../database/commands/put.js';
@@ -14,7 +14,6 @@ import {
   tooManyKeys,
   valueProblem,
 } from '../../../../database/commands/write-limits.js';
-import { invalidRequest } from '../../problem.js';
 import type { HttpContext } from '../context.js';
 import { failureOf, readKeys } from './key-list.js';
 import { checkedKeyLength, keyBytes } from './key.js';

@@ -1,6 +1,6 @@
+import { invalidRequest } from '../../../../base/errors.js';
 import type { Revision } from '../../../../base/times.js';
 import type { Condition } from '../../../../database/commands/condition.js';
-import { invalidRequest } from '../../problem.js';
 import type { AnswerTarget } from '../response/answer.js';
 
 /** One entity tag and the comma or the end after it (RFC 9110 section 8.8.3). */

@@ -1,9 +1,8 @@
 import { parseJsonString } from '../../../../base/chosen-names.js';
-import { CairnError } from '../../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../../base/errors.js';
 import { jsonProblem, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { wholeNumber } from '../../../../encoding/json/decimal.js';
 import type { ObjectSchema } from '../../operations/openapi-parts.js';
-import { invalidRequest } from '../../problem.js';
 import { clip } from './key.js';
 
 const QUOTE = 0x22;

@@ -1,9 +1,9 @@
 // What the HTTP calls for many keys share: their bodies list keys, and each key has its own result.
 
 import { nameKey } from '../../../../base/chosen-names.js';
-import type { CairnError } from '../../../../base/errors.js';
+import { invalidRequest, type CairnError } from '../../../../base/errors.js';
 import { MAX_BATCH_KEYS, tooManyKeys } from '../../../../database/commands/write-limits.js';
-import { asCairnError, invalidRequest, problemObject } from '../../problem.js';
+import { asCairnError, problemObject } from '../../problem.js';
 import type { HttpContext } from '../context.js';
 import type { Exchange } from '../exchange.js';
 import { reportUnexpected } from '../response/answer.js';

@@ -1,9 +1,8 @@
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../../../base/bytes.js';
-import { CairnError } from '../../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../../base/errors.js';
 import { xxHash32 } from '../../../../base/hash.js';
 import type { Revision } from '../../../../base/times.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
-import { invalidRequest } from '../../problem.js';
 import type { Query } from './query.js';
 
 // What all lists that come in pages have in common.

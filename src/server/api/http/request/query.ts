@@ -1,6 +1,6 @@
+import { invalidRequest } from '../../../../base/errors.js';
 import { readTimestampAtMs, timeToMs, type Revision } from '../../../../base/times.js';
 import type { ReadOptions } from '../../../../database/reads/scan.js';
-import { invalidRequest } from '../../problem.js';
 import { decodePercent } from './key.js';
 
 export type Query = ReadonlyMap<string, string>;

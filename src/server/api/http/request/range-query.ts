@@ -1,9 +1,9 @@
+import { invalidRequest } from '../../../../base/errors.js';
 import { compareBytes } from '../../../../base/bytes.js';
 import { withinPrefix } from '../../../../base/key-ranges.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
 import { rangeBehind, shortBound } from '../../../../database/reads/user-keys.js';
-import { invalidRequest } from '../../problem.js';
 import { keyBytes } from './key.js';
 import { cursorParameters, limitParameter, decodeCursor } from './pages.js';
 import { booleanParameter, consistencyOf, LINEARIZABLE, timestampParameter, type Query } from './query.js';

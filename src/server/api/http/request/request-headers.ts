@@ -1,6 +1,5 @@
-import { CairnError } from '../../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../../base/errors.js';
 import type { HttpRequest } from '../../../../ports/http.js';
-import { invalidRequest } from '../../problem.js';
 import type { Mistake } from './mistakes.js';
 
 /** uWebSockets looks a name up in 28 ns when it is given as bytes, and in 75 ns as a string. */

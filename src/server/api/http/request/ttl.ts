@@ -1,6 +1,6 @@
+import { invalidRequest } from '../../../../base/errors.js';
 import { parseDuration } from '../../../../base/times.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../../database/commands/command.js';
-import { invalidRequest } from '../../problem.js';
 
 /**
  * The seconds in the JSON text of a duration: a number, or a string such as "10m". NaN for other

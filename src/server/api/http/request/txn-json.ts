@@ -1,4 +1,4 @@
-import { CairnError, errorOrThrow } from '../../../../base/errors.js';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../../base/errors.js';
 import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import {
   NEVER,
@@ -11,7 +11,7 @@ import {
 import { inList } from '../../../../database/commands/evaluate-txn.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
 import { lengthProblem } from '../../../../database/commands/txn.js';
-import { invalidRequest, prefixed, throwIf } from '../../problem.js';
+import { prefixed, throwIf } from '../../problem.js';
 import { JsonMembers, quoted } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 import { parseTtl, secondsOfJson } from './ttl.js';

@@ -1,7 +1,7 @@
+import { invalidRequest } from '../../../../base/errors.js';
 import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.js';
 import { keyAfter } from '../../../../database/reads/user-keys.js';
 import type { WatchOptions } from '../../../../database/watch/watches.js';
-import { invalidRequest } from '../../problem.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 import { allValues, booleanParameter, timestampParameter, type Query } from './query.js';
 import { boundary, boundaryBytes } from './range-query.js';

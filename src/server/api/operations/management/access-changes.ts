@@ -1,5 +1,6 @@
 // What the calls for users, roles and tokens share (docs/operate/security.md).
 
+import { invalidRequest } from '../../../../base/errors.js';
 import type { Stored } from '../../../../database/access/access.js';
 import { noAdministrator, type AccessChange, type AuthConfig } from '../../../../database/access/auth-config.js';
 import { describedChange } from '../../../../database/access/described-change.js';
@@ -8,7 +9,7 @@ import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../base/roles.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
-import { asCairnError, invalidRequest, statusOf } from '../../problem.js';
+import { asCairnError, statusOf } from '../../problem.js';
 import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
 import type { AccessCalls } from './calls.js';
 import { Accepted, callerOf, type JsonRoute } from './json-route.js';

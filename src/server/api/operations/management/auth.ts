@@ -1,11 +1,11 @@
 import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../../base/roles.js';
-import { CairnError } from '../../../../base/errors.js';
+import { invalidRequest, CairnError } from '../../../../base/errors.js';
 import { successorOfPrefix } from '../../../../base/key-ranges.js';
 import { LOGIN_MS } from '../../../../database/access/auth-config.js';
 import { cookieScope, tokenCookie, tokenOf } from '../../http/authentication.js';
 import { keyBytes } from '../../http/request/key.js';
 import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
-import { invalidRequest, throwIf } from '../../problem.js';
+import { throwIf } from '../../problem.js';
 import { array, boolean, described, integer, object, parameter, string } from '../openapi-parts.js';
 import {
   accessBody,

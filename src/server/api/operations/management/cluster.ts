@@ -1,9 +1,9 @@
+import { invalidRequest } from '../../../../base/errors.js';
 import { ZONE_WARNING_CODES, type ClusterStatus } from '../../../../base/cluster-json.js';
 import type { ClusterResponse } from '../../../../replication/cluster/members/requests.js';
 import { MAX_AUDITED_ID_LENGTH } from '../../admission.js';
 import { clusterStatus, askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/cluster-status.js';
 import { memberEntries, membersStatus } from '../../management/members.js';
-import { invalidRequest } from '../../problem.js';
 import {
   array,
   described,

@@ -1,3 +1,4 @@
+import { areTexts } from '../../../../database/access/copied-access.js';
 import { FOREIGN_USER_NAME, mustHave, type AuthConfig } from '../../../../database/access/auth-config.js';
 import type { Identity } from '../../../../database/access/identity.js';
 import { CairnError } from '../../../../base/errors.js';
@@ -102,7 +103,7 @@ async function setUser(
   const password = storedHash === null ? members.optionalText('password') : undefined;
   const current = members.optionalText('currentPassword');
   const roles = members.value('roles');
-  if (roles !== undefined && !isList(roles)) throw members.wrong('roles', 'a list of names');
+  if (roles !== undefined && !areTexts(roles)) throw members.wrong('roles', 'a list of names');
   if (members.has('password') && name.includes('#'))
     throw members.wrong('password', 'none for a user of another issuer');
   // The current password is required, so that a stolen session is not enough to take over the account.
@@ -141,8 +142,4 @@ function hashOf(members: JsonMembers, identity: Identity): string | null {
     throw members.wrong('password', 'text, or {"hash": a hash of argon2id}');
   throwIf(identity.clusterRefusal('admin'));
   return hash as string;
-}
-
-function isList(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every((each) => typeof each === 'string');
 }
