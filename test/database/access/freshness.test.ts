@@ -61,3 +61,23 @@ test('a node that can not reach the leader of the cluster map learns from others
   // The other one knows of a change that this one has not heard of.
   assert.ok((await refusalsBehind(1)) > 20);
 });
+
+test('with a short --auth-max-age, a single lost response does not make a node reject requests', async () => {
+  const { clock, scheduler } = SimMachine.first(new Prng(1));
+  const { known } = peopledAccess({ maxAgeMs: 1900, clock });
+  let rounds = 0;
+  const latest = (): Promise<null> => (++rounds === 3 ? new Promise(() => {}) : Promise.resolve(null));
+  const freshness = new Freshness({
+    known,
+    clock,
+    setting: { latest },
+    others: () => [],
+  } as unknown as FreshnessOptions);
+  freshness.start();
+  for (let i = 0; i < 500; i++) {
+    await scheduler.runFor(10);
+    assert.equal(known.problem, null);
+  }
+  freshness.close();
+  assert.ok(rounds > 3);
+});

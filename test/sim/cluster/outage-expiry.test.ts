@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { putOf, write } from '../../../sim/writing.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
@@ -75,3 +77,26 @@ for (const [which, run] of [
     assert.equal(await run(), null);
   });
 }
+
+test('a retried write takes effect once, although the clock of its first leader stood still during an outage', async () => {
+  const world = new StagedCluster(1, { nodes: 3, groups: 1 });
+  await world.start();
+  const { cluster, scheduler } = world;
+  const [slow, second, third] = cluster.hosts as [Host, Host, Host];
+  switchOff(world);
+  for (const { machine } of [second, third]) machine.clock.jumpWall(DAY_MS);
+  slow.machine.clock.jumpWall(-DAY_MS);
+  cluster.clocks.look();
+  // Until the third node is back, revisions follow the slower of the two clocks.
+  for (const host of [slow, second]) await world.run(cluster.start(host));
+  await storeForAnHour(world, second, 'other');
+  const send = () => world.run(write(second.running!.node.service, withRetry(putOf(1, 'key', '1'), 'k1')));
+  const first = await send();
+  assert.ok(!(first instanceof Error));
+  await world.run(cluster.start(third));
+  await scheduler.runFor(SETTLING_MS);
+  cluster.kill(slow, 'power-loss');
+  await storeForAnHour(world, second, 'other');
+  assert.deepEqual(await send(), first);
+  cluster.stopAll();
+});
