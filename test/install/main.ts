@@ -18,6 +18,8 @@ import { commitSnapshot, hasGit } from './snapshot.js';
 /** It ends an npm that hangs. */
 const LIMIT_MS = 1_200_000;
 const run = promisify(execFile);
+/** Each install of a git URL builds and packs the project once more, which takes over two minutes of CPU time. */
+const GIT_URL = { skip: process.argv.includes('--without-git-urls') && '.ci/release runs this test' };
 
 if (!hasGit()) {
   console.log('git is not installed; the tests of installing are skipped');
@@ -64,12 +66,12 @@ describe('installing', { concurrency: true }, () => {
     });
   });
 
-  test('npm install of a git URL gives a package that works', async (t) => {
+  test('npm install of a git URL gives a package that works', GIT_URL, async (t) => {
     const folder = await install(t, url);
     await checkInstalled(t, path.join(folder, 'node_modules/.bin/cairn'), folder);
   });
 
-  test('npm install --global of a git URL gives a package that works', async (t) => {
+  test('npm install --global of a git URL gives a package that works', GIT_URL, async (t) => {
     const prefix = temporaryDirectory(t);
     await npm(prefix, 'install', '--global', '--prefix', prefix, url);
     await checkInstalled(t, path.join(prefix, 'bin/cairn'), path.join(prefix, 'lib'));
