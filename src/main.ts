@@ -166,6 +166,8 @@ export async function startNode(
       network: new NodeNetwork({ ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)), descriptors }),
       executor,
       workers: config.scanWorkers,
+      // One worker stays free for backups, snapshots and long schema checks.
+      compactionThreads: Math.max(1, config.workers - 1),
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
       logWriter: new LogThreadWriter(),
       ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),

@@ -61,8 +61,8 @@ export function compactionSlice({ input }: Task<'compactionSlice'>): Promise<Job
   return answerOfSteps(engineJobSteps.compactionSlice(disk, random, input));
 }
 
-export function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): JobAnswer {
-  return collected(answerOf(() => jobs.buildSnapshotTable(input)));
+export function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): Promise<JobAnswer> {
+  return answerOfSteps(engineJobSteps.buildSnapshotTable(disk, random, input));
 }
 
 const backupJobs = createBackupJobs(disk, gzipNow);

@@ -351,6 +351,7 @@ export class SimCluster {
       clientPort: () => 0,
       memtableSizeBytes: limits.memtableSizeBytes,
       blockCacheSizeBytes: 1024 * 1024,
+      compactionThreads: 3,
       logSegmentSizeBytes: this.segmentBytes,
       historyWindowMs: limits.historyWindowMs,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,

@@ -186,6 +186,7 @@ export class Store {
       memtableSizeBytes: 64 * 1024,
       blockCacheSizeBytes: 16 * 1024,
       historyWindowMs: plan.historyWindowMs,
+      compactionThreads: 3,
       targetTableSizeBytes: 8 * 1024,
       levelBaseSizeBytes: 24 * 1024,
       level0: { compactionTables: 2 },

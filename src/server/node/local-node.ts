@@ -55,7 +55,7 @@ const LOG_TO_MEMTABLE = 4;
  */
 const TICK_MS = 50;
 /** Applied entries that all groups together keep in memory for slow followers. */
-const KEPT_ENTRIES_BYTES = 64 << 20;
+const KEPT_ENTRIES_BYTES = 32 << 20;
 /** The limit for uncommitted entries of all leaders on this node. Above it, writes fail with `overloaded`. */
 const MAX_UNCOMMITTED_BYTES = 64 << 20;
 /** How often the node checks whether damaged groups are whole again. */
@@ -75,6 +75,8 @@ export interface LocalNodeOptions {
   readonly logSegmentSizeBytes: number;
   /** The share of KEPT_ENTRIES_BYTES that the groups keep: 1, or less in a small container. */
   readonly memoryShare?: number;
+  /** The number of workers that may share one compaction. Default: 1. */
+  readonly compactionThreads?: number;
   readonly historyWindowMs: number;
   /** Compactions keep all history from this revision on. */
   readonly keepFrom?: Revision;
@@ -238,6 +240,7 @@ function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
     memtableSizeBytes: options.memtableSizeBytes,
     blockCacheSizeBytes: options.blockCacheSizeBytes,
     ...(blockReaderThread === undefined ? {} : { blockReaderThread }),
+    compactionThreads: options.compactionThreads ?? 1,
     historyWindowMs: options.historyWindowMs,
     ...(options.keepFrom === undefined ? {} : { keepFrom: options.keepFrom }),
     nowRevision: () => parts.revisionClock?.boundNow() ?? 0,

@@ -46,6 +46,8 @@ export interface EngineOptions {
   readonly levelBaseSizeBytes?: number;
   readonly level0?: Partial<Level0Limits>;
   readonly stretches?: StretchLimits;
+  /** The number of workers that may share one compaction. Default: 1. */
+  readonly compactionThreads?: number;
   /** False: tables are only compacted by `compact`. */
   readonly automaticCompaction?: boolean;
   /** A thread that reads and decodes blocks. Without it the main thread decodes them. */

@@ -235,6 +235,7 @@ export class Engine {
     this.#compactor = new Compactor({
       ...compacting,
       flushesWaiting,
+      threads: options.compactionThreads ?? 1,
       automatic: options.automaticCompaction ?? true,
       onCorruption: (error) => {
         const what = 'a table is damaged: compaction stops until it is repaired, and writes stop when level 0 is full';
@@ -414,8 +415,13 @@ export class Engine {
     const frozen = this.#memtables.frozen.length;
     const behind = frozen >= this.#maxFrozenMemtables;
     if (diskFull || this.#failure !== null || level0 >= this.#level0.stopTables) return 'stop';
-    if (frozen > this.#maxFrozenMemtables || (behind && this.#memtables.nearlyFull)) return 'stop';
+    if (frozen > this.#maxFrozenMemtables || !this.hasRoomBeyond(0)) return 'stop';
     return behind || level0 >= this.#level0.slowTables ? 'slow' : 'none';
+  }
+
+  /** Whether the memtables have room for more than the writes that were accepted, but are not applied yet. */
+  hasRoomBeyond(pendingBytes: number): boolean {
+    return this.#memtables.frozen.length < this.#maxFrozenMemtables || !this.#memtables.isNearlyFull(pendingBytes);
   }
 
   /** True after compaction has hit a damaged table. Level 0 then grows until writes are rejected. */
@@ -509,7 +515,7 @@ export class Engine {
 
   /** `lookup` needs no disk read for rows that were inserted into this memtable or a later memtable. */
   get oldestMemtable(): number {
-    return this.#memtables.rotationCount - this.#memtables.frozen.length;
+    return this.#memtables.oldestNumber;
   }
 
   /** All versions of all rows; must be closed. */

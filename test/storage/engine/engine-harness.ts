@@ -118,6 +118,7 @@ export async function openHarness(disk: SimDisk = newDisk(), options: Partial<En
     historyWindowMs: 0,
     targetTableSizeBytes: 16 * 1024,
     levelBaseSizeBytes: 48 * 1024,
+    compactionThreads: 3,
     nowRevision: () => harness.now,
     captureAppliedState: () => harness.captured,
     onFlushed: (groups) => void harness.flushed.push(...groups.map((group) => group.appliedIndex)),

@@ -19,6 +19,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
       targetTableSizeBytes: prng.pick([300, 2 * 1024, 16 * 1024]),
       levelBaseSizeBytes: prng.pick([512, 4 * 1024, 32 * 1024]),
       table: { blockSizeBytes: prng.pick([128, 1024]), compress: prng.chance(0.5) },
+      compactionThreads: 1 + (seed % 3),
       level0: { compactionTables: prng.pick([1, 2, 4]) },
     });
     await world.open(disk, GROUPS);

@@ -8,6 +8,7 @@ import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Random } from '../../../ports/random.js';
 import { ChunkReader } from '../snapshot/chunk-format.js';
+import { STEP_BYTES } from './steps.js';
 import { TableWriter } from './table-writer.js';
 
 export interface BuildSnapshotTableInput {
@@ -35,19 +36,20 @@ export interface BuildSnapshotTableOutput {
 
 /**
  * Writes the entries of the chunks, at least one, as a table. CorruptionError when they are
- * malformed or out of order.
+ * malformed or out of order. Yields now and then, see jobs.ts.
  */
-export function runBuildSnapshotTable(
+export function* snapshotTableSteps(
   disk: SyncDisk,
   random: Random,
   input: BuildSnapshotTableInput,
-): BuildSnapshotTableOutput {
+): Generator<void, BuildSnapshotTableOutput> {
   const reader = new ChunkReader(new Uint8Array(input.buffer, 0, input.byteLength));
   const row = new Uint8Array(MAX_ROW_KEY_BYTES);
   row.set(replicaStart(input.replicaId));
   let keyLength = 0;
   let firstRevision: Revision = -1;
   let lastRevision: Revision = -1;
+  let stepEnd = STEP_BYTES;
   const writer = new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random });
   try {
     while (reader.next()) {
@@ -67,6 +69,9 @@ export function runBuildSnapshotTable(
       lastRevision = revision;
       const { recordStart, recordLength } = reader;
       writer.builder.add(row, 0, REPLICA_ID_BYTES + keyLength, revision, bytes, recordStart, recordLength);
+      if (writer.builder.rawBytes < stepEnd) continue;
+      stepEnd += STEP_BYTES;
+      yield;
     }
     return { table: writer.finish(), firstRevision, lastRevision };
   } finally {

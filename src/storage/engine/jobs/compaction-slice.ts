@@ -28,6 +28,8 @@ export interface CompactionSliceInput {
   readonly sorted: readonly (readonly InputTable[])[];
   /** The last row of the slice before; null for the first slice. */
   readonly resumeAfter: Uint8Array | null;
+  /** Later rows belong to another subcompaction. Null if there is no such bound. */
+  readonly lastRow: Uint8Array | null;
   readonly fileNumber: number;
   readonly path: string;
   readonly targetBytes: number;
@@ -77,13 +79,13 @@ export function* compactionSliceSteps(
     if (input.resumeAfter === null) cursor.seekToFirst();
     else cursor.seek(rowBehind(input.resumeAfter), LATEST);
     for (let stepEnd = STEP_BYTES; ; stepEnd += STEP_BYTES) {
-      const { floor, targetBytes } = input;
+      const { floor, targetBytes, lastRow } = input;
       let isStepOver = false;
       const shouldStop = (): boolean => {
         isStepOver = writer !== null && writer.builder.rawBytes >= stepEnd;
         return isStepOver || isTold();
       };
-      const merged = mergeInto(cursor, open, { floor, liveReplicas, olderRows, targetBytes, shouldStop });
+      const merged = mergeInto(cursor, open, { floor, liveReplicas, olderRows, targetBytes, lastRow, shouldStop });
       const { resumeAfter } = merged;
       if (resumeAfter === null || !isStepOver) {
         const table = (writer as TableWriter | null)?.finish() ?? null;

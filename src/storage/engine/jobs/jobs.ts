@@ -2,7 +2,7 @@ import type { SyncDisk } from '../../../ports/disk.js';
 import type { Random } from '../../../ports/random.js';
 import { Memtable } from '../../lsm/memtable/memtable.js';
 import {
-  runBuildSnapshotTable,
+  snapshotTableSteps,
   type BuildSnapshotTableInput,
   type BuildSnapshotTableOutput,
 } from './build-snapshot-table.js';
@@ -29,14 +29,18 @@ export type EngineJobFunctions = {
  * The long jobs, in steps. A worker lets its event loop turn after each step, because Node frees
  * the memory of LZ4's blocks only there.
  */
-export const engineJobSteps = { flush: flushSteps, compactionSlice: compactionSliceSteps };
+export const engineJobSteps = {
+  flush: flushSteps,
+  compactionSlice: compactionSliceSteps,
+  buildSnapshotTable: snapshotTableSteps,
+};
 
 /** All jobs as functions over a disk. `random` gives the nonces of encrypted tables. The simulator calls them inline. */
 export function createEngineJobs(disk: SyncDisk, random: Random): EngineJobFunctions {
   return {
     flush: (input) => runSteps(flushSteps(disk, random, input)),
     compactionSlice: (input) => runSteps(compactionSliceSteps(disk, random, input)),
-    buildSnapshotTable: (input) => runBuildSnapshotTable(disk, random, input),
+    buildSnapshotTable: (input) => runSteps(snapshotTableSteps(disk, random, input)),
     prepareArena: (input) => prepareArena(input),
   };
 }

@@ -42,6 +42,10 @@ export class MemtableSet {
     this.#arenaBytes = sizeBytes;
   }
 
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
   get active(): HeldMemtable {
     return this.#active;
   }
@@ -49,6 +53,11 @@ export class MemtableSet {
   /** The memtables are numbered from 0, so this is also the number of the active one. */
   get rotationCount(): number {
     return this.#rotationCount;
+  }
+
+  /** The number of the oldest memtable that is not flushed yet. */
+  get oldestNumber(): number {
+    return this.#rotationCount - this.#frozen.length;
   }
 
   /** Oldest first. */
@@ -74,9 +83,9 @@ export class MemtableSet {
     return 1 - free / (free + memtable.arena.usedWords);
   }
 
-  /** Less than a tenth is left, so the next rotation is near. */
-  get nearlyFull(): boolean {
-    return !hasRoom(this.#active.memtable, this.#sizeBytes / 10, 1);
+  /** Whether less than a tenth is left after `pendingBytes` of further writes, so that the next rotation is near. */
+  isNearlyFull(pendingBytes: number): boolean {
+    return !hasRoom(this.#active.memtable, pendingBytes + this.#sizeBytes / 10, 1);
   }
 
   hasRoom(bytes: number, count: number): boolean {
@@ -116,9 +125,13 @@ export class MemtableSet {
     if (--held.pins === 0) this.#recycle(held.memtable.buffer);
   }
 
-  /** Prepares an arena ahead of need. Called when the active memtable fills. */
+  /**
+   * Prepares an arena ahead of need. Called when the active memtable fills. Allocates nothing while a flush or a reader
+   * holds another arena, because that arena is usually free again before the next rotation.
+   */
   prepareSpare(): void {
-    if (this.#spares.length + this.#preparing > 0) return;
+    const retainedBytes = this.#flushed === null ? 0 : this.#sizeBytes;
+    if (this.#arenaBytes > this.#active.memtable.sizeBytes + retainedBytes) return;
     this.#arenaBytes += this.#sizeBytes;
     this.#prepare(new SharedArrayBuffer(this.#sizeBytes), false);
   }

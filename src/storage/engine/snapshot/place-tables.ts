@@ -1,4 +1,5 @@
-import { levelScore, type CompactionLimits } from '../../lsm/compaction/picker.js';
+import { compareBytes } from '../../../base/bytes.js';
+import { levelScore, type Compaction, type CompactionLimits } from '../../lsm/compaction/picker.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping, type Version } from '../../lsm/version/version.js';
 
@@ -12,23 +13,40 @@ import { MAX_LEVELS, overlapping, type Version } from '../../lsm/version/version
  * deeper one, because the picker would move them there at once. When a table with rows of other
  * replicas spans their range, they go to a deeper level, else to a higher one. Level 0 is the last
  * choice, as its tables may overlap.
+ *
+ * The future output of the compaction `merging` counts as a table (rule imports-avoid-running-compaction).
  */
-export function placeTables(version: Version, tables: readonly TableFile[], limits: CompactionLimits): number {
+export function placeTables(
+  version: Version,
+  tables: readonly TableFile[],
+  limits: CompactionLimits,
+  merging: Compaction | null = null,
+): number {
   const bottom = Math.max(
     1,
     version.levels.findLastIndex((level) => level.length > 0),
   );
   for (let level = bottom; level < MAX_LEVELS; level++) {
-    if (isFree(version, level, tables) && hasRoom(version, level, tables, limits)) return level;
+    if (isFree(version, level, tables, merging) && hasRoom(version, level, tables, limits)) return level;
   }
-  for (let level = bottom - 1; level > 0; level--) if (isFree(version, level, tables)) return level;
+  for (let level = bottom - 1; level > 0; level--) if (isFree(version, level, tables, merging)) return level;
   return 0;
 }
 
-function isFree(version: Version, level: number, tables: readonly TableFile[]): boolean {
+function isFree(version: Version, level: number, tables: readonly TableFile[], merging: Compaction | null): boolean {
   const first = tables[0]!.smallestRow;
   const last = tables.at(-1)!.largestRow;
+  if (merging?.outputLevel === level && spans(merging, first, last)) return false;
   return overlapping(version.levels[level]!, first, last).length === 0;
+}
+
+/** Whether an output table may overlap the rows from `first` to `last`. It can span a gap between two inputs. */
+function spans({ inputs, outputInputs }: Compaction, first: Uint8Array, last: Uint8Array): boolean {
+  const tables = [...inputs, ...outputInputs];
+  return (
+    tables.some(({ smallestRow }) => compareBytes(smallestRow, last) <= 0) &&
+    tables.some(({ largestRow }) => compareBytes(largestRow, first) >= 0)
+  );
 }
 
 /** Whether the level stays within its limit with these tables. The last level has none. */

@@ -2,7 +2,6 @@ import { AssertionFailure } from '../../../base/assert.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
-import type { CompactionLimits } from '../../lsm/compaction/picker.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { Version } from '../../lsm/version/version.js';
 import type { GroupState, VersionEdit } from '../../lsm/version/version-edit.js';
@@ -12,6 +11,7 @@ import { EngineClosing } from '../retry.js';
 import type { Compactor, TreeContext } from '../tree/compactor.js';
 import { makeTablesDurable } from '../tree/durable-tables.js';
 import type { OpenTable } from '../tree/table-store.js';
+import type { BatchBuffers } from './batch-buffers.js';
 import { readChunkHeader } from './chunk-format.js';
 import { placeTables } from './place-tables.js';
 
@@ -47,10 +47,9 @@ export class ReplicaImporter {
   readonly replicaId: number;
   readonly #context: ReplicaImportContext;
   readonly #onEnd: (importer: ReplicaImporter) => void;
-  readonly #batchBytes: number;
-  /** The buffer that gathers chunks, and a free one for the next batch. */
+  readonly #buffers: BatchBuffers;
+  /** The buffer that gathers chunks. */
   #filling: SharedArrayBuffer | null = null;
-  #free: SharedArrayBuffer | null = null;
   #filledBytes = 0;
   #filledEntries = 0;
   #building: Promise<void> = Promise.resolve();
@@ -76,12 +75,12 @@ export class ReplicaImporter {
   constructor(
     context: ReplicaImportContext,
     replicaId: number,
-    batchBytes: number,
+    buffers: BatchBuffers,
     onEnd: (importer: ReplicaImporter) => void,
   ) {
     this.replicaId = replicaId;
     this.#context = context;
-    this.#batchBytes = batchBytes;
+    this.#buffers = buffers;
     this.#onEnd = onEnd;
     this.#cancelled = new Promise((_, reject) => {
       this.#cancel = () => reject(new CairnError('unavailable', `the import of replica ${replicaId} has ended`));
@@ -112,7 +111,7 @@ export class ReplicaImporter {
     });
   }
 
-  /** Waits for the end of the running compaction, and lets none begin until the import ends. */
+  /** Lets no compaction begin or commit until the import ends. Does not wait for a running merge. */
   pauseCompactions(): Promise<void> {
     return this.#inTurn(() => this.#pauseCompactions());
   }
@@ -159,23 +158,14 @@ export class ReplicaImporter {
     this.#sequence++;
     this.#checksum = header.checksum;
     this.#hasLast = header.isLast;
+    const { batchBytes } = this.#buffers;
     const filled = this.#filledBytes;
-    const isFull = filled >= BATCH_FULL * this.#batchBytes && !header.continuesRow;
-    if (isFull || filled + chunk.length > this.#batchBytes) await this.#buildBatch();
-    this.#filling ??= this.#takeBuffer(chunk.length);
+    const isFull = filled >= BATCH_FULL * batchBytes && !header.continuesRow;
+    if (isFull || filled + chunk.length > batchBytes) await this.#buildBatch();
+    this.#filling ??= this.#buffers.acquire(chunk.length);
     new Uint8Array(this.#filling).set(chunk, this.#filledBytes);
     this.#filledBytes += chunk.length;
     this.#filledEntries += header.entryCount;
-  }
-
-  /** Only an entry that is larger than a batch needs more than the usual size. */
-  #takeBuffer(leastBytes: number): SharedArrayBuffer {
-    const free = this.#free;
-    if (free !== null && leastBytes <= free.byteLength) {
-      this.#free = null;
-      return free;
-    }
-    return new SharedArrayBuffer(Math.max(leastBytes, this.#batchBytes));
   }
 
   /** Waits until the previous batch is written, then passes the collected chunks to a worker. */
@@ -188,14 +178,11 @@ export class ReplicaImporter {
     this.#filledBytes = 0;
     this.#filledEntries = 0;
     if (buffer === null) return;
-    const giveBack = (): void => {
-      if (buffer.byteLength === this.#batchBytes) this.#free = buffer;
-    };
     if (isEmpty) {
-      giveBack();
+      this.#buffers.release(buffer);
       return;
     }
-    this.#building = this.#buildTable(buffer, byteLength).finally(giveBack);
+    this.#building = this.#buildTable(buffer, byteLength).finally(() => this.#buffers.release(buffer));
     // The next call rejects with this error.
     this.#building.catch(() => {});
   }
@@ -204,7 +191,8 @@ export class ReplicaImporter {
     const { executor, store, table } = this.#context;
     const built = await this.#runJob('snapshot table', ({ fileNumber, path }) => {
       const input = { buffer, byteLength, replicaId: this.replicaId, fileNumber, path, table, keys: store.keys };
-      return executor.run('buildSnapshotTable', input, 'background');
+      // The group lacks a replica until the import ends, so this job must not queue behind compactions.
+      return executor.run('buildSnapshotTable', input, 'urgent');
     });
     const last = this.#built.at(-1);
     if (last !== undefined && !isBefore(last, built)) {
@@ -238,7 +226,6 @@ export class ReplicaImporter {
     if (!this.#hasLast) throw new CorruptionError('snapshot', 'a last chunk', `${this.#sequence} chunks without one`);
     await this.#buildBatch();
     await this.#building;
-    this.#free = null;
     const tables = await this.#wholeRowTables();
     await makeTablesDurable(this.#context, tables);
     for (const table of tables) this.#open.push(await retry.run('table open', () => store.open(table)));
@@ -254,7 +241,7 @@ export class ReplicaImporter {
         resolve();
         return new Promise((resume) => (this.#resumeCompactions = resume));
       };
-      void this.#context.compactor.between(pause);
+      void this.#context.compactor.pause(pause);
     });
     await Promise.race([paused, this.#cancelled]);
   }
@@ -298,6 +285,7 @@ export class ReplicaImporter {
     const { executor, store, table, targetTableBytes, closing } = this.#context;
     const base: Omit<CompactionSliceInput, 'resumeAfter' | 'fileNumber' | 'path'> = {
       overlapping: [],
+      lastRow: null,
       sorted: [run.map(({ fileNumber }) => ({ fileNumber, path: store.path(fileNumber) }))],
       targetBytes: targetTableBytes,
       table,
@@ -326,12 +314,12 @@ export class ReplicaImporter {
   }
 
   async #commit(state: GroupState, tables: readonly TableFile[], options: InstallOptions): Promise<void> {
-    const { versions, limits, onError } = this.#context;
+    const { versions, onError } = this.#context;
     if (this.#ended !== null) await this.#cancelled;
     // From here on the tables must stay: after a crash the manifest may have the edit although it
     // failed.
     this.#committing = true;
-    const edit = (version: Version): VersionEdit => installEdit(version, state, tables, options, limits);
+    const edit = (version: Version): VersionEdit => installEdit(version, state, tables, options, this.#context);
     try {
       await versions.commit(edit, this.#open, options.onInstalled);
     } catch (error) {
@@ -348,8 +336,8 @@ export class ReplicaImporter {
     this.#open = [];
     // The next start removes what can't be removed now.
     for (const fileNumber of this.#files) await store.remove(fileNumber).catch(() => {});
+    if (this.#filling !== null) this.#buffers.release(this.#filling);
     this.#filling = null;
-    this.#free = null;
     this.#onEnd(this);
   }
 }
@@ -360,10 +348,10 @@ function installEdit(
   state: GroupState,
   tables: readonly TableFile[],
   { floor, clockBound = 0 }: InstallOptions,
-  limits: CompactionLimits,
+  { limits, compactor }: ReplicaImportContext,
 ): VersionEdit {
   const former = version.groups.get(state.groupId)?.replicaId;
-  const level = tables.length === 0 ? 0 : placeTables(version, tables, limits);
+  const level = tables.length === 0 ? 0 : placeTables(version, tables, limits, compactor.merging);
   return {
     createdReplicas: [state.replicaId],
     droppedReplicas: former !== undefined && version.liveReplicas.has(former) ? [former] : [],

@@ -42,9 +42,8 @@ const OLDEST_CURSOR_MS = 5_000;
  * or above the floor sees everything that it must see. Flushes and compactions don't change the
  * result, because the floor is pinned.
  *
- * The cursor is closed when it is old or nobody asks for chunks, as in reads/node-scan.ts. So
- * a slow receiver keeps neither arenas nor removed tables in use. The next cursor continues after
- * the last entry.
+ * The cursor is closed after a flush, when the cursor is old, and when nobody asks for chunks. A long transfer
+ * therefore pins neither flushed memtables nor removed tables. The next cursor continues after the last entry.
  */
 export class ReplicaSnapshot {
   readonly replicaId: number;
@@ -61,6 +60,8 @@ export class ReplicaSnapshot {
   readonly #upper: Uint8Array;
   #cursor: EngineCursor | null = null;
   #openedMs = 0;
+  /** The number of the oldest memtable that the cursor pins. */
+  #oldestMemtable = 0;
   #sliceStartMs = -Infinity;
   #idle: Timer | null = null;
   /** The last entry that was examined. */
@@ -125,6 +126,7 @@ export class ReplicaSnapshot {
 
   async #makeChunk(): Promise<Uint8Array> {
     await this.#restWhenDue();
+    if (this.#oldestMemtable !== this.#context.memtables.oldestNumber) this.#closeCursor();
     for (let steps = 1; ; steps++) {
       const cursor = this.#cursor ?? (await this.#openCursor());
       if (!this.#isInReplica(cursor)) {
@@ -190,6 +192,7 @@ export class ReplicaSnapshot {
     const cursor = EngineCursor.open(memtables, versions, { lower, upper: this.#upper });
     this.#cursor = cursor;
     this.#openedMs = clock.monotonicMs();
+    this.#oldestMemtable = memtables.oldestNumber;
     while (!cursor.seek(lower, isFirst ? Number.MAX_SAFE_INTEGER : this.#rowRevision)) await this.#load(cursor);
     const isSame = !isFirst && cursor.valid && this.#isAtRow(cursor) && cursor.revision === this.#rowRevision;
     assert(isSame || !this.#isWanted || !hasHistory(this.#row, 0), 'a version above the pinned floor was dropped');

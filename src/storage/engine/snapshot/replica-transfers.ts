@@ -1,11 +1,13 @@
+import { BatchBuffers } from './batch-buffers.js';
 import { ReplicaImporter, type ReplicaImportContext } from './replica-importer.js';
 import { ReplicaSnapshot, type ReplicaSnapshotContext, type ReplicaSnapshotRequest } from './replica-snapshot.js';
 
 /** The input of one table, uncompressed. An import has two of these in memory. */
-const DEFAULT_BATCH_BYTES = 16 * 1024 * 1024;
+const MAX_BATCH_BYTES = 16 * 1024 * 1024;
+const MIN_BATCH_BYTES = 4 * 1024 * 1024;
 
 export interface ReplicaImportOptions {
-  /** How many bytes of chunks make one table. Default: 16 MiB. */
+  /** How many bytes of chunks make one table. Default: a sixth of a memtable, from 4 to 16 MiB. */
   readonly batchBytes?: number;
 }
 
@@ -14,8 +16,11 @@ export class ReplicaTransfers {
   readonly #context: ReplicaSnapshotContext & ReplicaImportContext;
   readonly #snapshots = new Set<ReplicaSnapshot>();
   readonly #importers = new Set<ReplicaImporter>();
+  readonly #buffers: BatchBuffers;
 
   constructor(context: ReplicaSnapshotContext & ReplicaImportContext) {
+    const batchBytes = Math.floor(context.memtables.sizeBytes / 6);
+    this.#buffers = new BatchBuffers(Math.max(MIN_BATCH_BYTES, Math.min(batchBytes, MAX_BATCH_BYTES)));
     this.#context = context;
   }
 
@@ -29,14 +34,15 @@ export class ReplicaTransfers {
    * Makes the new replica id durable first, so that no later start gives it again (rule
    * numbers-never-reused).
    */
-  async begin({ batchBytes = DEFAULT_BATCH_BYTES }: ReplicaImportOptions): Promise<ReplicaImporter> {
+  async begin({ batchBytes }: ReplicaImportOptions): Promise<ReplicaImporter> {
     let replicaId = 0;
     await this.#context.versions.commit((version) => {
       replicaId = version.nextReplicaId;
       return { nextReplicaId: replicaId + 1 };
     });
     const onEnd = (ended: ReplicaImporter): void => void this.#importers.delete(ended);
-    const importer = new ReplicaImporter(this.#context, replicaId, batchBytes, onEnd);
+    const buffers = batchBytes === undefined ? this.#buffers : new BatchBuffers(batchBytes);
+    const importer = new ReplicaImporter(this.#context, replicaId, buffers, onEnd);
     this.#importers.add(importer);
     return importer;
   }

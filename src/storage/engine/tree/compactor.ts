@@ -4,9 +4,11 @@ import type { Compaction, CompactionLimits } from '../../lsm/compaction/picker.j
 import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
 import { deadTables, pickCompaction, pickFromLevel, planRewrite } from '../../lsm/compaction/picker.js';
 import { rangesOf } from '../../lsm/compaction/older-rows.js';
+import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
+import { Semaphore } from '../../../base/semaphore.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
 import { isOutOfSpace, type Disk } from '../../../ports/disk.js';
@@ -60,6 +62,8 @@ export interface CompactorContext extends TreeContext {
   readonly flushSpaceBytes: number;
   /** An Int32: above 0 while a flush waits for the worker of urgent jobs. */
   readonly flushesWaiting: SharedArrayBuffer;
+  /** The number of workers that may share one compaction. */
+  readonly threads: number;
   /** False: only `compactAll` compacts. */
   readonly automatic: boolean;
   /** Called when an input is damaged. Compaction has stopped then. */
@@ -71,9 +75,17 @@ export interface CompactorContext extends TreeContext {
  * floor durable, merges its inputs in slices, syncs the new tables and their directory, and writes
  * the manifest edit. The inputs are removed when nobody reads them any more. A crash in between
  * leaves the old tables or the new ones, and files that the next start removes.
+ *
+ * Several workers may merge different rows of one compaction (rule subcompactions-commit-together).
  */
 export class Compactor {
   readonly #context: CompactorContext;
+  /**
+   * Held while a compaction is planned or committed, because a plan relies on the tables below level 0. An import holds
+   * this lock to add such tables. The lock is free during the merge, which can take minutes.
+   */
+  readonly #planLock = new Semaphore(1);
+  #merging: Compaction | null = null;
   #running: Promise<void> | null = null;
   #wanted = false;
   #fullWanted: ((shortage: CairnError | null) => void)[] = [];
@@ -87,6 +99,8 @@ export class Compactor {
   /** The free space that was insufficient for the most urgent compaction, or -1. */
   #tooFewBytes = -1;
   #isWaiting = false;
+  /** Urgent jobs have only one worker, so the slices of other subcompactions stay in the background. */
+  #hasUrgentSlice = false;
   /** Never cleared: there are no compactions after a failure. */
   #failure: Error | null = null;
   compactions = 0;
@@ -107,6 +121,11 @@ export class Compactor {
     return this.#isShortOfSpace;
   }
 
+  /** The compaction whose tables are being written. It does not change during `pause`. */
+  get merging(): Compaction | null {
+    return this.#merging;
+  }
+
   get running(): boolean {
     return this.#running !== null;
   }
@@ -118,10 +137,14 @@ export class Compactor {
     this.#start();
   }
 
+  /** No compaction begins or commits until `work` has settled. A merge that has begun continues. */
+  pause(work: () => Promise<void>): Promise<void> {
+    return this.#planLock.run(work);
+  }
+
   /**
-   * Runs `work` while no compaction is planned or running, because a plan relies on nobody else
-   * adding tables below level 0. It waits for the running compaction, but not for those that are
-   * due. It also runs when compaction has stopped after a failure.
+   * Runs `work` while no compaction is planned or running. It waits for the running compaction, but not for those that
+   * are due. It also runs when compaction has stopped after a failure.
    */
   between(work: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -192,6 +215,7 @@ export class Compactor {
   }
 
   async #run(): Promise<void> {
+    await this.#planLock.acquire();
     try {
       for (;;) {
         await this.#letOthers();
@@ -212,6 +236,7 @@ export class Compactor {
     } catch (error) {
       if (!(error instanceof EngineClosing)) this.#fail(error);
     } finally {
+      this.#planLock.release();
       this.#running = null;
       for (const done of this.#fullWanted.splice(0)) done(null);
       if (this.#others.length > 0) this.#start();
@@ -219,6 +244,8 @@ export class Compactor {
   }
 
   async #letOthers(): Promise<void> {
+    this.#planLock.release();
+    await this.#planLock.acquire();
     for (let work = this.#others.shift(); work !== undefined; work = this.#others.shift()) await work();
   }
 
@@ -351,6 +378,8 @@ export class Compactor {
     const view = versions.pin();
     const written: TableFile[] = [];
     const opened: OpenTable[] = [];
+    this.#merging = compaction;
+    this.#planLock.release();
     try {
       await this.#merge(view, compaction, written);
       await makeTablesDurable(this.#context, written);
@@ -361,24 +390,35 @@ export class Compactor {
       throw error;
     } finally {
       versions.unpin(view);
+      await this.#planLock.acquire();
+      this.#merging = null;
     }
   }
 
+  /** Adds the new tables to `written` in row order. Rejects only when all workers have ended, so no file is missed. */
   async #merge(view: TreeView, compaction: Compaction, written: TableFile[]): Promise<void> {
-    const base = this.#sliceBase(view, compaction);
-    let resumeAfter: Uint8Array | null = null;
-    do {
-      const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter);
-      if (output.table !== null) written.push(output.table);
-      resumeAfter = output.resumeAfter;
-    } while (resumeAfter !== null);
+    const failures: unknown[] = [];
+    const mergePart = async (part: Subcompaction): Promise<void> => {
+      const base = this.#sliceBase(view, part);
+      let resumeAfter = part.after;
+      do {
+        const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter);
+        if (output.table !== null) written.push(output.table);
+        resumeAfter = output.resumeAfter;
+      } while (resumeAfter !== null && failures.length === 0);
+    };
+    const parts = splitCompaction(compaction, this.#context.threads);
+    await Promise.all(parts.map((part) => mergePart(part).catch((error: unknown) => void failures.push(error))));
+    if (failures.length > 0) throw failures[0];
+    written.sort((a, b) => compareBytes(a.smallestRow, b.smallestRow));
   }
 
   #runSlice(base: SliceBase, resumeAfter: Uint8Array | null): Promise<CompactionSliceOutput> {
     const { executor, retry, store, versions, urgentLevel0Tables, flushesWaiting, closing } = this.#context;
     const slice = async (): Promise<CompactionSliceOutput> => {
       const fileNumber = await versions.allocateFileNumber();
-      const urgent = versions.current.version.levels[0]!.length >= urgentLevel0Tables;
+      const urgent = !this.#hasUrgentSlice && versions.current.version.levels[0]!.length >= urgentLevel0Tables;
+      if (urgent) this.#hasUrgentSlice = true;
       const stopFlags = urgent ? [closing, flushesWaiting] : [closing];
       const input = { ...base, resumeAfter, fileNumber, path: store.path(fileNumber), stopFlags };
       try {
@@ -386,13 +426,15 @@ export class Compactor {
       } catch (error) {
         await store.remove(fileNumber).catch(() => {});
         throw error;
+      } finally {
+        if (urgent) this.#hasUrgentSlice = false;
       }
     };
     // Fail instead of waiting for space, because the earlier slices occupy space that a flush may need.
     return retry.run('compaction slice', slice, 'fail');
   }
 
-  #sliceBase(view: TreeView, compaction: Compaction): SliceBase {
+  #sliceBase(view: TreeView, compaction: Subcompaction): SliceBase {
     const { store, table, targetTableBytes } = this.#context;
     const { version } = view;
     const inputs = [...compaction.inputs, ...compaction.outputInputs];
@@ -407,6 +449,7 @@ export class Compactor {
     return {
       overlapping: compaction.level === 0 ? compaction.inputs.map(name) : [],
       sorted: levels.filter((tables) => tables.length > 0).map((tables) => tables.map(name)),
+      lastRow: compaction.lastRow,
       targetBytes: compaction.targetBytes ?? targetTableBytes,
       table,
       keys: store.keys,

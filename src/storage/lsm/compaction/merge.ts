@@ -26,6 +26,8 @@ export interface MergeOptions {
   readonly olderRows: OlderRows;
   /** The merge stops at the first row boundary at which the target has this size. */
   readonly targetBytes: number;
+  /** The input ends with this row. Default: null, the end of the cursor. */
+  readonly lastRow?: Uint8Array | null;
   /** Asked at each row boundary: true stops the merge there. */
   readonly shouldStop: () => boolean;
 }
@@ -41,6 +43,7 @@ export interface MergeResult {
  * versions-move-together). A version that two sources have is added once.
  */
 export function mergeInto(cursor: Cursor, openTarget: () => MergeTarget, options: MergeOptions): MergeResult {
+  const { lastRow = null } = options;
   const rules = new DropRules(options.floor);
   const row = new Uint8Array(MAX_ROW_KEY_BYTES);
   let rowLength = -1;
@@ -50,6 +53,7 @@ export function mergeInto(cursor: Cursor, openTarget: () => MergeTarget, options
     const { key, keyStart, keyLength, revision } = cursor;
     const sameRow = rowLength >= 0 && compareRanges(row, 0, rowLength, key, keyStart, keyLength) === 0;
     if (!sameRow) {
+      if (lastRow !== null && compareRanges(lastRow, 0, lastRow.length, key, keyStart, keyLength) < 0) break;
       const full = target !== null && target.estimatedBytes >= options.targetBytes;
       if (rowLength >= 0 && (full || options.shouldStop())) {
         return { resumeAfter: row.slice(0, rowLength) };

@@ -349,7 +349,7 @@ test('Rule old-versions-stay-covered: an install with a higher floor waits for r
   await engine.close();
 });
 
-test('an import is ready when no compaction runs, and none begins before its install', async () => {
+test('an import is ready during a merge, and no compaction commits or begins before its install', async () => {
   const { chunks, revision } = await smallSnapshot();
   const { engine, executor } = await openHarness(newDisk(), { clock: new StandingClock() });
   const replicaId = await engine.createReplica(1);
@@ -376,9 +376,12 @@ test('an import is ready when no compaction runs, and none begins before its ins
   await turns();
   pin.release();
   await turns();
-  assert.equal(isReady, false);
+  assert.equal(isReady, true);
+  const { levels } = engine.stats();
   goOn();
   await ready;
+  await turns();
+  assert.deepEqual(engine.stats().levels, levels);
   const slices = (): number => executor.started.filter((name) => name === 'compactionSlice').length;
   const before = slices();
   assert.ok(before > 0);
