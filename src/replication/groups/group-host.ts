@@ -32,10 +32,11 @@ import type { BulkSource, SnapshotStreams } from './snapshot-streams.js';
 import { settling, type Done } from './waiters.js';
 
 /**
- * While this many bytes of entries wait for room in the log, appends from leaders are dropped. The
- * leaders send them again.
+ * While this many bytes of entries wait for room in the log or wait to be applied, appends from leaders are dropped.
+ * The leaders send them again. A follower acknowledges entries before it applies them, so Raft's flow control does not
+ * limit this backlog.
  */
-const MAX_BACKLOG_BYTES = 64 << 20;
+const MAX_BACKLOG_BYTES = 32 << 20;
 const NOBODY: readonly string[] = [];
 
 export interface GroupHostOptions extends Omit<TurnLoopOptions, 'groups'>, Pick<ReplicaChangesOptions, 'newCore'> {
@@ -201,7 +202,10 @@ export class GroupHost {
 
   /** Whether this node has no room for more entries. Leaders send them again. */
   #isBehind(): boolean {
-    return this.#loop.persisting.backlogBytes > MAX_BACKLOG_BYTES || this.#engine.pressure === 'stop';
+    const backlogBytes = this.#loop.persisting.backlogBytes + this.#loop.applying.backlogBytes;
+    return (
+      backlogBytes > MAX_BACKLOG_BYTES || !this.#engine.hasRoomBeyond(backlogBytes) || this.#engine.pressure === 'stop'
+    );
   }
 
   /** False while this node shuts down or can't write. */

@@ -56,6 +56,8 @@ const NOTHING = new Uint8Array(0);
 export class SnapshotStreams {
   readonly #options: SnapshotStreamsOptions;
   readonly #sending = new Set<string>();
+  /** Snapshots that were postponed because of MAX_SENT, oldest first. The keys are those of `#sending`. */
+  readonly #postponed = new Map<string, { group: Group; member: MemberId; to: DataDirectory }>();
   /** The groups that are receiving a snapshot, or waiting to install it. */
   readonly #receiving = new Set<Group>();
   /** The number of incoming snapshots that still use buffer memory. */
@@ -75,13 +77,17 @@ export class SnapshotStreams {
     const name = `${group.groupId}:${member}`;
     if (this.#sending.has(name)) return;
     if (this.#sending.size >= MAX_SENT) {
+      this.#postponed.set(name, { group, member, to });
       this.#options.onSent(group, member, false);
       return;
     }
+    this.#postponed.delete(name);
     this.#sending.add(name);
     let wasBegun = true;
+    let hasFailed = false;
     this.#stream(group, member, to)
       .catch((error: unknown) => {
+        hasFailed = true;
         if (error instanceof AssertionFailure) return this.#options.onFatal(error);
         const reason = error instanceof Error ? error.message : String(error);
         if (error instanceof CairnError && error.code === 'overloaded') wasBegun = false;
@@ -90,7 +96,17 @@ export class SnapshotStreams {
       .finally(() => {
         this.#sending.delete(name);
         this.#options.onSent(group, member, wasBegun);
+        // After a failure, the next stream would probably fail too.
+        if (!hasFailed) this.#sendPostponed();
       });
+  }
+
+  /** Begins the next snapshot at once. Its core would ask again only after an election timeout. */
+  #sendPostponed(): void {
+    for (const [name, { group, member, to }] of this.#postponed) {
+      this.#postponed.delete(name);
+      if (group.raft.awaitsSnapshot(member)) return this.send(group, member, to);
+    }
   }
 
   /** Takes a stream that another node began. */
@@ -166,7 +182,7 @@ export class SnapshotStreams {
       } finally {
         this.#incoming--;
       }
-      // Wait for compaction now to keep the install short, because this node cannot vote during the install.
+      // Pause compactions now to keep the install short, because this node cannot vote during the install.
       await importer.pauseCompactions();
       this.received++;
       onReceived(group, message, importer);

@@ -202,7 +202,15 @@ export class Raft implements Transitions {
   /** A snapshot of the state at `index` is on its way to this member. */
   snapshotBegun(id: MemberId, index: number): void {
     const progress = this.#role.name === 'leader' ? this.#role.replicator.member(id) : undefined;
-    if (progress?.state === 'snapshot') progress.snapshotIndex = index;
+    if (progress?.state !== 'snapshot') return;
+    progress.snapshotIndex = index;
+    progress.retryTicks = 0;
+  }
+
+  /** Whether this member leads, and member `id` needs a snapshot that has not begun. */
+  awaitsSnapshot(id: MemberId): boolean {
+    const progress = this.#role.name === 'leader' ? this.#role.replicator.member(id) : undefined;
+    return progress?.state === 'snapshot' && progress.snapshotIndex === 0;
   }
 
   /** On a leader: as `Replicator.neededAbove`. */

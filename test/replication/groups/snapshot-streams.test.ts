@@ -72,3 +72,31 @@ test('a stream that the receiver has no room for counts as not begun', async () 
 test('an invariant of the core that a snapshot breaks ends the process', async () => {
   assert.equal(await received(new AssertionFailure('term 9 has one leader')), 'ends: term 9 has one leader');
 });
+
+test('two snapshots are sent at a time, and the others follow without a pause if they are still needed', async () => {
+  const begun: number[] = [];
+  const ends: (() => void)[] = [];
+  const snapshot = { next: () => Promise.resolve(null), close: () => undefined };
+  const end = (): Promise<void> => new Promise((resolve) => void ends.push(resolve));
+  const streams = new SnapshotStreams({
+    engine: { openReplicaSnapshot: () => snapshot, historyFloor: 0 } as unknown as Engine,
+    logger: SILENT_LOGGER,
+    openBulk: () => Promise.resolve({ write: () => Promise.resolve(), end, abort: () => undefined }),
+    onReceived: () => undefined,
+    onSent: () => undefined,
+    onFatal: () => undefined,
+  });
+  for (const groupId of [1, 2, 3, 4, 5]) {
+    const raft = {
+      configurationAt: () => ({ index: 0, configuration: initialConfiguration(['n1', 'n2']) }),
+      snapshotBegun: () => begun.push(groupId),
+      awaitsSnapshot: () => groupId !== 3,
+    };
+    streams.send({ raft, groupId } as unknown as Group, 2, { nodeId: 'n2', incarnation: 'a' });
+  }
+  for (const expected of ['1,2', '1,2,4', '1,2,4,5']) {
+    await new Promise(setImmediate);
+    assert.equal(begun.join(), expected);
+    ends.shift()!();
+  }
+});

@@ -5,7 +5,7 @@ import type { Engine } from '../../../storage/engine/engine.js';
 import { PrefetchList } from '../../../storage/lsm/memtable/hash-index.js';
 import { CLUSTER_DATA, TRANSACTIONS } from '../../../storage/lsm/row-key.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { Entry } from '../../raft/entry.js';
+import { entryBytes, type Entry } from '../../raft/entry.js';
 import { applyWrite, hasNamespace, listKeys } from '../apply.js';
 import type { Group } from '../group.js';
 import { settling, Waiters, type Done } from '../waiters.js';
@@ -13,6 +13,13 @@ import { SLICE_MS } from '../../../ports/slice.js';
 
 /** The number of entries that are applied per clock check and per prefetch. */
 const STEP_ENTRIES = 32;
+
+interface CommittedRange {
+  readonly group: Group;
+  next: number;
+  readonly to: number;
+  readonly bytes: number;
+}
 
 /**
  * Applies committed entries to the engine, in order and in slices. Notifies callers when an index
@@ -22,7 +29,8 @@ export class Applying {
   readonly #engine: Engine;
   readonly #clock: Clock;
   /** Committed entries that are not applied yet, in the order in which they committed. */
-  readonly #committed = new Fifo<{ readonly group: Group; next: number; readonly to: number }>();
+  readonly #committed = new Fifo<CommittedRange>();
+  #backlogBytes = 0;
   /** The index is the id of the group. */
   readonly #waiters: readonly Waiters[];
   readonly #prefetchList = new PrefetchList();
@@ -38,13 +46,23 @@ export class Applying {
     this.#waiters = groups.map(() => new Waiters());
   }
 
+  /** The size of the committed ranges that are not completely applied. */
+  get backlogBytes(): number {
+    return this.#backlogBytes;
+  }
+
   committed(group: Group, from: number, to: number): void {
-    this.#committed.push({ group, next: from, to });
+    let bytes = 0;
+    for (let index = from; index <= to; index++) bytes += entryBytes(group.raft.entry(index));
+    this.#backlogBytes += bytes;
+    this.#committed.push({ group, next: from, to, bytes });
   }
 
   /** A snapshot covers all that was committed before. */
   dropCommitted(group: Group): void {
     this.#committed.removeWhere((range) => range.group === group);
+    this.#backlogBytes = 0;
+    for (let i = 0; i < this.#committed.length; i++) this.#backlogBytes += this.#committed.at(i)!.bytes;
   }
 
   /** A snapshot has replaced everything up to `index`. */
@@ -70,6 +88,7 @@ export class Applying {
         this.#applyEntry(group, group.raft.entry(range.next++));
       }
       this.#committed.shift();
+      this.#backlogBytes -= range.bytes;
       group.raft.applied(to);
       failpoint('cluster-entries-applied');
       this.#waiters[group.groupId]!.settleUpTo(to, null);
