@@ -1,15 +1,22 @@
 const MEBIBYTE = 1 << 20;
 const MEMTABLE_MB = 100;
 const BLOCK_CACHE_MB = 256;
+/**
+ * On a large machine the cache gets this share of the memory. The share is small, because other nodes may run on the
+ * same machine, and because the system's page cache holds the same blocks in compressed form.
+ */
+const BLOCK_CACHE_SHARE = 1 / 16;
+const MAX_BLOCK_CACHE_MB = 4096;
 const MIN_MEMTABLE_MB = 4;
 export const MIN_MEMORY_SHARE = MIN_MEMTABLE_MB / MEMTABLE_MB;
 /** The active memtable, and two that are frozen or spare. */
 const MEMTABLES = 3;
 /** The memory that a busy node needs in addition to memtables and block cache. */
 const OTHER_MB = 300;
+/** Entries that are kept for slow followers, and the buffers of incoming snapshots. Both shrink with the memtables. */
+const REPLICATION_MB = 100;
 /** The rest is for the system, which counts its cache of files against a container's limit. */
 const USABLE_SHARE = 0.85;
-/** One compaction runs at a time. The other workers run backups, snapshots and long schema checks. */
 const MAX_WORKERS = 4;
 /** A worker takes 15 MB while it idles, and several times that in a job. */
 const MB_FOR_EACH_WORKER = 512;
@@ -31,21 +38,24 @@ export interface DefaultSizes {
   readonly memoryShare: number;
 }
 
-export const LARGE_MACHINE: Machine = { cores: Infinity, memoryBytes: Infinity };
+/** A machine on which the default sizes neither shrink nor grow. */
+export const LARGE_MACHINE: Machine = { cores: Infinity, memoryBytes: 4096 * MEBIBYTE };
 
 /**
- * The sizes for options that are not given. Below 1 GiB of memory all shrink by the same factor.
+ * The sizes for options that are not given. Below 1.1 GiB of memory all shrink by the same factor. Above 4 GiB the
+ * block cache grows.
  */
 export function defaultSizes({ cores, hasQuota = false, memoryBytes }: Machine): DefaultSizes {
   const memoryMb = memoryBytes / MEBIBYTE;
-  const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / (MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB);
+  const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / (MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB + REPLICATION_MB);
   const memoryShare = Math.max(MIN_MEMORY_SHARE, Math.min(1, fitting));
+  const grownCacheMb = Math.min(Math.max(BLOCK_CACHE_MB, BLOCK_CACHE_SHARE * memoryMb), MAX_BLOCK_CACHE_MB);
   const threadsFor = (free: number): number =>
     Math.max(1, Math.min(free, Math.floor(memoryMb / MB_FOR_EACH_WORKER), MAX_WORKERS));
   const workers = threadsFor(Math.ceil(cores) - 1);
   return {
     memtableSizeBytes: Math.floor(memoryShare * MEMTABLE_MB) * MEBIBYTE,
-    blockCacheSizeBytes: Math.floor(memoryShare * BLOCK_CACHE_MB) * MEBIBYTE,
+    blockCacheSizeBytes: Math.floor(memoryShare * grownCacheMb) * MEBIBYTE,
     workers,
     scanWorkers: hasQuota ? workers : threadsFor(Math.ceil(cores)),
     memoryShare,

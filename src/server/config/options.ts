@@ -148,14 +148,14 @@ export const OPTIONS = {
     flag: 'memtable-size-mb',
     placeholder: '<MiB>',
     defaultText: '100',
-    help: 'size of the memtable, which buffers writes in memory before they are flushed to a table; the default shrinks below 1 GiB of memory, and is 8 on an edge',
+    help: 'size of the memtable, which buffers writes in memory before they are flushed to a table; the default shrinks below 1.1 GiB of memory, and is 8 on an edge',
     parse: mebibytes(1, 1024),
   },
   blockCacheSizeBytes: {
     flag: 'block-cache-size-mb',
     placeholder: '<MiB>',
     defaultText: '256',
-    help: 'size of the cache for table blocks; the default shrinks below 1 GiB of memory, and is 16 on an edge',
+    help: 'size of the cache for table blocks; the default shrinks below 1.1 GiB of memory, is 1/16 of the memory above 4 GiB (at most 4096), and is 16 on an edge',
     parse: mebibytes(1, 65_536),
   },
   logSegmentSizeBytes: {
@@ -184,7 +184,7 @@ export const OPTIONS = {
     flag: 'workers',
     placeholder: '<count>',
     defaultText: '0',
-    help: 'threads in each of two pools: one for compactions and backups, one for scans (counts, exports, queries). 0 picks 1 to 4, within the limits of a container: cores - 1, but all cores for scans unless there is a CPU quota, and 1 on an edge. Flushes have one more thread',
+    help: 'threads in each of two pools: one for compactions and backups, one for scans (counts, exports, queries). 0 picks 1 to 4, within the limits of a container: cores - 1, but all cores for scans unless there is a CPU quota, and 1 on an edge. A compaction uses all but one thread of its pool. Flushes have one more thread',
     parse: integer(0, 64),
   },
   shutdownNoticeMs: {

@@ -13,10 +13,12 @@ function sizesOn(cores: number, memoryMb: number, flags: Record<string, string> 
 }
 
 test('the defaults follow cores and memory, up to a cap', () => {
-  assert.deepEqual(sizesOn(96, 65_536), [100, 256, 4]);
-  assert.deepEqual(sizesOn(2.5, 65_536), [100, 256, 2]);
-  assert.deepEqual(sizesOn(96, 1024), [100, 256, 2]);
-  assert.deepEqual(sizesOn(0.5, 512), [24, 62, 1]);
+  assert.deepEqual(sizesOn(96, 65_536), [100, 4096, 4]);
+  assert.deepEqual(sizesOn(2.5, 24_576), [100, 1536, 2]);
+  assert.deepEqual(sizesOn(96, 1_048_576), [100, 4096, 4]);
+  assert.deepEqual(sizesOn(2, 2048), [100, 256, 1]);
+  assert.deepEqual(sizesOn(96, 1024), [86, 222, 2]);
+  assert.deepEqual(sizesOn(0.5, 512), [20, 52, 1]);
   assert.deepEqual(sizesOn(96, 128), [4, 10, 1]);
 });
 
@@ -35,10 +37,16 @@ test('from 330 MiB on, a node with the defaults fits into its memory', () => {
   }
 });
 
+test('six nodes with the defaults fit on a machine with 8 GiB or more', () => {
+  for (let memoryBytes = 8192 * MIB; memoryBytes < 2 ** 40; memoryBytes *= 1.5) {
+    assert.ok(6 * neededBytes(defaultSizes({ cores: 64, memoryBytes })) <= 0.85 * memoryBytes);
+  }
+});
+
 test('options that are given stay as they are, and --workers 0 is the default', () => {
   const flags = { 'memtable-size-mb': '100', 'block-cache-size-mb': '256', workers: '16' };
   assert.deepEqual(sizesOn(1, 256, flags), [100, 256, 16]);
-  assert.deepEqual(sizesOn(96, 65_536, { workers: '0' }), [100, 256, 4]);
+  assert.deepEqual(sizesOn(96, 65_536, { workers: '0' }), [100, 4096, 4]);
 });
 
 test('the log tells of smaller defaults, and warns of sizes that do not fit', () => {
@@ -49,7 +57,7 @@ test('the log tells of smaller defaults, and warns of sizes that do not fit', ()
     tellSizes(loadConfig({ flags, environment: {}, machine }), machine, logger);
     return found;
   };
-  assert.deepEqual(levels(1024, {}), []);
+  assert.deepEqual(levels(2048, {}), []);
   assert.deepEqual(levels(512, {}), ['info']);
   assert.deepEqual(levels(1024, { 'block-cache-size-mb': '1024' }), ['warn']);
 });
