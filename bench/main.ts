@@ -4,11 +4,12 @@ import path from 'node:path';
 import { inspect, parseArgs } from 'node:util';
 import { chart } from './runner/chart.js';
 import { root, stopAll } from './runner/child.js';
-import { json, table, type RowResult } from './runner/report.js';
-import { Unavailable, type Bench, type Row } from './runner/row.js';
+import { figureText, json, table, type RowResult } from './runner/report.js';
+import { Unavailable, type Figure, type Row } from './runner/row.js';
 import { againstCommit } from './server/against-commit.js';
 import { rows } from './server/rows.js';
 
+const DATA_FOLDER = path.join(process.env.CAIRN_BENCH_DIR ?? path.join(root, '.build/bench'), `run-${process.pid}`);
 const FILL_GB = 5;
 const QUICK_FILL_GB = 0.05;
 const USAGE = `npm run bench [-- OPTION...]
@@ -18,7 +19,9 @@ const USAGE = `npm run bench [-- OPTION...]
                     for a GET, a range, a PUT and a batch; other rows run only with --only
   --long            also long rows, which otherwise run only when --only names them
   --fill-gb N       GB that the row write-amplification writes (5; with --quick 0.05)
-  --json FILE       write every round of every figure as JSON
+  --keys N          keys of the rows large-* (3000000) and capacity (30000000)
+  --seconds N       length of a round (3)
+  --json FILE       write every round of every figure as JSON, after each row
   --chart FILE      draw the comparisons with etcd as SVG
   --list            print the names of the rows
   --quick           one short round with little data, to check that everything runs; ignore its figures
@@ -35,6 +38,8 @@ interface Options {
   readonly long: boolean;
   readonly quick: boolean;
   readonly fillGigabytes: number;
+  readonly keys: number | undefined;
+  readonly seconds: number;
 }
 
 function options(): Options {
@@ -48,6 +53,8 @@ function options(): Options {
         list: { type: 'boolean', default: false },
         long: { type: 'boolean', default: false },
         'fill-gb': { type: 'string' },
+        keys: { type: 'string' },
+        seconds: { type: 'string' },
         quick: { type: 'boolean', default: false },
         help: { type: 'boolean', short: 'h', default: false },
       },
@@ -69,11 +76,20 @@ function options(): Options {
       chart: values.chart,
       only: values.only?.split(',') ?? [],
       fillGigabytes,
+      keys: integerOf('--keys', values.keys, 1000, 1e9),
+      seconds: integerOf('--seconds', values.seconds, 1, 30) ?? (values.quick ? 1 : 3),
     };
   } catch (error) {
     process.stderr.write(`${(error as Error).message}\n\n${USAGE}\n`);
     process.exit(2);
   }
+}
+
+function integerOf(flag: string, text: string | undefined, min: number, max: number): number | undefined {
+  if (text === undefined) return undefined;
+  const value = Number(text);
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new Error(`${flag}: expected an integer from ${min} to ${max}, found "${text}"`);
 }
 
 function hashOf(commit: string): string {
@@ -87,33 +103,40 @@ function say(text: string): void {
   process.stderr.write(`  ${text}\n`);
 }
 
-async function runRow(row: Row, { quick, fillGigabytes }: Options, index: number): Promise<RowResult> {
-  const base = process.env.CAIRN_BENCH_DIR ?? path.join(root, '.build/bench');
-  const folder = path.join(base, `${process.pid}-${index}`);
+/** Calls `save` with the result so far whenever the row reports a figure, and at its end. */
+async function runRow(row: Row, chosen: Options, save: (result: RowResult) => void): Promise<void> {
+  const { quick, seconds, fillGigabytes, keys } = chosen;
+  const folder = path.join(DATA_FOLDER, row.group ?? row.name);
   fs.mkdirSync(folder, { recursive: true });
-  const bench: Bench = { quick, rounds: quick ? 1 : 3, seconds: quick ? 1 : 3, fillGigabytes, folder, say };
+  const figures: Figure[] = [];
+  const result: RowResult = { name: row.name, figures, skipped: null, failed: null };
+  const report = (figure: Figure): void => {
+    figures.push(figure);
+    say(figureText(figure));
+    save(result);
+  };
+  const wants = (): boolean => true;
   process.stderr.write(`${row.name}: ${row.title}\n`);
   const start = performance.now();
   try {
-    return { name: row.name, figures: await row.run(bench), skipped: null, failed: null };
+    const bench = { quick, rounds: quick ? 1 : 3, seconds, fillGigabytes, keys, folder, wants, report, say };
+    for (const figure of await row.run(bench)) report(figure);
+    save(result);
   } catch (error) {
-    if (error instanceof Unavailable) return { name: row.name, figures: [], skipped: error.message, failed: null };
+    if (error instanceof Unavailable) return save({ ...result, skipped: error.message });
     process.stderr.write(`${inspect(error)}\n`);
-    return {
-      name: row.name,
-      figures: [],
-      skipped: null,
-      failed: error instanceof Error ? error.message : String(error),
-    };
+    save({ ...result, failed: error instanceof Error ? error.message : String(error) });
   } finally {
-    await stopAll();
-    fs.rmSync(folder, { recursive: true, force: true });
     say(`took ${Math.round((performance.now() - start) / 1000)} s`);
   }
 }
 
+function deleteData(): void {
+  fs.rmSync(DATA_FOLDER, { recursive: true, force: true, maxRetries: 5 });
+}
+
 const chosenOptions = options();
-const { only, against, json: jsonFile, chart: chartFile, list, long, quick } = chosenOptions;
+const { only, against, chart: chartFile, list, long } = chosenOptions;
 const chosen = rows.filter(({ name, isLong }) =>
   only.length === 0 ? against === undefined && (long || isLong !== true) : only.some((word) => name.includes(word)),
 );
@@ -129,13 +152,23 @@ if (only.length > 0 && chosen.length === 0) {
 if (against !== undefined) chosen.push(againstCommit(against));
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
-    void stopAll().then(() => process.exit(130));
+    // The processes are killed at once. Waiting for their end would let the row start new processes.
+    void stopAll();
+    deleteData();
+    process.exit(130);
   });
 }
 const results: RowResult[] = [];
-for (const [index, row] of chosen.entries()) results.push(await runRow(row, chosenOptions, index));
+for (const [index, row] of chosen.entries()) {
+  await runRow(row, chosenOptions, (result) => {
+    results[index] = result;
+    if (chosenOptions.json !== undefined) fs.writeFileSync(chosenOptions.json, json(results, chosenOptions));
+  });
+  if (row.group !== undefined && row.group === chosen[index + 1]?.group) continue;
+  await stopAll();
+  deleteData();
+}
 process.stdout.write(`${table(results)}\n`);
-if (jsonFile !== undefined) fs.writeFileSync(jsonFile, json(results, quick));
 if (chartFile !== undefined) {
   const image = chart(results.flatMap(({ figures }) => figures));
   if (image === null) say(`${chartFile} is not written, as no row of the chart has run`);

@@ -1,9 +1,6 @@
-import { spawnSync } from 'node:child_process';
-import fs from 'node:fs';
-import path from 'node:path';
-import { isInstalled, root, runTool } from './child.js';
+import { compiled } from './c-program.js';
+import { runTool } from './child.js';
 import { partitionTags } from './partition-tags.js';
-import { Unavailable } from './row.js';
 
 /**
  * Load on the binary protocol. The generator is in C, because one in Node.js is slower than a node.
@@ -64,23 +61,12 @@ interface Printed extends BinaryLoadResult {
   readonly absent: number;
 }
 
-const source = path.join(root, 'bench/load/cairn-load.c');
-const program = path.join(root, '.build/bench/cairn-load');
-
-/**
- * Compiles the generator when it is older than its source. Throws Unavailable where there is no C
- * compiler.
- */
+/** Lets a row find out that there is no C compiler before it starts its servers. */
 export function buildBinaryLoad(): void {
-  if (fs.existsSync(program) && fs.statSync(program).mtimeMs >= fs.statSync(source).mtimeMs) return;
-  if (!isInstalled('cc')) throw new Unavailable('the load generator needs a C compiler (cc), found none');
-  fs.mkdirSync(path.dirname(program), { recursive: true });
-  const { status, stderr } = spawnSync('cc', ['-O2', '-o', program, source], { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`cc could not compile ${source}:\n${stderr}`);
+  compiled('cairn-load');
 }
 
 export async function binaryLoad(load: BinaryLoad): Promise<BinaryLoadResult> {
-  buildBinaryLoad();
   const args = [
     ...['--port', String(load.port), '--op', load.op, '--keys', String(load.keys)],
     ...['--connections', String(load.connections), '--pipeline', String(load.pipeline)],
@@ -93,7 +79,7 @@ export async function binaryLoad(load: BinaryLoad): Promise<BinaryLoadResult> {
     ...(load.noHello === true ? ['--no-hello'] : []),
     ...(load.txn === undefined ? [] : txnArgs(load.txn)),
   ];
-  const result = JSON.parse(await runTool(program, args)) as Printed;
+  const result = JSON.parse(await runTool(compiled('cairn-load'), args)) as Printed;
   if (result.errors > 0 || result.absent > 0) {
     throw new Error(
       `${load.op}: expected every answer to succeed, found ${result.errors} errors (${result.firstError}) and ${result.absent} absent`,

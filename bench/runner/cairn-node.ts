@@ -1,4 +1,5 @@
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Child, root, runTool } from './child.js';
 import { localPort } from './loopback.js';
 
@@ -8,10 +9,14 @@ export interface CairnNode {
   readonly httpUrl: string;
   readonly managementUrl: string;
   readonly clientPort: number;
+  /** Unless the flags set another port. */
+  readonly peerPort: number;
   readonly startedInMs: number;
 }
 
 const COMMAND = 'dist/src/cli/cairn.js';
+const SETTLED_POLLS = 10;
+const POLL_MS = 200;
 
 /** `build` is the folder with the dist/ to run. */
 export async function startCairn(folder: string, flags: readonly string[] = [], build = root): Promise<CairnNode> {
@@ -34,19 +39,33 @@ export async function startCairn(folder: string, flags: readonly string[] = [], 
     httpUrl: `http://127.0.0.1:${http}`,
     managementUrl: `http://127.0.0.1:${management}`,
     clientPort: client,
+    peerPort: peer,
     startedInMs: performance.now() - start,
   };
 }
 
 /** Runs the `cairn` command against the node, and resolves with its output. */
-export function runCommand({ clientPort }: CairnNode, ...args: readonly string[]): Promise<string> {
-  return runTool(process.execPath, [path.join(root, COMMAND), ...args, `--endpoints=127.0.0.1:${clientPort}`]);
+export function runCommand(node: CairnNode, ...args: readonly string[]): Promise<string> {
+  return runTool(process.execPath, [path.join(root, COMMAND), ...args], {
+    CAIRN_ENDPOINTS: `127.0.0.1:${node.clientPort}`,
+    CAIRN_HTTP: new URL(node.httpUrl).host,
+    CAIRN_MANAGEMENT: new URL(node.managementUrl).host,
+  });
 }
 
 /** Reads one sample of /metrics, for example `cairn_x{quantile="0.99"}`. */
 export async function metric(node: CairnNode, sample: string): Promise<number> {
-  const text = await (await fetch(`${node.managementUrl}/metrics`)).text();
+  const text = await (await fetch(`${node.managementUrl}/metrics`, { headers: { connection: 'close' } })).text();
   const line = text.split('\n').find((candidate) => candidate.startsWith(`${sample} `));
   if (line === undefined) throw new Error(`expected ${sample} among the metrics, found none`);
   return Number(line.slice(sample.length + 1));
+}
+
+/** Waits until there was no flush and no compaction for SETTLED_POLLS polls in a row. */
+export async function settle(node: CairnNode): Promise<void> {
+  for (let quiet = 0; quiet < SETTLED_POLLS;) {
+    const busy = (await metric(node, 'cairn_memtables_frozen')) + (await metric(node, 'cairn_compaction_running'));
+    quiet = busy === 0 ? quiet + 1 : 0;
+    await sleep(POLL_MS);
+  }
 }

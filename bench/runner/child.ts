@@ -1,10 +1,11 @@
 import { spawn, spawnSync } from 'node:child_process';
-import type { ChildProcessByStdio } from 'node:child_process';
+import type { ChildProcess, ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 
 /** The project's root, from dist/bench/runner/. */
@@ -13,6 +14,7 @@ export const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '
 const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
 const running = new Set<Child>();
+const runningTools = new Set<ChildProcess>();
 
 /** A server or tool beside the benchmark. Keeps its last lines for error messages. */
 export class Child {
@@ -60,7 +62,7 @@ export class Child {
       };
       const fail = (why: string): void => {
         done();
-        reject(new Error(`${this.name} ${why}; it printed:\n${this.#lines.slice(-20).join('\n')}`));
+        reject(new Error(`${this.name} ${why}; it printed:\n${this.lastLines()}`));
       };
       const hear = (line: string | null): void => {
         if (line === null) return fail('ended before it was ready');
@@ -75,11 +77,28 @@ export class Child {
     });
   }
 
+  lastLines(): string {
+    return this.#lines.slice(-20).join('\n');
+  }
+
   /** Resident memory in MiB, shared pages included; NaN where /proc is not there. */
   residentMegabytes(): number {
+    return this.#megabytes(/^VmRSS:\s+(\d+) kB/m);
+  }
+
+  /** The highest resident memory since the start, or since `resetPeak`. */
+  peakMegabytes(): number {
+    return this.#megabytes(/^VmHWM:\s+(\d+) kB/m);
+  }
+
+  resetPeak(): void {
+    fs.writeFileSync(`/proc/${this.pid}/clear_refs`, '5');
+  }
+
+  #megabytes(field: RegExp): number {
     const status = `/proc/${this.pid}/status`;
     if (!fs.existsSync(status)) return Number.NaN;
-    return Number(/^VmRSS:\s+(\d+) kB/m.exec(fs.readFileSync(status, 'utf8'))?.[1]) / 1024;
+    return Number(field.exec(fs.readFileSync(status, 'utf8'))?.[1]) / 1024;
   }
 
   /** CPU time of all threads so far; NaN where /proc is not there. */
@@ -110,29 +129,53 @@ export class Child {
   }
 }
 
-function cpuMsOf(pid: number): number {
+/** The CPU time of the processes that this process has started and that have ended. */
+export function endedChildrenCpuMs(): number {
+  return cpuMsOf(process.pid, 'ended children');
+}
+
+/** The same, plus the CPU time of the running servers. */
+export function childrenCpuMs(): number {
+  return [...running].reduce((sum, child) => sum + child.cpuMs(), endedChildrenCpuMs());
+}
+
+function cpuMsOf(pid: number, whose: 'own' | 'ended children' = 'own'): number {
   const stat = `/proc/${pid}/stat`;
   if (!fs.existsSync(stat)) return Number.NaN;
   // The name of the program, in brackets, may hold spaces. utime and stime are fields 14 and 15,
-  // in ticks of 10 ms.
+  // in ticks of 10 ms. The next two fields are those of ended children.
   const fields = fs.readFileSync(stat, 'utf8').split(') ')[1]!.split(' ');
-  return (Number(fields[11]) + Number(fields[12])) * 10;
+  const first = whose === 'own' ? 11 : 13;
+  return (Number(fields[first]) + Number(fields[first + 1])) * 10;
 }
 
-/** Ends every child that still runs. */
+/** Ends every child and tool that still runs. */
 export async function stopAll(): Promise<void> {
+  for (const tool of runningTools) tool.kill('SIGKILL');
   await Promise.all([...running].map((child) => child.stop('SIGKILL')));
 }
 
 /** Runs a tool to its end and returns what it printed. */
-export async function runTool(command: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<string> {
-  const tool = spawn(command, args, { cwd: root, env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] });
+export async function runTool(
+  command: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+  input?: Iterable<Buffer>,
+): Promise<string> {
+  const tool = spawn(command, args, { cwd: root, env: { ...process.env, ...env } });
+  runningTools.add(tool);
+  tool.on('close', () => runningTools.delete(tool));
+  // A tool that fails also breaks the pipe. Its own message is the better one, so this error comes second.
+  let inputError: unknown;
+  if (input === undefined) tool.stdin.destroy();
+  else void pipeline(input, tool.stdin).catch((error: unknown) => (inputError = error));
   let output = '';
   let errors = '';
   tool.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
   tool.stderr.setEncoding('utf8').on('data', (text: string) => (errors += text));
   const [code] = (await once(tool, 'close')) as [number | null];
   if (code !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${code ?? 'a signal'}:\n${output}${errors}`);
+  if (inputError !== undefined) throw new Error(`${command} did not get all of its input`, { cause: inputError });
   return output;
 }
 

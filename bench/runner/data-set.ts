@@ -7,6 +7,13 @@ export function valueOf(number: number): { name: string; age: number; pad: strin
   return { name: `John${number}`, age: number % 90, pad: 'x'.repeat(60) };
 }
 
+/** A value of the usual size as text, for a store that does not parse JSON. */
+export const VALUE_TEXT = JSON.stringify(valueOf(30));
+
+export function userKeyOf(number: number): string {
+  return `user:${number}`;
+}
+
 /** The keys that ranges read, as bench/load/cairn-load.c names them. */
 export function rangeKeyOf(number: number): string {
   return `key:${String(number).padStart(12, '0')}`;
@@ -16,7 +23,7 @@ export function rangeKeyOf(number: number): string {
 export async function preload(
   node: CairnNode,
   keyCount = KEY_COUNT,
-  keyOf = (number: number): string => `user:${number}`,
+  keyOf = userKeyOf,
   valueAt: (number: number) => unknown = valueOf,
 ): Promise<void> {
   const perBatch = 1000;

@@ -7,6 +7,7 @@ import { Unavailable } from './row.js';
 import type { Protocol } from './socket-load.js';
 
 export interface Mongo {
+  readonly child: Child;
   readonly port: number;
   readonly database: Db;
   stop(): Promise<void>;
@@ -24,6 +25,7 @@ export async function startMongo(folder: string, settings: readonly string[] = [
   await child.line((line) => (line.includes('Waiting for connections') ? true : null));
   const client = await MongoClient.connect(`mongodb://127.0.0.1:${port}`, { directConnection: true });
   return {
+    child,
     port,
     database: client.db(DATABASE),
     async stop() {

@@ -1,5 +1,5 @@
 import os from 'node:os';
-import type { Figure, Series } from './row.js';
+import type { Bench, Figure, Series } from './row.js';
 import { median, spread, verdict } from './statistics.js';
 
 /** How a row ended: with figures, or with the reason why there are none. */
@@ -8,6 +8,20 @@ export interface RowResult {
   readonly figures: readonly Figure[];
   readonly skipped: string | null;
   readonly failed: string | null;
+}
+
+type RunOptions = Pick<Bench, 'quick' | 'seconds' | 'keys'>;
+
+/** The content of the file that `--json` writes. */
+export interface SavedRun extends RunOptions {
+  readonly machine: {
+    readonly node: string;
+    readonly platform: string;
+    readonly cpus: number;
+    readonly cpu: string | undefined;
+    readonly memoryGigabytes: number;
+  };
+  readonly rows: readonly RowResult[];
 }
 
 export function table(results: readonly RowResult[]): string {
@@ -24,6 +38,13 @@ export function table(results: readonly RowResult[]): string {
       .join('  ')
       .trimEnd();
   return [line(head), line(widths.map((width) => '-'.repeat(width))), ...rows.map(line)].join('\n');
+}
+
+/** The figure as one line of progress. */
+export function figureText(figure: Figure): string {
+  const [title, ours, against, value] = lineOf(figure);
+  const details = figure.reference === null ? against : `${ours}; ${against}`;
+  return `= ${title}: ${value}${details === '' ? '' : ` (${details})`}`;
 }
 
 function lineOf(figure: Figure): string[] {
@@ -50,7 +71,7 @@ export function numberText(value: number): string {
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
 }
 
-export function json(results: readonly RowResult[], quick: boolean): string {
+export function json(results: readonly RowResult[], { quick, seconds, keys }: RunOptions): string {
   const rows = results.map((result) => ({
     ...result,
     figures: result.figures.map((figure) => ({ ...figure, verdict: verdict(figure) })),
@@ -60,6 +81,7 @@ export function json(results: readonly RowResult[], quick: boolean): string {
     platform: `${os.platform()} ${os.arch()}`,
     cpus: os.availableParallelism(),
     cpu: os.cpus()[0]?.model,
+    memoryGigabytes: Math.round(os.totalmem() / 2 ** 30),
   };
-  return `${JSON.stringify({ quick, machine, rows }, null, 2)}\n`;
+  return `${JSON.stringify({ quick, seconds, keys, machine, rows } satisfies SavedRun, null, 2)}\n`;
 }

@@ -6,7 +6,7 @@ export interface Figure {
   readonly against: string;
   /** The result: a ratio to the reference, or a figure of its own. */
   readonly value: number;
-  readonly unit: 'x' | 'ms' | 's' | 'MB' | '/s';
+  readonly unit: 'x' | 'ms' | 's' | 'MB' | 'GB' | '/s';
   /** Null for a figure that is only reported. */
   readonly bar: Bar | null;
   readonly ours: Series;
@@ -28,6 +28,8 @@ export interface Series {
   readonly name: string;
   readonly unit: string;
   readonly rounds: readonly number[];
+  /** The share of a core that the load generator took in each round. */
+  readonly generatorCores?: readonly number[];
 }
 
 /** How thoroughly to measure, and where. */
@@ -36,10 +38,16 @@ export interface Bench {
   readonly quick: boolean;
   readonly rounds: number;
   readonly seconds: number;
-  /** An empty folder for this row, on the disk that is measured. */
+  /** An empty folder for this row or its group, on the disk that is measured. */
   readonly folder: string;
   /** How much the long fill writes, in GB (10^9 bytes) of keys and values. */
   readonly fillGigabytes: number;
+  /** The size of a large store, if the user has chosen one. */
+  readonly keys: number | undefined;
+  /** Whether the run needs the figure with this name. A row may skip the other figures to save time. */
+  readonly wants: (figure: string) => boolean;
+  /** Prints and saves a figure at once. The figure is kept even if the row fails later. */
+  readonly report: (figure: Figure) => void;
   /** Prints progress on stderr. */
   readonly say: (text: string) => void;
 }
@@ -49,6 +57,8 @@ export interface Row {
   readonly title: string;
   /** Runs only with --long, or when --only names it. */
   readonly isLong?: true;
+  /** Consecutive rows of a group share their folder, and their servers keep running between them. */
+  readonly group?: string;
   /** Rejects with Unavailable when this machine lacks a tool. */
   readonly run: (bench: Bench) => Promise<readonly Figure[]>;
 }

@@ -1,3 +1,4 @@
+import { endedChildrenCpuMs } from './child.js';
 import type { Bar, Figure, Series } from './row.js';
 
 export function median(values: readonly number[]): number {
@@ -60,9 +61,12 @@ export async function interleave(
   const results: number[][] = contestants.map(() => []);
   for (let round = 0; round < rounds; round++) {
     for (const [index, { name, run }] of contestants.entries()) {
+      const before = endedChildrenCpuMs();
       const value = await run(seconds);
+      const clientMs = endedChildrenCpuMs() - before;
+      const client = clientMs > 0 ? `; the client took ${clientMs} ms of CPU` : '';
       results[index]?.push(value);
-      say(`${name}: ${Math.round(value).toLocaleString('en')} (round ${round + 1} of ${rounds})`);
+      say(`${name}: ${Math.round(value).toLocaleString('en')} (round ${round + 1} of ${rounds}${client})`);
     }
   }
   return results;

@@ -1,11 +1,14 @@
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { KEY_COUNT, post, preload } from '../runner/data-set.js';
+import { KEY_COUNT, post, preload, userKeyOf, VALUE_TEXT } from '../runner/data-set.js';
+import { etcdTxn } from '../runner/etcd-requests.js';
 import { Etcd } from '../runner/etcd.js';
 import { httpLoad, httpLoadTool, PUTS_PER_BATCH } from '../runner/http-load.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
 import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
 
 const CONNECTIONS = 8;
+/** The distance between consecutive keys, as in bench/wrk/batch.lua. */
+const STRIDE = 7919;
 
 function batches(node: CairnNode): Contestant {
   return {
@@ -17,10 +20,15 @@ function batches(node: CairnNode): Contestant {
 async function againstEtcd({ folder, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
   const etcd = await Etcd.start(folder, 1);
   const node = await startCairn(folder);
-  const txn = { puts: PUTS_PER_BATCH, compares: false };
+  let puts = 0;
+  const nextKey = (): string => userKeyOf((++puts * STRIDE) % KEY_COUNT);
+  const requests = etcd.requests(
+    () => etcdTxn(Array.from({ length: PUTS_PER_BATCH }, () => [nextKey(), VALUE_TEXT])),
+    CONNECTIONS,
+  );
   const transactions: Contestant = {
     name: 'etcd, keys a second in transactions',
-    run: async (duration) => PUTS_PER_BATCH * (await etcd.txnsPerSecond(txn, CONNECTIONS, duration)),
+    run: async (duration) => PUTS_PER_BATCH * (await requests.round(duration)).perSecond,
   };
   const [ours = [], theirs = []] = await interleave(rounds, seconds, [batches(node), transactions], say);
   await Promise.all([node.child.stop(), etcd.stop()]);

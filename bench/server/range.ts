@@ -1,6 +1,7 @@
 import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
 import { compact, KEY_COUNT, rangeKeyOf } from '../runner/data-set.js';
+import { etcdRange } from '../runner/etcd-requests.js';
 import { Etcd } from '../runner/etcd.js';
 import { httpLoad, httpLoadTool } from '../runner/http-load.js';
 import type { Bar, Bench, Figure, Row } from '../runner/row.js';
@@ -9,8 +10,8 @@ import { fillBinary } from './binary-get.js';
 
 const CONNECTIONS = 8;
 const ITEMS = 100;
-/** Where etcd's range begins. */
-const FIRST = 42_000;
+/** All load generators start a range at a multiple of this. */
+const KEYS_PER_PREFIX = 1000;
 const BAR: Bar = { reach: 1.5, aim: 3, better: 'higher' };
 
 /** The states of the data, each made from the one before. Both stores keep the old versions. */
@@ -22,19 +23,22 @@ const STATES = [
 ] as const;
 
 /** Measures one node of Cairn and one of etcd with the same items. */
-async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
+async function run({ folder, quick, rounds, seconds, wants, say }: Bench): Promise<readonly Figure[]> {
   buildBinaryLoad();
   const etcd = await Etcd.start(folder, 1);
   const node = await startCairn(folder);
   await fillBinary(node.clientPort, KEY_COUNT);
   const items = await itemsOf(node);
-  // In a quick run etcd gets only the items that it is asked for.
-  const fillEtcd = (): Promise<void> => etcd.fill(quick ? items.slice(FIRST, FIRST + ITEMS) : items);
-  await fillEtcd();
+  await etcd.fill(items);
+  const ranges = etcd.requests((prng) => {
+    const first = prng.below(KEY_COUNT / KEYS_PER_PREFIX) * KEYS_PER_PREFIX;
+    return etcdRange(rangeKeyOf(first), rangeKeyOf(first + ITEMS), ITEMS, items[first]![1].length);
+  }, CONNECTIONS);
   const figures: Figure[] = [];
   for (const { name, title, writes, compacts } of quick ? STATES.slice(1, 2) : STATES) {
-    for (let i = 0; i < writes; i++) await Promise.all([fillBinary(node.clientPort, KEY_COUNT), fillEtcd()]);
+    for (let i = 0; i < writes; i++) await Promise.all([fillBinary(node.clientPort, KEY_COUNT), etcd.fill(items)]);
     if (compacts) await compact(node);
+    if (!wants(`range-http-${name}`)) continue;
     const [http = [], binary = [], theirs = []] = await interleave(
       rounds,
       seconds,
@@ -52,7 +56,7 @@ async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<read
         },
         {
           name: 'etcd',
-          run: (duration) => etcd.rangesPerSecond(rangeKeyOf(FIRST), rangeKeyOf(FIRST + ITEMS), CONNECTIONS, duration),
+          run: async (duration) => (await ranges.round(duration)).perSecond,
         },
       ],
       say,

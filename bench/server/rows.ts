@@ -10,6 +10,8 @@ import { feeds } from './feeds.js';
 import { httpGet } from './http-get.js';
 import { httpPut } from './http-put.js';
 import { importExport } from './import-export.js';
+import { capacity } from './large/capacity.js';
+import { largeStore } from './large/large-store.js';
 import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
@@ -34,6 +36,7 @@ import { writeAmplification } from './write-amplification.js';
 
 /** In the order in which they run. */
 export const rows: readonly Row[] = [
+  ...largeStore,
   httpGet,
   httpPut,
   binaryGetRedis,
@@ -69,4 +72,5 @@ export const rows: readonly Row[] = [
   encryption,
   scaling,
   writeAmplification,
+  capacity,
 ];

@@ -1,8 +1,11 @@
+import type { Prng } from '../../sim/prng.js';
 import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
 import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
-import { KEY_COUNT, preload } from '../runner/data-set.js';
+import { KEY_COUNT, preload, userKeyOf, VALUE_TEXT } from '../runner/data-set.js';
+import { etcdGet, etcdPut } from '../runner/etcd-requests.js';
 import { Etcd } from '../runner/etcd.js';
 import { httpLoad, httpLoadTool } from '../runner/http-load.js';
+import type { Request, RequestSequence } from '../runner/replay.js';
 import type { Bar, Bench, Figure, Row } from '../runner/row.js';
 import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
 
@@ -19,7 +22,15 @@ interface Comparison {
   readonly bar: Bar;
   readonly needsKeys?: true;
   ours(cluster: CairnCluster, seconds: number): Promise<number>;
-  theirs(etcd: Etcd, seconds: number): Promise<number>;
+  theirs(etcd: Etcd): RequestSequence;
+}
+
+function randomPut(prng: Prng): Request {
+  return etcdPut([userKeyOf(prng.below(KEY_COUNT)), VALUE_TEXT]);
+}
+
+function randomGet(prng: Prng): Request {
+  return etcdGet(userKeyOf(prng.below(KEY_COUNT)), VALUE_TEXT.length);
 }
 
 /** Runs both clusters on this machine. One is idle while the other one is measured. */
@@ -29,11 +40,15 @@ async function compare(comparison: Comparison, bench: Bench): Promise<readonly F
   buildBinaryLoad();
   const etcd = await Etcd.start(folder);
   const cluster = await startCairnCluster(bench);
-  if (comparison.needsKeys === true) await preload(cluster.nodes[0]!);
+  if (comparison.needsKeys === true) {
+    await preload(cluster.nodes[0]!);
+    await etcd.fill(Array.from({ length: KEY_COUNT }, (_, i) => [userKeyOf(i), VALUE_TEXT]));
+  }
+  const requests = comparison.theirs(etcd);
   if (!bench.quick) await comparison.ours(cluster, SETTLING_SECONDS);
   const contestants: Contestant[] = [
     { name: `Cairn, ${unit}`, run: (duration) => comparison.ours(cluster, duration) },
-    { name: `${against}, ${unit}`, run: (duration) => comparison.theirs(etcd, duration) },
+    { name: `${against}, ${unit}`, run: async (duration) => (await requests.round(duration)).perSecond },
   ];
   const [ours = [], theirs = []] = await interleave(rounds, seconds, contestants, say);
   await Promise.all([cluster.stop(), etcd.stop()]);
@@ -50,7 +65,7 @@ const comparisons: readonly Comparison[] = [
     unit: '/s',
     bar: { reach: 2.5, aim: 5, better: 'higher' },
     ours: ({ nodes }, seconds) => httpLoad('PUT', nodes[0]!.httpUrl, CLIENTS, seconds),
-    theirs: (etcd, seconds) => etcd.putsPerSecond(CLIENTS, 1, seconds),
+    theirs: (etcd) => etcd.requests(randomPut, CLIENTS),
   },
   {
     name: 'three-nodes-binary-put',
@@ -64,7 +79,7 @@ const comparisons: readonly Comparison[] = [
       const load = { op: 'put', connections: CLIENTS, pipeline: STREAMS, keys: KEY_COUNT } as const;
       return (await binaryLoad({ ...load, port: ports, seconds })).perSecond;
     },
-    theirs: (etcd, seconds) => etcd.putsPerSecond(CLIENTS, STREAMS, seconds),
+    theirs: (etcd) => etcd.requests(randomPut, CLIENTS, STREAMS),
   },
   {
     name: 'three-nodes-http-get',
@@ -74,7 +89,7 @@ const comparisons: readonly Comparison[] = [
     bar: { reach: 3.5, aim: 6, better: 'higher' },
     needsKeys: true,
     ours: ({ nodes }, seconds) => httpLoad('GET', nodes[0]!.httpUrl, CLIENTS, seconds),
-    theirs: (etcd, seconds) => etcd.getsPerSecond(CLIENTS, 1, seconds),
+    theirs: (etcd) => etcd.requests(randomGet, CLIENTS),
   },
   {
     name: 'three-nodes-single-put',
@@ -86,7 +101,7 @@ const comparisons: readonly Comparison[] = [
       const load = { op: 'put', connections: 1, pipeline: 1, keys: KEY_COUNT } as const;
       return (await binaryLoad({ ...load, port: nodes[0]!.clientPort, seconds })).perSecond;
     },
-    theirs: (etcd, seconds) => etcd.putsPerSecond(1, 1, seconds),
+    theirs: (etcd) => etcd.requests(randomPut, 1),
   },
 ];
 

@@ -1,8 +1,11 @@
 import { binaryLoad, buildBinaryLoad, type BinaryLoadResult, type TxnLoad } from '../runner/binary-load.js';
 import { startCairnCluster } from '../runner/cairn-cluster.js';
 import { startCairn } from '../runner/cairn-node.js';
-import { KEY_COUNT } from '../runner/data-set.js';
+import { KEY_COUNT, VALUE_TEXT } from '../runner/data-set.js';
+import { etcdTxn } from '../runner/etcd-requests.js';
 import { Etcd } from '../runner/etcd.js';
+import { partitionTags } from '../runner/partition-tags.js';
+import type { RequestSequence } from '../runner/replay.js';
 import type { Bar, Bench, Figure, Row } from '../runner/row.js';
 import { interleave, ratioFigure } from '../runner/statistics.js';
 
@@ -92,15 +95,33 @@ async function load(
   return binaryLoad({ op: 'txn', txn, port: ports, connections, pipeline: 1, keys: KEY_COUNT, ...length });
 }
 
+/** Draws the keys as bench/load/cairn-load.c does: each key of a transaction has another tag. */
+function etcdLoad(etcd: Etcd, { puts, compares, hot }: TxnLoad, clients: number): RequestSequence {
+  const tags = partitionTags();
+  return etcd.requests((prng) => {
+    const numbers = new Map<string, number>(hot === undefined ? [] : [[tags[0]!, 0]]);
+    while (numbers.size < puts) {
+      const tag = prng.pick(tags);
+      if (!numbers.has(tag)) numbers.set(tag, prng.below(KEY_COUNT));
+    }
+    const keys = Array.from(numbers, ([tag, number]) => `{${tag}}:${String(number).padStart(10, '0')}`);
+    return etcdTxn(
+      keys.map((key) => [key, VALUE_TEXT]),
+      compares,
+    );
+  }, clients);
+}
+
 async function run(bench: Bench, nodes: 1 | 3): Promise<readonly Figure[]> {
   buildBinaryLoad();
   const etcd = await Etcd.start(bench.folder, nodes);
   const servers = await start(bench, nodes);
   if (!bench.quick) await load(servers, TRANSFER, CLIENTS, { requests: SETTLING_TRANSACTIONS });
   const shapes = bench.quick ? SHAPES.slice(-1) : SHAPES.filter(({ toAnyNode }) => nodes > 1 || toAnyNode !== true);
+  const wanted = shapes.filter(({ name }) => bench.wants(`transactions-${nodes}-${name}`));
   const figures = [
-    ...(await rates(bench, nodes, servers, etcd, shapes)),
-    ...(await times(bench, nodes, servers, etcd)),
+    ...(await rates(bench, nodes, servers, etcd, wanted)),
+    ...(bench.wants(`transactions-${nodes}-p50`) ? await times(bench, nodes, servers, etcd) : []),
   ];
   await Promise.all([servers.stop(), etcd.stop()]);
   return figures;
@@ -113,7 +134,7 @@ async function rates(
   etcd: Etcd,
   shapes: readonly Shape[],
 ): Promise<Figure[]> {
-  // Some shapes share a peer: h2load always sends the same keys, so all keys of etcd are hot.
+  // Some shapes share a peer, because etcd has no partitions and the order of the keys does not matter to it.
   const runs = new Map<string, (seconds: number) => Promise<number>>();
   for (const shape of shapes) {
     runs.set(shape.title, async (seconds) => {
@@ -121,7 +142,8 @@ async function rates(
       if (refused > 0) bench.say(`${refused} transactions gave up, as others had the key for too long`);
       return perSecond;
     });
-    runs.set(peerOf(shape), (seconds) => etcd.txnsPerSecond(shape, CLIENTS, seconds));
+    const requests = etcdLoad(etcd, shape, CLIENTS);
+    runs.set(peerOf(shape), async (seconds) => (await requests.round(seconds)).perSecond);
   }
   const contestants = Array.from(runs, ([name, each]) => ({ name, run: each }));
   const results = await interleave(bench.rounds, bench.seconds, contestants, bench.say);
@@ -141,6 +163,7 @@ async function rates(
 /** p50 and p99 of a single client. */
 async function times(bench: Bench, nodes: 1 | 3, servers: Servers, etcd: Etcd): Promise<Figure[]> {
   const p99: { readonly ours: number[]; readonly theirs: number[] } = { ours: [], theirs: [] };
+  const requests = etcdLoad(etcd, TRANSFER, 1);
   const contestants = [
     {
       name: 'Cairn, p50 of a single client, us',
@@ -153,9 +176,9 @@ async function times(bench: Bench, nodes: 1 | 3, servers: Servers, etcd: Etcd): 
     {
       name: 'etcd, p50 of a single client, us',
       run: async (seconds: number) => {
-        const found = await etcd.txnUs(TRANSFER, seconds);
-        p99.theirs.push(found.p99);
-        return found.p50;
+        const { p50Ms, p99Ms } = await requests.round(seconds);
+        p99.theirs.push(p99Ms * 1000);
+        return p50Ms * 1000;
       },
     },
   ];
@@ -172,7 +195,8 @@ async function times(bench: Bench, nodes: 1 | 3, servers: Servers, etcd: Etcd): 
   return [figure('p50', ours, theirs), figure('p99', p99.ours.slice(-bench.rounds), p99.theirs.slice(-bench.rounds))];
 }
 
-function peerOf({ puts, compares }: TxnLoad): string {
+function peerOf({ puts, compares, hot }: TxnLoad): string {
+  if (hot !== undefined) return `etcd txn of ${puts} puts with a shared key`;
   return `etcd txn of ${puts} ${puts === 1 ? 'put' : 'puts'}${compares ? ' with comparisons' : ''}`;
 }
 

@@ -1,13 +1,11 @@
 import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { metric, startCairn, type CairnNode } from '../runner/cairn-node.js';
+import { metric, settle, startCairn } from '../runner/cairn-node.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
 
 /** As in bench/load/cairn-load.c. */
 const KEY_BYTES = 16;
 const VALUE_BYTES = 100;
 const BYTES_PER_GB = 1e9;
-const SETTLED_POLLS = 10;
-const POLL_MS = 1000;
 
 /**
  * Writes random keys with values that don't compress, then waits for all flushes and compactions.
@@ -46,15 +44,6 @@ async function run({ folder, fillGigabytes, say }: Bench): Promise<readonly Figu
       reference: null,
     },
   ];
-}
-
-/** Waits until there was no flush and no compaction for SETTLED_POLLS polls in a row. */
-async function settle(node: CairnNode): Promise<void> {
-  for (let quiet = 0; quiet < SETTLED_POLLS;) {
-    const busy = (await metric(node, 'cairn_memtables_frozen')) + (await metric(node, 'cairn_compaction_running'));
-    quiet = busy === 0 ? quiet + 1 : 0;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-  }
 }
 
 export const writeAmplification: Row = {

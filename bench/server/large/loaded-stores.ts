@@ -1,0 +1,72 @@
+// Loading a large store takes minutes. So the rows `large-*` share their stores, and each store is
+// loaded when the first row needs it.
+import path from 'node:path';
+import { compiled } from '../../runner/c-program.js';
+import { settle, startCairn, type CairnNode } from '../../runner/cairn-node.js';
+import { Etcd } from '../../runner/etcd.js';
+import { startMongo } from '../../runner/mongodb.js';
+import type { Bench } from '../../runner/row.js';
+import { shuffledIds } from './documents.js';
+import { CACHE_MB, CAIRN_FLAGS, cairnStore, etcdStore, LARGE_BATCHES, load, mongoStore } from './stores.js';
+import type { Batching, Store } from './stores.js';
+
+/** A transaction of etcd has at most 128 operations, and Cairn gets the same batches. */
+const COMPARED_BATCHES: Batching = { keysPerBatch: 100, connections: 16 };
+
+export interface LoadedStore extends Store {
+  readonly keys: number;
+  readonly loadedPerSecond: number;
+}
+
+interface LoadedCairn extends LoadedStore {
+  readonly node: CairnNode;
+  readonly folder: string;
+}
+
+export const largeCairn = shared((bench) => loadCairn(bench, 'large', largeKeys(bench)));
+
+/** The same kind of data, but little enough to stay in memory. */
+export const smallCairn = shared((bench) => loadCairn(bench, 'small', bench.quick ? 2000 : 100_000));
+
+export const largeEtcd = shared(async (bench) =>
+  fill(bench, etcdStore(await Etcd.start(bench.folder, 1)), largeKeys(bench), COMPARED_BATCHES),
+);
+
+/** To save time, MongoDB is loaded with its default cache. Its rate of loading is therefore not comparable. */
+export const largeMongo = shared(async (bench): Promise<LoadedStore> => {
+  const loading = await startMongo(bench.folder);
+  const loaded = await fill(bench, mongoStore(loading), largeKeys(bench), LARGE_BATCHES);
+  await loading.database.admin().command({ fsync: 1 });
+  await loading.stop();
+  return { ...loaded, ...mongoStore(await startMongo(bench.folder, [`--wiredTigerCacheSizeGB=${CACHE_MB / 1024}`])) };
+});
+
+function largeKeys({ keys, quick }: Bench): number {
+  return keys ?? (quick ? 20_000 : 3_000_000);
+}
+
+async function loadCairn(bench: Bench, name: string, keys: number): Promise<LoadedCairn> {
+  const folder = path.join(bench.folder, name);
+  const node = await startCairn(folder, CAIRN_FLAGS);
+  const loaded = await fill(bench, cairnStore(node), keys, COMPARED_BATCHES);
+  await settle(node);
+  return { ...loaded, node, folder };
+}
+
+async function fill({ say }: Bench, store: Store, keys: number, batching: Batching): Promise<LoadedStore> {
+  const { keysPerSecond, retries } = await load(store, shuffledIds(keys), batching);
+  const seconds = Math.round(keys / keysPerSecond);
+  say(`${store.name} has loaded ${keys.toLocaleString('en')} keys in ${seconds} s, with ${retries} retries`);
+  return { ...store, keys, loadedPerSecond: keysPerSecond };
+}
+
+/** The rows of a group have the same folder. */
+function shared<T>(start: (bench: Bench) => Promise<T>): (bench: Bench) => Promise<T> {
+  const byFolder = new Map<string, Promise<T>>();
+  return (bench) => {
+    compiled('replay');
+    const started = byFolder.get(bench.folder) ?? start(bench);
+    byFolder.set(bench.folder, started);
+    return started;
+  };
+}
