@@ -2,6 +2,8 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { inspect, parseArgs } from 'node:util';
+import { isOnPage, isPageRow } from './page/contents.js';
+import { publish } from './page/publish.js';
 import { chart } from './runner/chart.js';
 import { root, stopAll } from './runner/child.js';
 import { figureText, json, table, type RowResult } from './runner/report.js';
@@ -17,12 +19,15 @@ const USAGE = `npm run bench [-- OPTION...]
   --only NAME       only rows whose name contains NAME; separate several by commas
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
                     for a GET, a range, a PUT and a batch; other rows run only with --only
+  --page            only the figures of docs/benchmarks.md, without the row capacity
+  --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's chart from
+                    files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
   --fill-gb N       GB that the row write-amplification writes (5; with --quick 0.05)
   --keys N          keys of the rows large-* (3000000) and capacity (30000000)
   --seconds N       length of a round (3)
   --json FILE       write every round of every figure as JSON, after each row
-  --chart FILE      draw the comparisons with etcd as SVG
+  --chart FILE      draw the comparisons with etcd and MongoDB as SVG
   --list            print the names of the rows
   --quick           one short round with little data, to check that everything runs; ignore its figures
 
@@ -34,6 +39,8 @@ interface Options {
   readonly against: string | undefined;
   readonly json: string | undefined;
   readonly chart: string | undefined;
+  readonly publish: readonly string[];
+  readonly page: boolean;
   readonly list: boolean;
   readonly long: boolean;
   readonly quick: boolean;
@@ -50,6 +57,8 @@ function options(): Options {
         against: { type: 'string' },
         json: { type: 'string' },
         chart: { type: 'string' },
+        publish: { type: 'string' },
+        page: { type: 'boolean', default: false },
         list: { type: 'boolean', default: false },
         long: { type: 'boolean', default: false },
         'fill-gb': { type: 'string' },
@@ -74,6 +83,7 @@ function options(): Options {
       against,
       json: values.json,
       chart: values.chart,
+      publish: values.publish?.split(',') ?? [],
       only: values.only?.split(',') ?? [],
       fillGigabytes,
       keys: integerOf('--keys', values.keys, 1000, 1e9),
@@ -115,7 +125,7 @@ async function runRow(row: Row, chosen: Options, save: (result: RowResult) => vo
     say(figureText(figure));
     save(result);
   };
-  const wants = (): boolean => true;
+  const wants = (figure: string): boolean => !chosen.page || isOnPage(figure);
   process.stderr.write(`${row.name}: ${row.title}\n`);
   const start = performance.now();
   try {
@@ -131,15 +141,28 @@ async function runRow(row: Row, chosen: Options, save: (result: RowResult) => vo
   }
 }
 
+function isChosen(row: Row, { only, page, against, long }: Options): boolean {
+  if (only.length > 0) return only.some((word) => row.name.includes(word));
+  if (page) return isPageRow(row);
+  return against === undefined && (long || row.isLong !== true);
+}
+
 function deleteData(): void {
   fs.rmSync(DATA_FOLDER, { recursive: true, force: true, maxRetries: 5 });
 }
 
 const chosenOptions = options();
-const { only, against, chart: chartFile, list, long } = chosenOptions;
-const chosen = rows.filter(({ name, isLong }) =>
-  only.length === 0 ? against === undefined && (long || isLong !== true) : only.some((word) => name.includes(word)),
-);
+const { only, against, chart: chartFile, list } = chosenOptions;
+if (chosenOptions.publish.length > 0) {
+  try {
+    for (const warning of publish(chosenOptions.publish)) say(warning);
+    process.exit(0);
+  } catch (error) {
+    process.stderr.write(`--publish: ${(error as Error).message}\n`);
+    process.exit(2);
+  }
+}
+const chosen = rows.filter((row) => isChosen(row, chosenOptions));
 if (list) {
   for (const { name, title, isLong } of rows)
     process.stdout.write(`${name.padEnd(24)} ${title}${isLong === true ? ' (long)' : ''}\n`);

@@ -62,7 +62,7 @@ function lineOf(figure: Figure): string[] {
   ];
 }
 
-function seriesText({ rounds, unit }: Series): string {
+export function seriesText({ rounds, unit }: Series): string {
   return `${numberText(median(rounds))} ${unit}`;
 }
 

@@ -38,7 +38,7 @@ async function cpuTimes(bench: Bench): Promise<Figure[]> {
     }
     const [large, small] = stores.map((store, i) => ({
       name: sizeOf(store),
-      unit: 'us',
+      unit: 'µs',
       rounds: rounds.map((results) => results[i]!.serverUs),
     }));
     figures.push(ratioFigure(name, `${large!.name}: CPU time of a ${workload.title}`, bar, large!, small!));

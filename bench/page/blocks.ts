@@ -1,0 +1,78 @@
+// Fills the generated blocks of docs/benchmarks.md. A block starts with `<!-- figures: NAME -->` and
+// ends with `<!-- end -->`. The text between the blocks is written by hand.
+import { numberText, seriesText, type SavedRun } from '../runner/report.js';
+import type { Figure } from '../runner/row.js';
+import { median, spread } from '../runner/statistics.js';
+import { TABLES, type PageTable } from './contents.js';
+
+const BLOCK = /(<!-- figures: (\S+) -->\n).*?(<!-- end -->)/gs;
+const NOT_MEASURED = 'not measured';
+
+type Find = (name: string) => Figure | undefined;
+
+/** `run` describes the machine. */
+export function fillBlocks(page: string, run: SavedRun, find: Find): string {
+  return page.replace(BLOCK, (_, start: string, name: string, end: string) => {
+    return `${start}${linesOf(name, run, find).join('\n')}\n${end}`;
+  });
+}
+
+function linesOf(block: string, run: SavedRun, find: Find): string[] {
+  if (block === 'machine') return machineLines(run);
+  if (block === 'generator') return generatorLines(find);
+  if (block === 'tenths') return tenthsLines(find);
+  const table = TABLES[block];
+  if (table === undefined) throw new Error(`expected a block of bench/page/contents.ts, found "${block}"`);
+  return tableLines(table, find);
+}
+
+function machineLines({ machine, seconds }: SavedRun): string[] {
+  return [
+    `The machine has ${machine.cpus} cores (${machine.cpu ?? machine.platform}) and ${machine.memoryGigabytes} GiB of memory.`,
+    `Cairn runs on Node.js ${machine.node.slice(1)}, and a round lasts ${seconds} s.`,
+  ];
+}
+
+function generatorLines(find: Find): string[] {
+  const [etcd, mongo] = [find('large-ycsb-c-etcd'), find('large-ycsb-c-mongodb')];
+  const costs = [(etcd ?? mongo)?.ours, etcd?.reference, mongo?.reference].flatMap((series) => {
+    if (series?.generatorCores === undefined) return [];
+    const cores = median(series.generatorCores);
+    const microseconds = Math.round((cores * 1e6) / median(series.rounds));
+    return `${Math.round(cores * 100)} % (${microseconds} µs) with ${series.name}`;
+  });
+  return [
+    "The generator's share of one core in YCSB C, and its CPU time per request:",
+    `${costs.join(', ') || NOT_MEASURED}.`,
+  ];
+}
+
+function tenthsLines(find: Find): string[] {
+  const rates = Array.from({ length: 10 }, (_, i) => find(`capacity-tenth-${i + 1}`)?.value);
+  const texts = rates.map((rate) => (rate === undefined ? NOT_MEASURED : numberText(rate)));
+  return ['Keys loaded per second, from the first tenth to the last:', `${texts.join('; ')}.`];
+}
+
+function tableLines({ heading, peers, lines }: PageTable, find: Find): string[] {
+  const head = [heading, 'Cairn', ...(peers.length === 0 ? ['note'] : peers.flatMap((peer) => [peer, 'ratio']))];
+  const alignments = head.map((cell, column) => (column === 0 || cell === 'note' ? '---' : '---:'));
+  const body = lines.map(([label, ...names]) => {
+    const figures = names.map(find);
+    const first = figures.find((figure) => figure !== undefined);
+    if (first === undefined) return [label ?? `\`${names[0]}\``, NOT_MEASURED];
+    const details = peers.length === 0 ? [first.against] : figures.flatMap(comparisonCells);
+    return [label ?? first.title, seriesText(first.ours), ...details];
+  });
+  return [head, alignments, ...body].map((cells) => `| ${head.map((_, column) => cells[column] ?? '').join(' | ')} |`);
+}
+
+/** The ratio of a cost is inverted, so that more is better everywhere. */
+function comparisonCells(figure: Figure | undefined): string[] {
+  if (figure === undefined) return [NOT_MEASURED, ''];
+  if (figure.reference === null) return ['', ''];
+  const { lowest, highest } = spread(figure);
+  const [ratio, worst, best] =
+    figure.bar?.better === 'lower' ? [1 / figure.value, 1 / highest, 1 / lowest] : [figure.value, lowest, highest];
+  const range = figure.ours.rounds.length > 1 ? ` (${numberText(worst)} to ${numberText(best)})` : '';
+  return [seriesText(figure.reference), `${ratio < 1 ? `**${numberText(ratio)}**` : numberText(ratio)}${range}`];
+}

@@ -1,0 +1,104 @@
+// What docs/benchmarks.md shows: the rows that `--page` runs, and the figures of each table.
+import type { Row } from '../runner/row.js';
+
+/** The row `capacity` is missing here because it takes longer than all these rows together. */
+const PAGE_ROWS = [
+  'binary-get-redis',
+  'binary-put',
+  'range',
+  'batch',
+  'import-export',
+  'queries-mongodb',
+  'queries-find',
+  'engine',
+  'three-nodes-http-put',
+  'three-nodes-http-get',
+  'three-nodes-single-put',
+  'transactions-three-nodes',
+];
+
+export interface PageTable {
+  readonly heading: string;
+  /** One column for each store that Cairn is compared with. A table without peers shows remarks instead. */
+  readonly peers: readonly string[];
+  /** A label, and the name of a figure for each peer. The label null stands for the title of the figure. */
+  readonly lines: readonly (readonly [label: string | null, ...figures: string[]])[];
+}
+
+/** By the name of the block in the page. */
+export const TABLES: Readonly<Record<string, PageTable>> = {
+  large: {
+    heading: 'one node',
+    peers: ['etcd', 'MongoDB'],
+    lines: [
+      ['loading in batches of 100', 'large-load-etcd'],
+      ['GET of a random key', 'large-get-etcd'],
+      ['range of 100 at a random key', 'large-range-etcd'],
+      ['YCSB A: 50 % reads, 50 % updates', 'large-ycsb-a-etcd', 'large-ycsb-a-mongodb'],
+      ['YCSB B: 95 % reads, 5 % updates', 'large-ycsb-b-etcd', 'large-ycsb-b-mongodb'],
+      ['YCSB C: only reads', 'large-ycsb-c-etcd', 'large-ycsb-c-mongodb'],
+      ['YCSB E: 95 % ranges of 1 to 100, 5 % inserts', 'large-ycsb-e-etcd', 'large-ycsb-e-mongodb'],
+    ],
+  },
+  'large-costs': {
+    heading: 'the same node',
+    peers: ['with 100,000 keys'],
+    lines: [
+      ['CPU time of a GET', 'large-cpu-get'],
+      ['CPU time of a range of 100', 'large-cpu-range'],
+      ['GET, with the page cache dropped before each round', 'large-cold-get'],
+      ['range of 100, likewise', 'large-cold-range'],
+      ['peak memory during the load and all workloads', 'large-peak'],
+    ],
+  },
+  capacity: {
+    heading: 'one node',
+    peers: [],
+    lines: [
+      ...['load', 'amplification', 'memory', 'memory-per-gb', 'get-p99', 'put-p99', 'restart', 'count'],
+      ...['backup', 'restore', 'index', 'join', 'join-memory'],
+    ].map((name) => [null, `capacity-${name}`]),
+  },
+  etcd: {
+    heading: 'call',
+    peers: ['etcd'],
+    lines: [
+      ['three nodes: HTTP GET, 64 in flight', 'three-nodes-http-get'],
+      ['three nodes: HTTP PUT, 64 in flight', 'three-nodes-http-put'],
+      ['three nodes: binary PUT of a single client', 'three-nodes-single-put'],
+      ['three nodes: transaction in 1 partition, 64 in flight', 'transactions-3-1'],
+      ['the same over 2 partitions', 'transactions-3-2'],
+      ['the same over 5 partitions', 'transactions-3-5'],
+      ['one node: HTTP batch of 100 puts, 8 in flight', 'batch'],
+      ['one node: HTTP range of 100, 8 in flight', 'range-http-tables'],
+      ['the same, each key written four times', 'range-http-versions'],
+    ],
+  },
+  others: {
+    heading: 'one node; the reference',
+    peers: ['reference'],
+    lines: [
+      ['binary GET, 50 clients; Redis', 'binary-get-redis-50x1'],
+      ['binary GET, 16 clients with 16 in flight; Redis', 'binary-get-redis-16x16'],
+      ['binary PUT, 50 clients; Redis', 'binary-put-redis-50x1'],
+      ['binary PUT, 50 clients with 16 in flight; Redis', 'binary-put-redis-50x16'],
+      ['the engine alone, batches of 100 without sync; LevelDB', 'engine-fill'],
+      ['the engine, random reads of five times the cache; LevelDB', 'engine-get'],
+      ['the engine, scan; LevelDB', 'engine-scan'],
+      ['find one of a million values by an index, 8 in flight; MongoDB', 'query-find-8'],
+      ['100 sorted items by an index, 8 in flight; MongoDB', 'query-sorted-8'],
+      ['CPU time of a find among 200,000 values; a GET', 'query-find-cpu'],
+      ['`cairn import` of 200,000 values of 1 KB; only parsing the lines', 'import'],
+      ['`cairn export` of these values; only parsing the lines', 'export'],
+      ['`cairn restore` into a new node; `cairn import`', 'restore'],
+    ],
+  },
+};
+
+export function isPageRow({ name, group }: Row): boolean {
+  return group === 'large' || PAGE_ROWS.includes(name);
+}
+
+export function isOnPage(figure: string): boolean {
+  return Object.values(TABLES).some(({ lines }) => lines.some(([, ...names]) => names.includes(figure)));
+}

@@ -1,0 +1,38 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { chart } from '../runner/chart.js';
+import { root } from '../runner/child.js';
+import type { SavedRun } from '../runner/report.js';
+import { fillBlocks } from './blocks.js';
+
+const PAGE = path.join(root, 'docs/benchmarks.md');
+const CHART = path.join(root, 'docs/images/speed.svg');
+
+/**
+ * Writes the tables of the page and the chart from the files of `--json`, and returns warnings. The
+ * first file describes the machine. If several files have a figure, the last file wins.
+ */
+export function publish(files: readonly string[]): string[] {
+  const runs = files.map(readRun);
+  const all = runs.flatMap(({ rows }) => rows.flatMap((row) => row.figures));
+  const figures = new Map(all.map((figure) => [figure.name, figure]));
+  const warnings = new Set<string>();
+  if (runs.some(({ quick, keys }) => quick || keys !== undefined)) {
+    warnings.add('a run has used --quick or --keys, so the sizes that the page states are wrong');
+  }
+  const page = fillBlocks(fs.readFileSync(PAGE, 'utf8'), runs[0]!, (name) => {
+    if (!figures.has(name)) warnings.add(`no run has the figure ${name}`);
+    return figures.get(name);
+  });
+  const image = chart([...figures.values()]);
+  if (image === null) throw new Error('expected the figures of a run with --page, found none');
+  fs.writeFileSync(PAGE, page);
+  fs.writeFileSync(CHART, image);
+  return [...warnings];
+}
+
+function readRun(file: string): SavedRun {
+  const run = JSON.parse(fs.readFileSync(file, 'utf8')) as SavedRun | null;
+  if (run?.seconds === undefined) throw new Error(`${file}: expected a file that --json has written`);
+  return run;
+}

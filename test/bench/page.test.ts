@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { fillBlocks } from '../../bench/page/blocks.js';
+import { json, type SavedRun } from '../../bench/runner/report.js';
+import { ratioFigure } from '../../bench/runner/statistics.js';
+
+const run = JSON.parse(json([], { quick: false, seconds: 3, keys: undefined })) as SavedRun;
+const PAGE = 'before\n<!-- figures: large-costs -->\nstale\n<!-- end -->\nafter\n';
+
+test('the page inverts the ratio of a cost and its range, and marks a ratio below 1', () => {
+  const large = { name: 'large', unit: 'µs', rounds: [20, 40, 80] };
+  const small = { name: 'small', unit: 'µs', rounds: [20, 20, 20] };
+  const figure = ratioFigure('large-cpu-get', '', { reach: 2, aim: 1, better: 'lower' }, large, small);
+  const page = fillBlocks(PAGE, run, (name) => (name === figure.name ? figure : undefined));
+  assert.ok(page.includes('| CPU time of a GET | 40.0 µs | 20.0 µs | **0.50** (0.25 to 1.00) |'), page);
+});
+
+test('a figure that the run lacks is shown as not measured, and the text around a block stays', () => {
+  const page = fillBlocks(PAGE, run, () => undefined);
+  assert.match(page, /^before\n<!-- figures: large-costs -->\n.*GET \| not measured .*\n<!-- end -->\nafter\n$/s);
+  assert.doesNotMatch(page, /stale/);
+});
