@@ -4,6 +4,10 @@ import type { Clock, Timer } from '../../ports/clock.js';
 
 const AT_ONCE = 2;
 const LIMIT_MS = 60_000;
+const MISSING_FOLDER: Readonly<Record<string, string>> = {
+  ENOENT: 'none; check the path, or create or mount the folder',
+  ENOTDIR: 'a file in its path',
+};
 
 /**
  * Limits the file system calls on a mounted folder. A call may hang while the folder's server is down, and then blocks
@@ -65,7 +69,8 @@ export function folderError(folder: string, error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   const { code, message, path } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-  const text = `folder ${folder}: expected ${expectation(code, path === folder)}, found ${message}`;
+  const found = (path === folder ? MISSING_FOLDER[code ?? ''] : undefined) ?? message;
+  const text = `folder ${folder}: expected ${expectation(code, path === folder)}, found ${found}`;
   return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { cause: error });
 }
 

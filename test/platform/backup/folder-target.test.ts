@@ -85,7 +85,7 @@ test('a folder that is missing is an error for every call', () =>
     const refusal = (error: Error & { code?: string }): boolean =>
       error.code === 'unavailable' &&
       error.message.startsWith(
-        `folder ${missing}: expected a folder that exists and is mounted on this node, found ENOENT`,
+        `folder ${missing}: expected a folder that exists and is mounted on this node, found none; check the path`,
       );
     await assert.rejects(target.list(''), refusal);
     await assert.rejects(target.read('a'), refusal);
