@@ -6,9 +6,6 @@ const UTF_8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Splits JSON as `cairn import` does, and reports syntax errors in the words of the console's editor. */
 export class JsonReader extends JsonSplitter<Uint8Array> {
-  /** Zero bytes between values may be lines that a crash or an interrupted download has lost. */
-  protected override readonly rejectsControlCharacters = true;
-
   /** Returns the next value as valid JSON text. */
   async value(): Promise<string> {
     return checked(await this.piece());

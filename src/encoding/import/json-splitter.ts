@@ -35,8 +35,6 @@ export interface Piece<Bytes = Uint8Array> {
 export abstract class JsonSplitter<Bytes extends Uint8Array> {
   /** A line ends with \n, \r\n or \r. */
   line = 1;
-  /** If false, all control characters between values count as white space. */
-  protected readonly rejectsControlCharacters: boolean = false;
   readonly #chunks: AsyncIterator<Bytes>;
   #chunk: Bytes;
   #at = 0;
@@ -61,6 +59,11 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
   protected abstract error(line: number, reason: string): Error;
   /** The error for a piece above MAX_PIECE_BYTES. The cause may be a missing bracket, which makes a value endless. */
   protected abstract tooLong(piece: Piece<Bytes>): unknown;
+
+  /** Handles a control character between values. The character is skipped if this method returns. */
+  protected onControlCharacter(byte: number): void {
+    throw this.error(this.line, `expected JSON, found the byte 0x${byte.toString(16)}`);
+  }
 
   /** Skips white space. Returns the next byte, which stays unread, or END. */
   async peek(): Promise<number> {
@@ -176,9 +179,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
     for (const chunk = this.#chunk; this.#at < chunk.length; this.#at++) {
       const byte = chunk[this.#at]!;
       if (byte > SPACE) return true;
-      if (this.rejectsControlCharacters && byte !== SPACE && byte !== TAB && !isLineEnd(byte)) {
-        throw this.error(this.line, `expected JSON, found the byte 0x${byte.toString(16)}`);
-      }
+      if (byte !== SPACE && byte !== TAB && !isLineEnd(byte)) this.onControlCharacter(byte);
       this.#countLineEnd(this.#at);
     }
     return false;

@@ -10,7 +10,7 @@ import { checked, inPiece, JsonStream, mistakeIn } from './json-stream.js';
 
 /** Several arrays may follow each other, as the pages of an API do. */
 export async function* readArray(source: Source, options: ReadOptions): AsyncGenerator<Item> {
-  const json = new JsonStream(source.chunks);
+  const json = new JsonStream(source);
   const parse = itemParser(source, options);
   do {
     let count = 0;
@@ -35,7 +35,7 @@ export async function* readArray(source: Source, options: ReadOptions): AsyncGen
 }
 
 export async function* readObject(source: Source, { format }: ReadOptions): AsyncGenerator<Item> {
-  const json = new JsonStream(source.chunks);
+  const json = new JsonStream(source);
   for (;;) {
     for await (const { name, number, ordinal } of json.members()) {
       const piece = await json.piece(ordinal);

@@ -16,7 +16,7 @@ const EXPORTED = /,"revision":\d+(?:,"expiresAt":"[^"]*")?\}\s*$/;
 const EXPORTED_BYTES = 100;
 
 export async function* readJsonLines(source: Source, options: ReadOptions): AsyncGenerator<Item | Item[]> {
-  const json = new JsonStream(source.chunks);
+  const json = new JsonStream(source);
   const parse = itemParser(source, options);
   const exports = new ExportCheck();
   // These lines are not parsed, so a mistake in them does not matter.

@@ -94,3 +94,17 @@ test('the reader of usual puts agrees with the reader of any line', () => {
     { seed: 1_040_002, numRuns: 1000 },
   );
 });
+
+test('zero bytes between values are skipped with one warning, and record separators without a warning', async () => {
+  const item = '{"key":"a","value":1}';
+  const warning = /^warning: line 2: skipping zero bytes between values[^\n]*\n$/;
+  for (const [format, text, expected] of [
+    ['lines', `${item}\n\0\0\0${item}\n\0`, warning],
+    ['array', `[${item},\n\0${item}]`, warning],
+    ['lines', `\x1e${item}\n\x1e${item}\n`, /^null$/],
+  ] as const) {
+    const { found } = await read([text], { format });
+    assert.equal(found.length, 3);
+    assert.match(found[2] as string, expected);
+  }
+});

@@ -8,7 +8,8 @@ function endless(first: string, again: string): { json: JsonStream; taken: () =>
   const chunk = Buffer.from(again);
   const next = (): Promise<IteratorResult<Buffer>> =>
     Promise.resolve({ value: taken++ === 0 ? Buffer.from(first) : chunk });
-  return { json: new JsonStream({ [Symbol.asyncIterator]: () => ({ next }) }), taken: () => taken };
+  const chunks = { [Symbol.asyncIterator]: () => ({ next }) };
+  return { json: new JsonStream({ chunks, warn: (_, text) => assert.fail(text) }), taken: () => taken };
 }
 
 test('an array is read no further than the element that is asked for', async () => {
