@@ -1,4 +1,4 @@
-import { Presets, SingleBar } from 'cli-progress';
+import { createRequire } from 'node:module';
 import { beforeEndBySignal } from '../process/end-signals.js';
 import type { Terminal } from './output.js';
 import { unguarded } from './terminal-guard.js';
@@ -13,6 +13,8 @@ const NO_PROGRESS: Progress = { update() {}, stop() {} };
 /** Shows a bar on stderr if that is a terminal, or a count when `total` is 0 (not known). */
 export function startProgress(terminal: Terminal, label: string, total: number): Progress {
   if (terminal.stderr.isTTY !== true) return NO_PROGRESS;
+  // The library has some 20 modules, which a command in a script need not load.
+  const { Presets, SingleBar } = createRequire(import.meta.url)('cli-progress') as typeof import('cli-progress');
   const format = total === 0 ? `${label} {value}` : `${label} {bar} {percentage}% {value}/{total}`;
   const bar = new SingleBar(
     { format, stream: unguarded(terminal.stderr), hideCursor: true, clearOnComplete: true },
