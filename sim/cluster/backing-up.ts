@@ -5,7 +5,8 @@ import { ownerOf, type Owner } from '../../src/streams/backup/ownership.js';
 import { BackupRun } from '../../src/streams/backup/write/backup-run.js';
 import { parseKeep } from '../../src/streams/backup/write/retention.js';
 import type { BackupOptions } from '../../src/streams/backup/plan.js';
-import { PastState, type PastItem } from '../../src/streams/backup/restore/past-state.js';
+import type { PastItem } from '../../src/streams/backup/format/file-reader.js';
+import { PastState } from '../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
 import { CairnError } from '../../src/base/errors.js';
 import { keyName, PLAIN, type KeyId } from '../../src/base/key-id.js';
@@ -299,8 +300,8 @@ export class BackingUp {
     const range = { startKey: Buffer.from(this.#options.cluster.rangeStart('')), endKey: null };
     try {
       const state = await PastState.open(await planRestore(target, at), options, range);
-      for await (const item of state.unchanged()) items.push(...shown(item));
-      for await (const item of state.lastChanges()) items.push(...shown(item));
+      for await (const page of state.unchanged()) items.push(...page.flatMap(shown));
+      for await (const page of state.lastChanges()) items.push(...page.flatMap(shown));
     } catch (error) {
       throw new InvariantViolation('backup', `@${at} can not be restored: ${(error as Error).message}`);
     }

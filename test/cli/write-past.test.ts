@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ALL_KEYS } from '../../src/base/key-ranges.js';
 import { PastState } from '../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
 import { writePast } from '../../src/cli/commands/backup/write-past.js';
-import { CairnClient } from '../../src/client/index.js';
+import { CairnClient, type BatchOperation, type BatchResult } from '../../src/client/index.js';
 import { startServer } from '../server/api/binary/harness.js';
 import { compressor, deletion, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
 
@@ -31,4 +32,26 @@ test('a state of several spans is written whole, to a new cluster and to one wit
     for await (const { key, value } of client.range<number>()) found.push(`${key}=${value}`);
     assert.deepEqual(found, ['a=2', 'b=2', 'c=1', 'f=2', 'g=2']);
   }
+});
+
+test('the few keys that are written of a file do not keep that file in memory', async (t) => {
+  const large = JSON.stringify('x'.repeat(1 << 20));
+  const target = new MemoryBackup().base(10, [put('a', '1', 5), put('b', large, 5)]).changes(10, 20, deletion('b', 11));
+  const { server } = await startServer(t);
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });
+  t.after(() => client.close());
+  const queued: BatchOperation[] = [];
+  const batch = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+    queued.push(...operations);
+    return operations.map(() => ({ revision: 1, deleted: false }));
+  };
+  const gate = { before: () => ({ batch }), predictError: async () => null };
+  const options = { isSameCluster: false, isDry: false, gate, progress: { update() {}, stop() {} }, say: assert.fail };
+  for (const beganAt of [null, 1]) {
+    const past = await PastState.open(await planRestore(target, 'newest'), { target, compressor }, ALL_KEYS);
+    await writePast(client, past, { ...options, beganAt });
+  }
+  const views = queued.flatMap((operation) => Object.values(operation).filter((member) => Buffer.isBuffer(member)));
+  assert.deepEqual(views.map(String), ['a', '1', 'a', '1']);
+  assert.ok(views.every(({ buffer }) => buffer.byteLength < large.length));
 });

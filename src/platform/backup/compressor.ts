@@ -1,5 +1,6 @@
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
+import { readUint32 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { Compressor } from '../../ports/backup-target.js';
 
@@ -15,6 +16,7 @@ const LARGEST_BYTES = 1 << 30;
  * slower.
  */
 const CHUNK_BYTES = 256 << 10;
+const MAX_CHUNK_BYTES = 64 << 20;
 
 /** Blocks, so it is for workers only. The result has memory of its own, in one piece. */
 export function gzipNow(bytes: Uint8Array): Uint8Array {
@@ -29,10 +31,19 @@ export class GzipCompressor implements Compressor {
 
   async gunzip(bytes: Uint8Array): Promise<Uint8Array> {
     try {
-      return await gunzip(bytes, { maxOutputLength: LARGEST_BYTES, chunkSize: CHUNK_BYTES });
+      return await gunzip(bytes, { maxOutputLength: LARGEST_BYTES, chunkSize: outputChunkBytes(bytes) });
     } catch (error) {
       const { message } = error as Error;
       throw new CorruptionError('compressed file', `whole gzip data of at most ${LARGEST_BYTES} bytes`, message);
     }
   }
+}
+
+/**
+ * Gzip data ends with its original size (RFC 1952). With a larger chunk than that, the pool decompresses the whole file
+ * without waiting for the event loop. A wrong size costs only time.
+ */
+function outputChunkBytes(packed: Uint8Array): number {
+  const declaredBytes = packed.length < 4 ? 0 : readUint32(packed, packed.length - 4);
+  return Math.min(declaredBytes + zlib.constants.Z_MIN_CHUNK, MAX_CHUNK_BYTES);
 }

@@ -92,8 +92,8 @@ async function restoredKeys(files: Map<string, Uint8Array>): Promise<string[]> {
   const everything = { startKey: new Uint8Array(0), endKey: null };
   const past = await PastState.open(await planRestore(source.target, 'newest'), source, everything);
   const keys: string[] = [];
-  for (const items of [past.unchanged(), past.lastChanges()]) {
-    for await (const { key } of items) keys.push(Buffer.from(key).toString());
+  for (const pages of [past.unchanged(), past.lastChanges()]) {
+    for await (const page of pages) for (const { key } of page) keys.push(Buffer.from(key).toString());
   }
   return keys.sort();
 }

@@ -642,8 +642,10 @@ async function restoredValues(target: MemoryTarget): Promise<number[]> {
   const plan = await planRestore(target, 'newest');
   const state = await PastState.open(plan, { target, compressor: INLINE_COMPRESSOR }, EVERYTHING);
   const values: number[] = [];
-  for (const items of [state.unchanged(), state.lastChanges()]) {
-    for await (const { value } of items) if (value !== null) values.push(Number(Buffer.from(value.bytes)));
+  for (const pages of [state.unchanged(), state.lastChanges()]) {
+    for await (const page of pages) {
+      for (const { value } of page) if (value !== null) values.push(Number(Buffer.from(value.bytes)));
+    }
   }
   return values.sort();
 }

@@ -48,7 +48,11 @@ test('a merged file restores the same, and the others go after a day', async () 
   const restored = async (): Promise<unknown> => {
     const plan = await planRestore(target, 25);
     const state = await PastState.open(plan, { target, compressor }, { startKey: new Uint8Array(0), endKey: null });
-    return [plan.changes.length, [...state.changed]];
+    const changes: [string, number][] = [];
+    for await (const page of state.lastChanges()) {
+      for (const { key, revision } of page) changes.push([key.toString(), revision]);
+    }
+    return [plan.changes.length, changes];
   };
   const changed = [
     ['a', 7],

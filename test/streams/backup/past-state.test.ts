@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { differences, type PresentKey } from '../../../src/streams/backup/restore/differences.js';
-import { PastState, type PastItem } from '../../../src/streams/backup/restore/past-state.js';
+import type { PastItem } from '../../../src/streams/backup/format/file-reader.js';
+import { PastState } from '../../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
 import { successorOfPrefix, type KeyRange } from '../../../src/base/key-ranges.js';
 import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
@@ -22,9 +23,9 @@ function shown({ key, revision, value }: PastItem): string {
   return `${key.toString()}=${text}@${revision}`;
 }
 
-async function collected<T>(items: AsyncIterable<T>): Promise<T[]> {
+async function collected<T>(pages: AsyncIterable<readonly T[]>): Promise<T[]> {
   const list: T[] = [];
-  for await (const item of items) list.push(item);
+  for await (const page of pages) list.push(...page);
   return list;
 }
 
@@ -197,5 +198,29 @@ test('differences tell each key of then and now once, with the revision that it 
       ...['a=deleted@0 100', 'b=1@5 5', 'g=deleted@5 103', 'z=deleted@0 104'],
       ...['c=2@11 101', 'd=deleted@12 102', 'e=1@13 0'],
     ],
+  );
+});
+
+test('long files and long runs of new keys are compared in pages of a limited size', async () => {
+  const keys = (prefix: string): string[] => Array.from({ length: 2500 }, (_, i) => `${prefix}${1000 + i}`);
+  const target = new MemoryBackup()
+    .base(
+      10,
+      keys('b').map((key) => put(key, '1', 5)),
+    )
+    .changes(10, 20, ...keys('d').map((key) => put(key, '2', 11)));
+  const all = ['a', 'b', 'c', 'd'].flatMap(keys);
+  const now = async function* (): AsyncGenerator<PresentKey> {
+    for (const [i, key] of all.entries()) yield { keyBytes: Buffer.from(key), revision: 100 + i };
+  };
+  const found: string[] = [];
+  for await (const page of differences(await open(target), now(), 0)) {
+    assert.ok(page.length <= 2000);
+    found.push(...page.map(({ past, nowRevision }) => `${shown(past)} ${nowRevision}`));
+  }
+  const pastOf = (key: string): string => ({ b: '1@5', d: '2@11' })[key[0]!] ?? 'deleted@0';
+  assert.deepEqual(
+    found,
+    all.map((key, i) => `${key}=${pastOf(key)} ${100 + i}`),
   );
 });

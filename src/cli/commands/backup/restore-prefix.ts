@@ -6,7 +6,8 @@
  * unchanged since the comparison.
  */
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
-import type { PastItem } from '../../../streams/backup/restore/past-state.js';
+import { KeyRevisions } from '../../../streams/backup/restore/key-revisions.js';
+import type { PastPages } from '../../../streams/backup/restore/past-state.js';
 import { prefixRange, covers, without } from '../../../base/key-ranges.js';
 import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './conditional-writes.js';
@@ -86,22 +87,28 @@ class PrefixRestore {
     const forbidden = without(span, write);
     const nowMs = Date.now();
     const expired = new KeyCount();
-    const past = { changed: new Map(), unchanged: () => this.#pastItems(nowMs, expired), async *lastChanges() {} };
+    const past = {
+      changed: new KeyRevisions(),
+      unchanged: () => this.#pastItems(nowMs, expired),
+      async *lastChanges() {},
+    };
     const progress = startProgress(this.#terminal, 'comparing', 0);
     try {
-      for await (const difference of differences(past, presentKeys(this.#client, span), nowMs)) {
+      for await (const page of differences(past, presentKeys(this.#client, span), nowMs)) {
         progress.update(this.#differing + this.#untouched);
-        const { key, revision } = difference.past;
-        if (revision === difference.nowRevision) {
-          this.#untouched++;
-          continue;
+        for (const difference of page) {
+          const { key, revision } = difference.past;
+          if (revision === difference.nowRevision) {
+            this.#untouched++;
+            continue;
+          }
+          if (covers(forbidden, key)) {
+            this.obstacle ??= missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+            if (dryRun !== true) throw this.obstacle;
+          }
+          this.#differing++;
+          await this.#differences.add(difference, bytesOf(difference));
         }
-        if (covers(forbidden, key)) {
-          this.obstacle ??= missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
-          if (dryRun !== true) throw this.obstacle;
-        }
-        this.#differing++;
-        await this.#differences.add(difference, bytesOf(difference));
       }
     } catch (error) {
       throw error instanceof HistoryGoneError ? this.#tooEarly(error) : error;
@@ -123,7 +130,7 @@ class PrefixRestore {
     });
     try {
       const options = { beganAt: this.beganAt, isSameCluster: true, isDry, progress, say: tell, ...this.#checks(tell) };
-      const result = await writeDifferences(this.#client, this.#differences.items(), options);
+      const result = await writeDifferences(this.#client, this.#differences.pages(), options);
       result.same.count += this.#untouched;
       return result;
     } catch (error) {
@@ -147,13 +154,13 @@ class PrefixRestore {
     return { gate, probe: new WriteProbe(this.#client) };
   }
 
-  async *#pastItems(nowMs: number, expired: KeyCount): AsyncGenerator<PastItem, void, undefined> {
+  async *#pastItems(nowMs: number, expired: KeyCount): PastPages {
     const { prefix, at } = this.#options;
     for await (const { keyBytes, revision, bytes, contentType, expiresAt } of this.#client.rangeRaw({ prefix, at })) {
       if (expiresAt !== undefined && expiresAt.getTime() <= nowMs) expired.add(keyBytes);
       // A view would keep its whole page of the range in memory.
       const value = { bytes: Buffer.from(bytes), contentType, ...(expiresAt !== undefined && { expiresAt }) };
-      yield { key: Buffer.from(keyBytes), revision, value };
+      yield [{ key: Buffer.from(keyBytes), revision, value }];
     }
   }
 

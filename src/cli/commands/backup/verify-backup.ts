@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { ALL_KEYS } from '../../../base/key-ranges.js';
-import { PastState, type PastItem } from '../../../streams/backup/restore/past-state.js';
+import { PastState, type PastPages } from '../../../streams/backup/restore/past-state.js';
 import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import { Tally } from '../../../streams/backup/restore/tally.js';
 import type { CairnClient } from '../../../client/index.js';
@@ -43,10 +43,10 @@ async function restoreAndCompare(
   past: PastState,
 ): Promise<{ readonly expected: Sum; readonly found: Sum }> {
   const [expected, found] = [new Tally(), new Tally()];
-  const counted = async function* (items: AsyncIterable<PastItem>): AsyncGenerator<PastItem, void, undefined> {
-    for await (const item of items) {
-      if (item.value !== null) expected.add(item.key, item.value);
-      yield item;
+  const counted = async function* (pages: PastPages): PastPages {
+    for await (const page of pages) {
+      for (const { key, value } of page) if (value !== null) expected.add(key, value);
+      yield page;
     }
   };
   const source = (state: PastState): Past => ({

@@ -1,9 +1,12 @@
+import { PAGE_ITEMS, type PastItem } from '../../../streams/backup/format/file-reader.js';
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
 import type { PastState } from '../../../streams/backup/restore/past-state.js';
+import { putSpans } from '../../../client/bulk.js';
 import type { ClientError } from '../../../client/errors.js';
 import type { BatchOperation, CairnClient } from '../../../client/index.js';
 import { NotServingError } from '../../exit-code.js';
 import { keyBytesOf, OperationSender, type Line } from '../transfer/operation-sender.js';
+import { spansOfOperation } from '../transfer/plain-line.js';
 import { keyCell, printable } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
 import { ConditionalWrites, type Put } from './conditional-writes.js';
@@ -46,7 +49,7 @@ export function writePast(client: CairnClient, first: Past, options: WriteOption
 /** Writes keys that are compared already. Each key must come only once. */
 export async function writeDifferences(
   client: CairnClient,
-  found: AsyncIterable<Difference>,
+  found: AsyncIterable<readonly Difference[]>,
   options: WriteOptions,
 ): Promise<Written> {
   const { beganAt, isSameCluster, isDry, gate, progress } = options;
@@ -54,22 +57,29 @@ export async function writeDifferences(
   const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry, predictError });
   const isPlain = beganAt === null && !isDry;
 
-  const writer = isPlain ? client : writes;
+  const writer = isPlain ? plainWriter(client) : writes;
   const sender = new OperationSender(
     gate === undefined || isDry ? writer : gate.before(writer),
     { ...LIMITS, name: inWords, mayRegroup: isPlain },
     options.say,
   );
   let number = 0;
-  for await (const difference of found) {
-    progress.update(++number);
-    if (isSameCluster && difference.past.revision === difference.nowRevision) {
-      writes.same.add(difference.past.key);
-      continue;
+  for await (const page of found) {
+    // A queued view keeps its whole file in memory. So the keys are copied unless most of a page is written.
+    const mustCopy = !isPlain || page.length < PAGE_ITEMS / 2;
+    for (const difference of page) {
+      number++;
+      if (isSameCluster && difference.past.revision === difference.nowRevision) {
+        writes.same.add(difference.past.key);
+        continue;
+      }
+      const operation = operationOf(mustCopy ? copyOf(difference.past) : difference.past);
+      if (!isPlain) writes.expect(operation, difference.nowRevision);
+      const room = sender.add({ number, operation, bytes: bytesOf(difference) });
+      if (room !== null) await room;
+      if (sender.isStopped) break;
     }
-    const operation = operationOf(difference);
-    if (!isPlain) writes.expect(operation, difference.nowRevision);
-    await sender.add({ number, operation, bytes: bytesOf(difference) });
+    progress.update(number);
     if (sender.isStopped) break;
   }
   await sender.finish();
@@ -77,6 +87,16 @@ export async function writeDifferences(
   if (isPlain) writes.written.count = sender.written;
   const { written, deleted, same, changed } = writes;
   return { written, deleted, same, changed, failed: sender.failed };
+}
+
+/** Writes without conditions. Puts of JSON skip the client's checks of options and of duplicate keys. */
+function plainWriter(client: CairnClient): Pick<CairnClient, 'batch'> {
+  return {
+    batch(operations) {
+      const puts = operations.map(spansOfOperation);
+      return puts.every((put) => put !== null) ? putSpans(client, puts) : client.batch(operations);
+    },
+  };
 }
 
 /** The error that an operation would end with. A delete needs the same rights as an empty put. */
@@ -92,26 +112,34 @@ export async function firstToWrite(
   { beganAt, isSameCluster }: Pick<WriteOptions, 'beganAt' | 'isSameCluster'>,
 ): Promise<Buffer | null> {
   const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry: true });
-  for await (const difference of allDifferences(client, first, beganAt)) {
-    if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
-    const operation = operationOf(difference);
-    writes.expect(operation, difference.nowRevision);
-    const [result] = await writes.batch([operation]);
-    if (result?.error !== undefined) throw result.error;
-    const key = writes.written.first[0] ?? writes.deleted.first[0];
-    if (key !== undefined) return key;
+  for await (const page of allDifferences(client, first, beganAt)) {
+    for (const difference of page) {
+      if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
+      const operation = operationOf(difference.past);
+      writes.expect(operation, difference.nowRevision);
+      const [result] = await writes.batch([operation]);
+      if (result?.error !== undefined) throw result.error;
+      const key = writes.written.first[0] ?? writes.deleted.first[0];
+      if (key !== undefined) return key;
+    }
   }
   return null;
 }
 
-async function* allDifferences(client: CairnClient, first: Past, beganAt: number | null): AsyncGenerator<Difference> {
+async function* allDifferences(client: CairnClient, first: Past, beganAt: number | null): AsyncGenerator<Difference[]> {
   for (let past: Past | null = first; past !== null; past = await past.rest()) {
     yield* differences(past, beganAt === null ? nothing() : presentKeys(client, past.span), Date.now());
   }
 }
 
-function operationOf({ past: { key, value } }: Difference): BatchOperation {
-  return value === null ? { delete: key } : { put: key, ...value };
+function copyOf({ key, revision, value }: PastItem): PastItem {
+  return { key: Buffer.from(key), revision, value: value && { ...value, bytes: Buffer.from(value.bytes) } };
+}
+
+function operationOf({ key, value }: PastItem): BatchOperation {
+  if (value === null) return { delete: key };
+  const { bytes, contentType, expiresAt } = value;
+  return expiresAt === undefined ? { put: key, bytes, contentType } : { put: key, bytes, contentType, expiresAt };
 }
 
 async function* nothing(): AsyncGenerator<never> {}

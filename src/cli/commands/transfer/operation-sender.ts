@@ -238,7 +238,8 @@ function exceedsEntry({ error }: BatchResult): boolean {
 }
 
 export function keyBytesOf(operation: BatchOperation): Buffer {
-  return Buffer.from('delete' in operation ? operation.delete : operation.put);
+  const key = 'delete' in operation ? operation.delete : operation.put;
+  return Buffer.isBuffer(key) ? key : Buffer.from(key);
 }
 
 function byNumber(lines: readonly Line[]): string {

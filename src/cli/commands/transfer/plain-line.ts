@@ -48,7 +48,8 @@ export function spansOf(lines: readonly Line[]): PutSpans[] | null {
   return puts;
 }
 
-function spansOfOperation(operation: BatchOperation): PutSpans | null {
+/** Null unless the operation is a put of JSON without expiry. */
+export function spansOfOperation(operation: BatchOperation): PutSpans | null {
   if (!('bytes' in operation) || operation.contentType !== 'application/json') return null;
   const { put, bytes: value, ttlSeconds, expiresAt } = operation;
   if (ttlSeconds !== undefined || expiresAt !== undefined || put.length === 0 || value.length === 0) return null;

@@ -39,14 +39,19 @@ export class Spool<Item> {
 
   /** All items in their order, as often as it is called. */
   async *items(): AsyncGenerator<Item, void, undefined> {
+    for await (const page of this.pages()) yield* page;
+  }
+
+  /** Like `items`, but yields the items of a block together. */
+  async *pages(): AsyncGenerator<readonly Item[], void, undefined> {
     let position = 0;
     for (const length of this.#lengths) {
       const { buffer, bytesRead } = await this.#file!.read(Buffer.allocUnsafe(length), 0, length, position);
       if (bytesRead !== length) throw new Error(`expected ${length} bytes of a temporary file, found ${bytesRead}`);
       position += length;
-      yield* deserialize(buffer) as Item[];
+      yield deserialize(buffer) as Item[];
     }
-    yield* this.#last;
+    yield this.#last;
   }
 
   async close(): Promise<void> {

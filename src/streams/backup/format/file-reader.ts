@@ -1,8 +1,21 @@
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
-import { parseLine, type OperationLine } from './line-reader.js';
+import { parseAnyLine, type LinePut, type OperationLine } from './line-reader.js';
+import { UsualPutReader } from './usual-put.js';
 
 const LINE_FEED = 0x0a;
+/** Items are passed on in pages of at most this size, because a promise for each item costs more than parsing it. */
+export const PAGE_ITEMS = 1000;
+
+/** A line of a backup. Its key and value may be views of the whole decompressed file. */
+export interface PastItem {
+  readonly key: Buffer;
+  readonly revision: number;
+  /** Null: the key was deleted. */
+  readonly value: PastValue | null;
+}
+
+export type PastValue = Pick<LinePut, 'bytes' | 'contentType' | 'expiresAt'>;
 
 export interface ReaderOptions {
   readonly target: Pick<BackupTarget, 'read'>;
@@ -10,34 +23,41 @@ export interface ReaderOptions {
 }
 
 /**
- * The lines of files, in their order. Up to `maxAhead` are read at the same time. Each error names
- * its file.
+ * The items of files, in their order. Up to `maxAhead` files are read at the same time, and the next file is
+ * decompressed while the caller works. Each error names its file.
  */
 export async function* readFiles(
   files: readonly { readonly name: string }[],
   options: ReaderOptions,
   maxAhead: number,
-): AsyncGenerator<{ readonly name: string; readonly lines: Iterable<OperationLine> }, void, undefined> {
+): AsyncGenerator<{ readonly name: string; readonly pages: Iterable<PastItem[]> }, void, undefined> {
   const ahead: Promise<Uint8Array>[] = [];
   let next = 0;
-  for (const { name } of files) {
+  const load = async (name: string): Promise<Uint8Array> => {
     while (next < files.length && ahead.length < maxAhead) {
-      const packed = readFile(files[next++]!.name, options);
-      // The promise is awaited later. This handler prevents an unhandled rejection until then.
-      packed.catch(() => undefined);
-      ahead.push(packed);
+      ahead.push(awaitedLater(readFile(files[next++]!.name, options)));
     }
-    const bytes = await unpack(name, await ahead.shift()!, options);
-    yield { name, lines: linesOf(name, bytes) };
+    return unpack(name, await ahead.shift()!, options);
+  };
+  let loading: Promise<Uint8Array> | undefined;
+  for (const [i, { name }] of files.entries()) {
+    const bytes = await (loading ?? load(name));
+    if (i + 1 < files.length) loading = awaitedLater(load(files[i + 1]!.name));
+    yield { name, pages: pagesOf(name, bytes) };
   }
+}
+
+/** Prevents an unhandled rejection until the promise is awaited. */
+function awaitedLater<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => undefined);
+  return promise;
 }
 
 /** Returns the key of the last line. No other line is parsed, because this runs on a node's main thread. */
 export async function lastKeyOf(name: string, options: ReaderOptions): Promise<Uint8Array> {
   const bytes = await unpack(name, await readFile(name, options), options);
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const { operation } = lineOf(`${name}, last line`, text.subarray(text.lastIndexOf(LINE_FEED, -2) + 1, -1));
-  return Buffer.from('delete' in operation ? operation.delete : operation.put);
+  return itemOf(lineOf(`${name}, last line`, text.subarray(text.lastIndexOf(LINE_FEED, -2) + 1, -1))).key;
 }
 
 export async function readFile(name: string, { target }: Pick<ReaderOptions, 'target'>): Promise<Uint8Array> {
@@ -78,22 +98,37 @@ export async function unpack(name: string, packed: Uint8Array, { compressor }: R
   }
 }
 
-function* linesOf(name: string, bytes: Uint8Array): Generator<OperationLine, void, undefined> {
+function* pagesOf(name: string, bytes: Uint8Array): Generator<PastItem[], void, undefined> {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  let number = 0;
-  for (let start = 0; start < text.length;) {
-    number++;
+  const usual = new UsualPutReader();
+  const page: PastItem[] = [];
+  for (let start = 0, number = 1; start < text.length; number++) {
     const end = text.indexOf(LINE_FEED, start);
     if (end === -1) throw new CorruptionError(name, `a line feed after line ${number}`, 'the end of the file');
-    yield lineOf(`${name}, line ${number}`, text.subarray(start, end));
+    if (usual.read(text, start, end) && usual.revision > 0) page.push(usualItemOf(text, usual));
+    else page.push(itemOf(lineOf(`${name}, line ${number}`, text.subarray(start, end))));
     start = end + 1;
+    if (page.length === PAGE_ITEMS || start === text.length) yield page.splice(0);
   }
 }
 
+function usualItemOf(text: Buffer, line: UsualPutReader): PastItem {
+  const key = text.subarray(line.keyStart, line.keyStart + line.keyLength);
+  const bytes = text.subarray(line.valueStart, line.valueStart + line.valueLength);
+  return { key, revision: line.revision, value: { bytes, contentType: 'application/json' } };
+}
+
+function itemOf({ operation, revision }: OperationLine): PastItem {
+  if ('delete' in operation) return { key: Buffer.from(operation.delete), revision, value: null };
+  const { put, bytes, contentType, expiresAt } = operation;
+  const value = expiresAt === undefined ? { bytes, contentType } : { bytes, contentType, expiresAt };
+  return { key: Buffer.from(put), revision, value };
+}
+
 function lineOf(where: string, text: Buffer): OperationLine {
-  let line: ReturnType<typeof parseLine>;
+  let line: ReturnType<typeof parseAnyLine>;
   try {
-    line = parseLine(text);
+    line = parseAnyLine(text);
   } catch (error) {
     throw damaged(where, error);
   }

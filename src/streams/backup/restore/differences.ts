@@ -1,5 +1,7 @@
 import { compareBytes } from '../../../base/bytes.js';
-import { nameOf, type PastItem, type PastState } from './past-state.js';
+import { PAGE_ITEMS, type PastItem } from '../format/file-reader.js';
+import { KeyRevisions } from './key-revisions.js';
+import type { PastState } from './past-state.js';
 
 /** A key of the cluster now. */
 export interface PresentKey {
@@ -16,44 +18,48 @@ export interface Difference {
 /**
  * Compares a past state with the keys that are there now, which come in their order. Yields each
  * key that was there then or is there now, once. What has expired by `nowMs` counts as absent.
+ * A page has values from only one page of the state, and may be empty.
  */
 export async function* differences(
   state: Pick<PastState, 'changed' | 'unchanged' | 'lastChanges'>,
   present: AsyncIterable<PresentKey>,
   nowMs: number,
-): AsyncGenerator<Difference, void, undefined> {
-  /** Maps the keys of `state.changed` that are there now to their revisions. */
-  const known = new Map<string, number>();
-  const keys = present[Symbol.asyncIterator]();
-  const absent = function* ({ keyBytes, revision }: PresentKey): Generator<Difference> {
-    const key = Buffer.from(keyBytes);
-    const name = nameOf(key);
-    if (state.changed.has(name)) known.set(name, revision);
-    else yield { past: { key, revision: 0, value: null }, nowRevision: revision };
+): AsyncGenerator<Difference[], void, undefined> {
+  /** The current revisions of the keys in `state.changed`. */
+  const known = new KeyRevisions();
+  const found: Difference[] = [];
+  const add = (item: PastItem, nowRevision: number): void => {
+    const hasExpired = (item.value?.expiresAt?.getTime() ?? Infinity) <= nowMs;
+    const past = hasExpired ? { ...item, value: null } : item;
+    if (past.value !== null || nowRevision !== 0) found.push({ past, nowRevision });
   };
+  const addUnmatched = ({ keyBytes, revision }: PresentKey): void => {
+    if (state.changed.get(keyBytes) !== 0) known.raise(keyBytes, revision);
+    else add({ key: Buffer.from(keyBytes), revision: 0, value: null }, revision);
+  };
+  const keys = present[Symbol.asyncIterator]();
   let here = await keys.next();
-  for await (const item of state.unchanged()) {
-    while (here.done !== true && compareBytes(here.value.keyBytes, item.key) < 0) {
-      yield* absent(here.value);
-      here = await keys.next();
+  for await (const page of state.unchanged()) {
+    for (const item of page) {
+      let nowRevision = 0;
+      for (; here.done !== true; here = await keys.next()) {
+        const order = compareBytes(here.value.keyBytes, item.key);
+        if (order > 0) break;
+        if (order === 0) nowRevision = here.value.revision;
+        else addUnmatched(here.value);
+        if (found.length >= PAGE_ITEMS) yield found.splice(0);
+      }
+      add(item, nowRevision);
     }
-    let nowRevision = 0;
-    if (here.done !== true && compareBytes(here.value.keyBytes, item.key) === 0) {
-      nowRevision = here.value.revision;
-      here = await keys.next();
-    }
-    const found = difference(item, nowRevision, nowMs);
-    if (found !== null) yield found;
+    yield found.splice(0);
   }
-  for (; here.done !== true; here = await keys.next()) yield* absent(here.value);
-  for await (const item of state.lastChanges()) {
-    const found = difference(item, known.get(nameOf(item.key)) ?? 0, nowMs);
-    if (found !== null) yield found;
+  for (; here.done !== true; here = await keys.next()) {
+    addUnmatched(here.value);
+    if (found.length >= PAGE_ITEMS) yield found.splice(0);
   }
-}
-
-function difference(item: PastItem, nowRevision: number, nowMs: number): Difference | null {
-  const hasExpired = (item.value?.expiresAt?.getTime() ?? Infinity) <= nowMs;
-  const past = hasExpired ? { ...item, value: null } : item;
-  return past.value !== null || nowRevision !== 0 ? { past, nowRevision } : null;
+  yield found.splice(0);
+  for await (const page of state.lastChanges()) {
+    for (const item of page) add(item, known.get(item.key));
+    yield found.splice(0);
+  }
 }

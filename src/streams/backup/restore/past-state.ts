@@ -6,52 +6,44 @@ import { compareBytes } from '../../../base/bytes.js';
 import { CorruptionError } from '../../../base/errors.js';
 import type { KeyRange } from '../../../base/key-ranges.js';
 import type { BackupFile } from '../../../ports/backup-target.js';
-import { readFiles, type ReaderOptions } from '../format/file-reader.js';
-import type { LinePut, OperationLine } from '../format/line-reader.js';
+import { readFiles, type PastItem, type ReaderOptions } from '../format/file-reader.js';
+import { KeyRevisions } from './key-revisions.js';
 import type { RestorePlan } from './restore-plan.js';
 
 const PARTS_AHEAD = 2;
 /** How many incremental files are read ahead. The files are many and small, and a store may have a high latency. */
 const CHANGES_AHEAD = 16;
-/** This many changed keys take some 500 MB. A Map has room for 16.7 million. */
-const MAX_CHANGED = 5_000_000;
-const SAMPLES = 1000;
-
-export interface PastItem {
-  readonly key: Buffer;
-  readonly revision: number;
-  /** Null: the key was deleted. */
-  readonly value: PastValue | null;
-}
-
-export type PastValue = Pick<LinePut, 'bytes' | 'contentType' | 'expiresAt'>;
+/** With these limits, the changed keys take at most 640 MiB. */
+const MAX_CHANGED = 25_000_000;
+const MAX_CHANGED_BYTES = 500 << 20;
 
 export interface PastOptions extends ReaderOptions {
   /** Limits the keys in `changed`; at least 1. */
   readonly maxChanged?: number;
 }
 
-type Changed = ReadonlyMap<string, number>;
-
-/** A key as text, for maps. */
-export function nameOf(key: Buffer): string {
-  return key.toString('latin1');
-}
+/** A page may be empty. */
+export type PastPages = AsyncGenerator<readonly PastItem[], void, undefined>;
 
 /**
- * The keys and values of a backup at one revision. It keeps in memory only the keys that have
- * changed since the full backup, about 100 bytes for each. If too many have changed, its span ends
- * earlier than wanted, and `rest` has the others.
+ * The keys and values of a backup at one revision. It keeps in memory only the keys that have changed since the full
+ * backup. If too many have changed, its span ends earlier than wanted, and `rest` has the others.
  */
 export class PastState {
   /** Keys that have changed since the full backup, and the revision of the last change. */
-  readonly changed: Changed;
+  readonly changed: KeyRevisions;
   readonly plan: RestorePlan;
   readonly span: KeyRange;
   readonly #options: PastOptions;
   readonly #wanted: KeyRange;
 
-  private constructor(plan: RestorePlan, options: PastOptions, wanted: KeyRange, span: KeyRange, changed: Changed) {
+  private constructor(
+    plan: RestorePlan,
+    options: PastOptions,
+    wanted: KeyRange,
+    span: KeyRange,
+    changed: KeyRevisions,
+  ) {
     this.plan = plan;
     this.#options = options;
     this.#wanted = wanted;
@@ -60,46 +52,50 @@ export class PastState {
   }
 
   /** Reads the changes once. Throws `corruption` for a damaged file. */
-  static async open(plan: RestorePlan, options: PastOptions, wanted: KeyRange): Promise<PastState> {
+  static async open(
+    plan: RestorePlan,
+    options: PastOptions,
+    wanted: KeyRange,
+    changed = new KeyRevisions(),
+  ): Promise<PastState> {
     const { maxChanged = MAX_CHANGED } = options;
-    const changed = new Map<string, number>();
     let end = wanted.endKey;
-    for await (const { key, revision } of changesWithin(plan, options, wanted)) {
-      if (end !== null && compareBytes(key, end) >= 0) continue;
-      const name = nameOf(key);
-      if (revision > (changed.get(name) ?? 0)) changed.set(name, revision);
-      if (changed.size > maxChanged) end = removeUpperHalf(changed);
+    for await (const page of changesWithin(plan, options, wanted)) {
+      for (const { key, revision } of page) {
+        if (end !== null && compareBytes(key, end) >= 0) continue;
+        changed.raise(key, revision);
+        if (changed.size > maxChanged || changed.bytes > MAX_CHANGED_BYTES) end = changed.removeHighest();
+      }
     }
     return new PastState(plan, options, wanted, { startKey: wanted.startKey, endKey: end }, changed);
   }
 
-  /** Returns the state of the keys after this span, or null if the span covers all requested keys. */
+  /**
+   * Returns the state of the keys after this span, or null if the span covers all requested keys. The new state takes
+   * over the memory of `changed`, so this state must not be used again.
+   */
   async rest(): Promise<PastState | null> {
     const { endKey } = this.span;
     if (endKey === null || endKey === this.#wanted.endKey) return null;
-    return PastState.open(this.plan, this.#options, { ...this.#wanted, startKey: endKey });
+    this.changed.clear();
+    return PastState.open(this.plan, this.#options, { ...this.#wanted, startKey: endKey }, this.changed);
   }
 
   /** What has not changed since the full backup, in the order of the keys. */
-  async *unchanged(): AsyncGenerator<PastItem, void, undefined> {
+  async *unchanged(): PastPages {
     const { parts, fullCount, uncounted } = this.plan;
     const { startKey: start, endKey: end } = this.span;
     const first = start.length === 0 ? 0 : await this.#partWith(start);
     let [count, last]: [number, Buffer | null] = [0, null];
     let part = first;
-    for await (const { name, lines } of readFiles(parts.slice(first), this.#options, PARTS_AHEAD)) {
+    for await (const { name, pages } of readFiles(parts.slice(first), this.#options, PARTS_AHEAD)) {
       const isCounted = part++ >= uncounted;
-      for (const line of lines) {
-        const item = itemOf(line);
-        if (item.value === null)
-          throw new CorruptionError(name, 'no delete in a full backup', `one of ${shown(item.key)}`);
-        if (last !== null && compareBytes(last, item.key) >= 0) {
-          throw new CorruptionError(name, `a key above ${shown(last)}`, shown(item.key));
-        }
-        last = item.key;
-        if (isCounted) count++;
-        if (end !== null && compareBytes(item.key, end) >= 0) return;
-        if (compareBytes(item.key, start) >= 0 && !this.#hasChanged(item.key)) yield item;
+      for (const page of pages) {
+        checkSortedPuts(name, page, last);
+        last = page.at(-1)!.key;
+        if (isCounted) count += page.length;
+        yield page.filter(({ key }) => isWithin(this.span, key) && this.changed.get(key) === 0);
+        if (end !== null && compareBytes(last, end) >= 0) return;
       }
     }
     if (first <= uncounted && count !== fullCount) {
@@ -112,17 +108,11 @@ export class PastState {
     }
   }
 
-  #hasChanged(key: Buffer): boolean {
-    return this.changed.size > 0 && this.changed.has(nameOf(key));
-  }
-
-  /**
-   * The last change of each key that has changed since the full backup, in the order of the
-   * revisions.
-   */
-  async *lastChanges(): AsyncGenerator<PastItem, void, undefined> {
-    for await (const item of changesWithin(this.plan, this.#options, this.span)) {
-      if (this.changed.get(nameOf(item.key)) === item.revision) yield item;
+  /** The last change of each key that has changed since the full backup, in the order of the revisions. */
+  async *lastChanges(): PastPages {
+    if (this.changed.size === 0) return;
+    for await (const page of changesWithin(this.plan, this.#options, this.span)) {
+      yield page.filter(({ key, revision }) => this.changed.get(key) === revision);
     }
   }
 
@@ -139,53 +129,42 @@ export class PastState {
   }
 
   async #firstKeyOf(part: BackupFile): Promise<Uint8Array | null> {
-    for await (const { lines } of readFiles([part], this.#options, 1)) {
-      for (const line of lines) return itemOf(line).key;
+    for await (const { pages } of readFiles([part], this.#options, 1)) {
+      for (const page of pages) return page[0]!.key;
     }
     return null;
   }
 }
 
-/** Returns the lowest removed key. The lowest key of the map always stays, so that each pass makes progress. */
-function removeUpperHalf(changed: Map<string, number>): Buffer {
-  const step = Math.ceil(changed.size / SAMPLES);
-  const sample: Buffer[] = [];
-  let i = 0;
-  for (const name of changed.keys()) if (i++ % step === 0) sample.push(Buffer.from(name, 'latin1'));
-  const middle = sample.sort(compareBytes)[sample.length >> 1]!;
-  const lowest = nameOf(middle);
-  // Text in Latin-1 has the order of its bytes.
-  for (const name of changed.keys()) if (name >= lowest) changed.delete(name);
-  return middle;
+/** `last` is the key before the page. */
+function checkSortedPuts(name: string, page: readonly PastItem[], last: Buffer | null): void {
+  for (const { key, value } of page) {
+    if (value === null) throw new CorruptionError(name, 'no delete in a full backup', `one of ${shown(key)}`);
+    if (last !== null && compareBytes(last, key) >= 0) {
+      throw new CorruptionError(name, `a key above ${shown(last)}`, shown(key));
+    }
+    last = key;
+  }
 }
 
 /** Yields each change after the full backup once, even if two writers have written it. */
-async function* changesWithin(
-  { changes, fullRevision, revision }: RestorePlan,
-  options: ReaderOptions,
-  { startKey: start, endKey: end }: KeyRange,
-): AsyncGenerator<PastItem, void, undefined> {
-  let known = fullRevision;
+async function* changesWithin(plan: RestorePlan, options: ReaderOptions, span: KeyRange): PastPages {
+  let known = plan.fullRevision;
   let next = 0;
-  for await (const { name, lines } of readFiles(changes, options, CHANGES_AHEAD)) {
-    const { from, to } = changes[next++]!;
-    for (const line of lines) {
-      if (line.revision <= from || line.revision > to) {
-        throw new CorruptionError(name, `revisions above ${from} up to ${to}`, String(line.revision));
-      }
-      if (line.revision <= known || line.revision > revision) continue;
-      const item = itemOf(line);
-      if (compareBytes(item.key, start) >= 0 && (end === null || compareBytes(item.key, end) < 0)) yield item;
+  for await (const { name, pages } of readFiles(plan.changes, options, CHANGES_AHEAD)) {
+    const { from, to } = plan.changes[next++]!;
+    for (const page of pages) {
+      const stray = page.find(({ revision }) => revision <= from || revision > to);
+      if (stray !== undefined)
+        throw new CorruptionError(name, `revisions above ${from} up to ${to}`, String(stray.revision));
+      yield page.filter(({ key, revision }) => revision > known && revision <= plan.revision && isWithin(span, key));
     }
     known = to;
   }
 }
 
-function itemOf({ operation, revision }: OperationLine): PastItem {
-  if ('delete' in operation) return { key: Buffer.from(operation.delete), revision, value: null };
-  const { put, bytes, contentType, expiresAt } = operation;
-  const value = expiresAt === undefined ? { bytes, contentType } : { bytes, contentType, expiresAt };
-  return { key: Buffer.from(put), revision, value };
+function isWithin({ startKey, endKey }: KeyRange, key: Uint8Array): boolean {
+  return compareBytes(key, startKey) >= 0 && (endKey === null || compareBytes(key, endKey) < 0);
 }
 
 function shown(key: Buffer): string {
