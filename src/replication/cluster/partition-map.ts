@@ -1,4 +1,5 @@
 import type { GroupHost } from '../groups/group-host.js';
+import type { PeerTransport } from '../peers/transport.js';
 import { NO_MEMBER } from '../raft/entry.js';
 import type { LeaderCache } from './members/leader-cache.js';
 
@@ -9,7 +10,7 @@ export interface PartitionMap {
   /**
    * The leader of the partition, or null if none is known. This node counts only while it can
    * evaluate a write at once: not before the first entry of its term is applied, and not during a
-   * hand-over.
+   * hand-over. Another node does not count while it is suspected (rule silent-leader-is-avoided).
    */
   leaderOf(partition: number): PartitionLeader | null;
   /** Whether some node is known to lead the partition, even if it can't write at the moment. */
@@ -37,14 +38,21 @@ export interface PartitionLeader {
 }
 
 /** Answers from this node's replicas, and from the leader cache for the other partitions. */
-export function partitionMap(nodeId: string, host: GroupHost, directory: LeaderCache): PartitionMap {
+export function partitionMap(
+  nodeId: string,
+  host: GroupHost,
+  directory: LeaderCache,
+  peers: Pick<PeerTransport, 'isSuspected'>,
+): PartitionMap {
   return {
     get isAlone() {
       return host.isAlone;
     },
     leaderOf: (partition) => {
       const group = host.groups[partition]!;
-      const leader = host.leaderOf(group);
+      const known = host.leaderOf(group);
+      // A write that is sent to a silent leader has an unknown outcome. A write that waits can go to the next leader.
+      const leader = known !== null && known !== nodeId && peers.isSuspected(known) ? null : known;
       if (leader === null && !group.isCurrent) directory.hurry();
       const cannotWrite = !group.isServing || group.raft.transferee !== NO_MEMBER;
       if (leader === null || (leader === nodeId && cannotWrite)) return null;

@@ -22,6 +22,8 @@ import type { Rpc } from './rpc.js';
 import type { PeerState } from './stats.js';
 
 const MAX_REQUEST_FIELDS_BYTES = 40;
+/** A peer is suspected after this many ping intervals without a sign of life. By then, a pong is overdue. */
+const SUSPECT_AFTER_PINGS = 1.4;
 
 /**
  * This node's own connection to one peer. It carries all that this node sends there, and only
@@ -78,6 +80,10 @@ export class OutgoingLink implements SocketOwner, Flushable {
 
   get isUp(): boolean {
     return this.#socket !== null;
+  }
+
+  get isSuspected(): boolean {
+    return this.#socket !== null && this.#socket.silentMs >= SUSPECT_AFTER_PINGS * this.#host.limits.pingIntervalMs;
   }
 
   get roundTripMs(): number | null {

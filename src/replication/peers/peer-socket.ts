@@ -80,6 +80,11 @@ export class PeerSocket {
     return this.#isOpen;
   }
 
+  /** The time since the last sign of life, counted in sweeps. */
+  get silentMs(): number {
+    return this.#silentSweeps * this.#limits.sweepMs;
+  }
+
   get bufferedBytes(): number {
     return this.#stream.bufferedBytes;
   }
@@ -142,7 +147,7 @@ export class PeerSocket {
     this.#frameSweeps = inFrame && !this.#isPaused && !isNewFrame ? this.#frameSweeps + 1 : 0;
     this.#framesTaken = taken;
     this.#heardBytes = 0;
-    if (this.#silentSweeps * sweepMs >= silentMs) {
+    if (this.silentMs >= silentMs) {
       this.destroy(`the peer was silent for ${silentMs} ms`);
       return false;
     }

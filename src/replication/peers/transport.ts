@@ -256,6 +256,11 @@ export class PeerTransport implements IncomingHost {
     return this.#outgoing.get(nodeId)?.isUp ?? false;
   }
 
+  /** Whether the connection to the node is still open, but the node has stopped responding. */
+  isSuspected(nodeId: string): boolean {
+    return this.#outgoing.get(nodeId)?.isSuspected ?? false;
+  }
+
   /** The highest cluster version that the node can run; null while there is no connection to it. */
   highestVersionOf(nodeId: string): number | null {
     return this.#outgoing.get(nodeId)?.peer?.highestVersion ?? null;

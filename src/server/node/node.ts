@@ -140,7 +140,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     roundTrips: peers.roundTrips,
     serve: peers.serve.bind(peers),
   };
-  const map = partitionMap(options.nodeId, host, directory);
+  const map = partitionMap(options.nodeId, host, directory, peers);
   return {
     ...cluster,
     identity,
