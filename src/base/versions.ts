@@ -31,6 +31,8 @@ const VERSIONS = {
    *   partition but the home has a record below version 7.
    * - `createdAt` in identity.json: it keeps members that it does not know.
    * - Table property 12: it skips ids that it does not know, and its own tables get a default.
+   * - Table property 13, and index prefixes in a table's Bloom filter: it skips the property, and
+   *   the filter still contains every row. Its own tables are read without the prefix filter.
    */
   5: [],
   /**

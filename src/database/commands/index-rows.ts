@@ -6,6 +6,8 @@
 // and their payload is the length of the user's key as u16. Numbers are big endian. A key above
 // MAX_INDEXED_KEY_BYTES would not fit: its row has that many bytes and a SHA-256 of the key, and the
 // whole key as payload. src/database/indexes/README.md has the reasons.
+//
+// The Bloom filters of tables depend on this layout (storage/lsm/table/index-prefixes.ts).
 
 import { createHash } from 'node:crypto';
 import { compareRanges, copyBytes, copyInto } from '../../base/bytes.js';
@@ -17,6 +19,7 @@ import { parsePath, type Path } from '../../encoding/json/filter/path.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { recordPayloadStart } from '../../storage/lsm/record.js';
 import { writeSpace } from '../../storage/lsm/row-key.js';
+import { INDEX_HEADER_BYTES, IRREGULAR_ROW, REGULAR_ROW } from '../../storage/lsm/table/index-prefixes.js';
 
 export interface IndexDefinition extends IndexDefinitionJson {
   readonly name: string;
@@ -31,9 +34,6 @@ export const MAX_ROWS_OF_VALUE = 100;
 /** A value with a longer key is irregular. */
 export const MAX_INDEXED_KEY_BYTES = 1024;
 
-const IRREGULAR = 0;
-const REGULAR = 1;
-const HEAD_BYTES = 5;
 const KEY_LENGTH_BYTES = 2;
 const SHA256_BYTES = 32;
 
@@ -44,13 +44,13 @@ export function fieldPath(field: string, where: string): Path {
 
 /** Returns a row key before all rows of the index, and behind those of lower ids. */
 export function indexStart(id: number): Uint8Array {
-  return headOf(id, IRREGULAR);
+  return headOf(id, IRREGULAR_ROW);
 }
 
 function headOf(id: number, range: number): Uint8Array {
-  const head = new Uint8Array(HEAD_BYTES);
+  const head = new Uint8Array(INDEX_HEADER_BYTES);
   writeSpace(head, 0, id);
-  head[HEAD_BYTES - 1] = range;
+  head[INDEX_HEADER_BYTES - 1] = range;
   return head;
 }
 
@@ -77,8 +77,8 @@ export class Index {
     this.prefix = copyBytes(Buffer.from(prefix));
     this.paths = fields.map((field, i) => fieldPath(field, `/fields/${i}`));
     this.arrayField = fields.findIndex((field) => field.endsWith(ARRAY_SUFFIX));
-    this.regularStart = headOf(id, REGULAR);
-    this.irregularStart = headOf(id, IRREGULAR);
+    this.regularStart = headOf(id, REGULAR_ROW);
+    this.irregularStart = headOf(id, IRREGULAR_ROW);
     this.#fields = this.paths.map((path) => this.#reader.add(path));
   }
 
@@ -244,9 +244,9 @@ export class IndexRows {
 
   /** Begins a row that has at most `maxBytes` behind its head, and returns where those go. */
   #begin(head: Uint8Array, maxBytes: number): number {
-    const at = this.#reserve(HEAD_BYTES + maxBytes);
+    const at = this.#reserve(INDEX_HEADER_BYTES + maxBytes);
     copyInto(this.bytes, at, head);
-    return at + HEAD_BYTES;
+    return at + INDEX_HEADER_BYTES;
   }
 
   /** Makes room for another row, and returns where it begins. */

@@ -24,6 +24,11 @@ export interface ScanRange {
   readonly at: Revision;
   /** The revision at which expiry is evaluated. Default: `at`. */
   readonly expiryAt?: Revision;
+  /**
+   * Lets a scan of index rows skip spaces. All rows in the range must have this prefix, and it must be one of the
+   * prefixes that lsm/table/index-prefixes.ts lists.
+   */
+  readonly indexPrefix?: Uint8Array | undefined;
 }
 
 const EMPTY = new Uint8Array(0);

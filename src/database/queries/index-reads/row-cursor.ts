@@ -36,7 +36,12 @@ export class RowCursor {
     if (compareBytes(startKey, endKey) >= 0) return null;
     const skipsRows = path.skipsRows && range.constants.length > 0;
     const skipScan = skipsRows ? new SkipScan(path, spaces.length, progress.after) : null;
-    return new RowCursor(engine.scan({ spaces, startKey, endKey, at }), path, range, skipScan);
+    return new RowCursor(
+      engine.scan({ spaces, startKey, endKey, at, indexPrefix: range.indexPrefix }),
+      path,
+      range,
+      skipScan,
+    );
   }
 
   /** Moves to the next row, at first to the first. False: await `cursor.load()` and repeat it. */

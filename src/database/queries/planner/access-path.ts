@@ -18,7 +18,7 @@ import {
   type Restriction,
 } from './allowed-keys.js';
 
-/** Each range costs a seek in every partition. A longer `$in` is one range, with a subrange for each value. */
+/** A range can cost a seek in any partition. A longer `$in` is one range, with a subrange for each value. */
 export const MAX_RANGES = 16;
 
 /** What a query asks of any index. */
@@ -42,6 +42,8 @@ export interface RowRange {
   /** All its rows begin with these bytes, which hold `fixed` fields. */
   readonly head: Uint8Array;
   readonly fixed: number;
+  /** The longest part of `head` that the filters of tables contain. See `ScanRange.indexPrefix`. */
+  readonly indexPrefix: Uint8Array | undefined;
   /** For each field the order key that all wanted rows have, or null. Irregular rows have no fields. */
   readonly constants: readonly (Uint8Array | null)[];
 }
@@ -207,15 +209,20 @@ function rangeOf(
   const next = allowed[fixed] ?? null;
   const head = joined([index.regularStart, ...combination]);
   const constants = [...combination, ...later];
+  const indexPrefix = fixed === allowed.length ? head : firstFieldPrefix(index, combination);
   if (next !== null)
-    return { start: joined([head, next.start]), end: joined([head, next.end]), head, fixed, constants };
+    return { start: joined([head, next.start]), end: joined([head, next.end]), head, fixed, indexPrefix, constants };
   const start = later.length === 0 ? withKey(head, prefix) : head;
-  return { start, end: behind(start), head, fixed, constants };
+  return { start, end: behind(start), head, fixed, indexPrefix, constants };
+}
+
+function firstFieldPrefix({ regularStart }: Index, [first]: readonly Uint8Array[]): Uint8Array | undefined {
+  return first === undefined ? undefined : joined([regularStart, first]);
 }
 
 function irregularRange({ irregularStart: head }: Index, prefix: Uint8Array): RowRange {
   const start = withKey(head, prefix);
-  return { start, end: behind(start), head, fixed: 0, constants: [] };
+  return { start, end: behind(start), head, fixed: 0, indexPrefix: head, constants: [] };
 }
 
 /** A row contains at most MAX_INDEXED_KEY_BYTES of its key. */

@@ -48,8 +48,7 @@ export function idealPath({ paths, isSorted }: Pick<Contest, 'paths' | 'isSorted
 
 /**
  * Whether the only applicable index has so few rows in all partitions that `rankPlans` would choose it,
- * whatever the keys are. The engine keeps the merged rows, so the read that follows does not seek them
- * again.
+ * whatever the keys are.
  */
 export async function hasFewRows(narrow: Sample, path: AccessPath): Promise<boolean> {
   const sample = narrow.wide ?? narrow;

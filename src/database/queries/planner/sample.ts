@@ -7,6 +7,7 @@ import { errorOrThrow } from '../../../base/errors.js';
 import { keyBehind, type KeyRange } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
 import type { Engine } from '../../../storage/engine/engine.js';
+import type { ScanRange } from '../../../storage/engine/range-cursors.js';
 import type { Group } from '../../../replication/groups/group.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
@@ -86,7 +87,7 @@ export class Sample {
   async countRows(path: AccessPath, max: number): Promise<RowCount> {
     const count = { irregular: 0, regular: 0, admitted: 0, isExact: true };
     let gapRows = 0;
-    for (const { start, end, constants } of path.ranges) {
+    for (const { start, end, indexPrefix, constants } of path.ranges) {
       const skipScan = path.skipsRows && constants.length > 0 ? new SkipScan(path, this.#groups.length, null) : null;
       const visit = (row: Cursor): boolean => {
         if (constants.length === 0) count.irregular++;
@@ -98,7 +99,7 @@ export class Sample {
         return (count.isExact = count.irregular + count.regular < max && gapRows < GAP_ROWS_PER_ROW * max);
       };
       const isBackward = skipScan !== null && path.isBackward;
-      await this.#walk(INDEXES, { startKey: start, endKey: end }, isBackward, visit, skipScan);
+      await this.#walk(INDEXES, { startKey: start, endKey: end, indexPrefix }, isBackward, visit, skipScan);
       if (!count.isExact) break;
     }
     return count;
@@ -140,7 +141,7 @@ export class Sample {
   /** Visits rows until `visit` returns false. */
   async #walk(
     namespace: number,
-    range: KeyRange,
+    { startKey, endKey, indexPrefix }: Pick<ScanRange, 'startKey' | 'endKey' | 'indexPrefix'>,
     isBackward: boolean,
     visit: (cursor: Cursor) => boolean,
     skipScan: SkipScan | null = null,
@@ -148,7 +149,7 @@ export class Sample {
     const { engine, revision, slice } = this.#options;
     if (this.#groups.length === 0) return;
     const spaces = this.#groups.map(({ replicaId }) => spaceOf(replicaId, namespace));
-    const cursor = engine.scan({ spaces, startKey: range.startKey, endKey: range.endKey, at: revision });
+    const cursor = engine.scan({ spaces, startKey, endKey, at: revision, indexPrefix });
     try {
       for (let count = 0; count === 0 || (cursor.valid && visit(cursor)); count++) {
         while (!move(cursor, count === 0, isBackward, skipScan)) {

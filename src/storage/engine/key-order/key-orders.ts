@@ -17,6 +17,7 @@ import type { Memtable } from '../../lsm/memtable/memtable.js';
 import type { BlockCache } from '../cache/block-cache.js';
 import { mergeSpaces, openTables, type ScanRange } from '../range-cursors.js';
 import type { TreeView } from '../tree/version-set.js';
+import { PrefixFilters } from './prefix-filters.js';
 import { SpanCache, SpanList } from './span-cache.js';
 import { SpanCursor } from './span-cursor.js';
 
@@ -26,6 +27,8 @@ const SPAN_SHARE = 1 / 4;
 const MAX_SPACE_SETS = 16;
 /** Inserting this many rows into a `KeyOrder` takes about half a millisecond. */
 const MAX_CATCH_UP_ROWS = 512;
+/** If at most this many spaces may have an index prefix, a scan seeks in each of them and builds no span. */
+const MAX_SPACES_WITHOUT_SPANS = 16;
 
 /** What scans of the same spaces share. */
 interface SpaceSet {
@@ -46,6 +49,7 @@ interface TableSpans {
   /** The highest revision in its tables; -1 without tables. */
   readonly newest: Revision;
   readonly cache: SpanCache;
+  readonly filters: WeakMap<SpaceSet, PrefixFilters>;
 }
 
 /** Opens the sources of a scan of several spaces, each as one cursor in the order of user keys. */
@@ -67,11 +71,16 @@ export class KeyOrders {
     else if (order.rowCount > 0) cursors.push(new KeyOrderCursor(order, range.startKey, range.endKey, range.at));
   }
 
-  /** Adds a cursor unless there are no tables. The caller has pinned `view`, the current one. */
+  /** Adds a cursor unless no table can have rows of the range. The caller has pinned the current `view`. */
   openTables(view: TreeView, range: ScanRange, cursors: Cursor[]): void {
     const { newest, cache } = this.#spansOf(view);
     if (newest < 0) return;
-    const merge = (): Cursor => mergeSpaces(range, (bounds, children) => openTables(view.levels, bounds, children));
+    const fewSpaces = this.#fewSpacesOf(view, range);
+    if (fewSpaces !== null) {
+      if (fewSpaces.length > 0) cursors.push(mergeTables(view, { ...range, spaces: fewSpaces }));
+      return;
+    }
+    const merge = (): Cursor => mergeTables(view, range);
     // Spans lack the older versions that a read at an earlier timestamp may need.
     if (range.at < newest && !bugPlanted('engine-spans-used-in-the-past')) cursors.push(merge());
     else {
@@ -88,11 +97,21 @@ export class KeyOrders {
     for (const set of this.#sets) set.spans = new SpanList();
   }
 
+  /** The spaces whose tables may have the range's index prefix. Null without a prefix, or if many spaces may. */
+  #fewSpacesOf(view: TreeView, { spaces, indexPrefix }: ScanRange): number[] | null {
+    if (indexPrefix === undefined) return null;
+    const { filters } = this.#spansOf(view);
+    const set = this.#setOf(spaces);
+    if (!filters.has(set)) filters.set(set, new PrefixFilters(view, spaces));
+    return filters.get(set)!.spacesWith(indexPrefix, MAX_SPACES_WITHOUT_SPANS);
+  }
+
   #spansOf(view: TreeView): TableSpans {
     this.keepOnly(view);
     const blockCache = this.#blockCache;
     return (this.#tables ??= {
       view,
+      filters: new WeakMap(),
       newest: view.levels.flat().reduce((newest, { file }) => Math.max(newest, file.largestRevision), -1),
       cache: new SpanCache(blockCache.capacityBytes * SPAN_SHARE, (bytes) => blockCache.lend(bytes)),
     });
@@ -126,6 +145,10 @@ export class KeyOrders {
     if (sets.unshift(set) > MAX_SPACE_SETS) sets.pop();
     return set;
   }
+}
+
+function mergeTables({ levels }: TreeView, range: ScanRange): Cursor {
+  return mergeSpaces(range, (bounds, children) => openTables(levels, bounds, children));
 }
 
 function areEqual(a: readonly number[], b: readonly number[]): boolean {

@@ -4,6 +4,10 @@ import type { Revision } from '../../../base/times.js';
 import { varintBytes, VarintReader, writeVarint } from '../../../encoding/codec/varint.js';
 import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES } from '../row-key.js';
 
+/** What a table's filter contains. Releases up to 0.2.0 add no index prefixes (index-prefixes.ts). */
+const ROWS_ONLY = 0;
+export const ROWS_AND_INDEX_PREFIXES = 1;
+
 /** The statistics in a table's properties block. */
 export interface TableProperties {
   /** Versions in the table. */
@@ -31,6 +35,8 @@ export interface TableProperties {
    * known.
    */
   readonly quarterGarbageRevision: Revision;
+  /** ROWS_ONLY or ROWS_AND_INDEX_PREFIXES. */
+  readonly filterKind: number;
   /** First and last internal key (row-key.ts). */
   readonly smallest: Uint8Array;
   readonly largest: Uint8Array;
@@ -49,9 +55,13 @@ const NUMBER_FIELDS = [
   ['maxRevision', 9],
   ['earliestGarbageRevision', 10],
   ['quarterGarbageRevision', 12],
+  ['filterKind', 13],
 ] as const;
 /** The values of properties that tables of earlier versions lack, by id. */
-const OPTIONAL_NUMBERS: ReadonlyMap<number, number> = new Map([[12, LATEST]]);
+const OPTIONAL_NUMBERS: ReadonlyMap<number, number> = new Map([
+  [12, LATEST],
+  [13, ROWS_ONLY],
+]);
 const KEY_FIELDS = [
   ['smallest', 20],
   ['largest', 21],

@@ -3,11 +3,13 @@ import { compareRanges, copyBytes } from '../../../base/bytes.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
-import { FLAG_TOMBSTONE, recordExpiresAt } from '../record.js';
+import { FLAG_TOMBSTONE, isTombstone, recordExpiresAt } from '../record.js';
 import {
+  INDEXES,
   LATEST,
   MAX_ROW_KEY_BYTES,
   readSpace,
+  REPLICA_ID_BYTES,
   SPACE_BYTES,
   REVISION_TRAILER_BYTES,
   writeRevisionTrailer,
@@ -19,7 +21,8 @@ import { CompressionBackoff } from './compression-backoff.js';
 import { FOOTER_BYTES, type BlockHandle } from './format.js';
 import { encodeFooter } from './footer.js';
 import { GarbageSample } from './garbage-sample.js';
-import { encodeProperties, type TableProperties } from './properties.js';
+import { IndexPrefixes } from './index-prefixes.js';
+import { encodeProperties, ROWS_AND_INDEX_PREFIXES, type TableProperties } from './properties.js';
 import { RowHashes } from './row-hashes.js';
 import { TableIndexBuilder } from './table-index.js';
 
@@ -72,6 +75,7 @@ export class TableBuilder {
   #separatorRevision: Revision = LATEST;
 
   readonly #hashes = new RowHashes();
+  readonly #prefixes = new IndexPrefixes(this.#hashes);
   #rowCount = 0;
   #entryCount = 0;
   #tombstoneCount = 0;
@@ -108,7 +112,7 @@ export class TableBuilder {
 
   /** About the size of the file if it ended here; the block being filled counts uncompressed. */
   get estimatedBytes(): number {
-    const filterBytes = (this.#rowCount * this.#options.bloomBitsPerRow) / 8;
+    const filterBytes = ((this.#rowCount + this.#prefixes.hashCount) * this.#options.bloomBitsPerRow) / 8;
     const open = this.#block.entryCount === 0 ? 0 : this.#block.sizeBytes;
     return this.#offset + open + Math.ceil(filterBytes) + this.#index.sizeBytes + FOOTER_BYTES;
   }
@@ -136,6 +140,9 @@ export class TableBuilder {
     if (this.#block.entryCount === 0) this.#openBlock(key, keyStart, keyLength, revision, sameRow);
     this.#block.add(key, keyStart, keyLength, revision, record, recordStart, recordLength);
     if (!sameRow) this.#addRow(key, keyStart, keyLength, revision);
+    if (key[keyStart + REPLICA_ID_BYTES] === INDEXES && !isTombstone(record, recordStart)) {
+      this.#prefixes.add(key, keyStart, keyLength, record, recordStart + recordLength);
+    }
     const absentFrom = this.#count(revision, record, recordStart);
     const garbageFrom = sameRow && this.#lastRevision < absentFrom ? this.#lastRevision : absentFrom;
     if (garbageFrom < this.#earliestGarbageRevision) this.#earliestGarbageRevision = garbageFrom;
@@ -166,6 +173,7 @@ export class TableBuilder {
       maxRevision: this.#maxRevision,
       earliestGarbageRevision: this.#earliestGarbageRevision,
       quarterGarbageRevision: this.#garbage.quarterRevision,
+      filterKind: ROWS_AND_INDEX_PREFIXES,
       smallest: this.#smallest,
       largest: internalKey(this.#lastKey, 0, this.#lastKeyLength, this.#lastRevision),
     };
@@ -203,7 +211,7 @@ export class TableBuilder {
 
   #writeFilter(): BlockHandle {
     if (this.#options.bloomBitsPerRow === 0) return { offset: this.#offset, sizeBytes: 0 };
-    const filterBytes = bloomFilterBytes(this.#rowCount, this.#options.bloomBitsPerRow);
+    const filterBytes = bloomFilterBytes(this.#rowCount + this.#prefixes.hashCount, this.#options.bloomBitsPerRow);
     // Has room for the trailer. Otherwise the encoder would copy a plain filter.
     const stored = new Uint8Array(filterBytes + this.#encoder.overheadBytes);
     const filter = stored.subarray(0, filterBytes);

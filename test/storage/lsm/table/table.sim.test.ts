@@ -206,6 +206,7 @@ test('a table says what it holds', () => {
     // The version at 30 is superseded by the one at 70.
     earliestGarbageRevision: 70,
     quarterGarbageRevision: 80,
+    filterKind: 1,
   });
 });
 
