@@ -75,9 +75,14 @@ export class Indexes {
     return this.known;
   }
 
-  /** Whether a query may read the index in this replica at `at`: see `ReplicaIndexes.isWhole`. */
-  isWhole(group: Group, id: number, at: Revision): boolean | Promise<boolean> {
-    return this.#replicas.isWhole(group, id, at);
+  /** Whether a query may read the index in all these replicas at `at`: see `ReplicaIndexes.isWhole`. */
+  isWhole(groups: readonly Group[], id: number, at: Revision): boolean | Promise<boolean> {
+    for (let i = 0; i < groups.length; i++) {
+      const answer = this.#replicas.isWhole(groups[i]!, id, at);
+      if (answer === false) return false;
+      if (answer !== true) return answer.then((isWhole) => isWhole && this.isWhole(groups.slice(i + 1), id, at));
+    }
+    return true;
   }
 
   /**

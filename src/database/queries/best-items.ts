@@ -23,8 +23,8 @@ const LENGTHS_BYTES = 8;
 const DROPPED = 0xffff_ffff;
 /** Less garbage is not worth a compaction. */
 const MIN_GARBAGE_BYTES = 64 << 10;
-/** Small enough for the pool of `Buffer`. */
-const FIRST_BYTES = 2 << 10;
+/** Many pages have one small item. These pages share an allocation in the pool of `Buffer`. */
+const FIRST_BYTES = 1 << 10;
 /** A page that outgrows its first buffer gets room for `limit` items at once, but no more than this. */
 const MAX_EXPECTED_BYTES = 64 << 10;
 const COMMA = 0x2c;

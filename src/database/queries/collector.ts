@@ -48,21 +48,32 @@ export async function mergePartial(collector: Collector, partial: Uint8Array, sl
   }
 }
 
+/** One pass over a value matches the filter, and finds the sort fields. */
+interface Matching {
+  readonly matcher: Matcher;
+  readonly sortFields: readonly { readonly values: PathValues; readonly isDescending: boolean }[];
+}
+
+function matchingOf({ filter }: QueryRequest, order: Order): Matching {
+  const reader = new PathReader();
+  const sortFields = order.map(({ path, isDescending }) => ({ values: reader.add(path), isDescending }));
+  return { matcher: new Matcher(filter, reader), sortFields };
+}
+
 export class PageCollector implements Collects {
   examined = 0;
   readonly items: BestItems;
   readonly #request: QueryRequest;
-  readonly #matcher: Matcher;
-  readonly #order: readonly { readonly values: PathValues; readonly isDescending: boolean }[];
+  /** Null until a value must be matched. Index rows often prove all matches of a page. */
+  #matching: Matching | null = null;
+  readonly #order: Order;
   readonly #keyDirection: 1 | -1;
   readonly #after: RankView | null;
   readonly #rank = new RankView();
 
   constructor(request: QueryRequest, order: Order, after: Rank | null, bound: Rank | null) {
-    const reader = new PathReader();
     this.#request = request;
-    this.#order = order.map(({ path, isDescending }) => ({ values: reader.add(path), isDescending }));
-    this.#matcher = new Matcher(request.filter, reader);
+    this.#order = order;
     this.#keyDirection = keyDirectionOf(order);
     this.#after = after === null ? null : RankView.of(after);
     if (order.length > 0) this.#rank.fields = Buffer.allocUnsafe(order.length * MAX_ORDER_KEY_BYTES);
@@ -90,10 +101,10 @@ export class PageCollector implements Collects {
     // In the order of keys, the rank is known without a look at the value.
     if (this.#order.length === 0 && !items.admits(rank)) return false;
     this.examined++;
-    if (!matches(this.#matcher, item)) return true;
+    const { matcher, sortFields } = (this.#matching ??= matchingOf(this.#request, this.#order));
+    if (!matches(matcher, item)) return true;
     let length = 0;
-    for (const { values, isDescending } of this.#order)
-      length = writeSortKey(values, isDescending, rank.fields, length);
+    for (const { values, isDescending } of sortFields) length = writeSortKey(values, isDescending, rank.fields, length);
     rank.fieldsLength = length;
     return this.#keep(item, rank);
   }

@@ -43,6 +43,8 @@ export interface Planning {
   readonly maySee?: ((prefix: Uint8Array) => boolean) | undefined;
   /** The indexes that a replica has refused for this page. */
   readonly unreadable: ReadonlySet<string>;
+  /** True if a point query has found too many rows, so that the planner need not count them again. */
+  readonly hasTooManyRows: boolean;
   readonly slice: TimeSlice;
 }
 

@@ -2,13 +2,18 @@ import { CairnError } from '../../base/errors.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
 import { CursorPermits } from './cursor-permits.js';
+import type { PointQueryOptions } from './index-reads/point-query.js';
 import type { PageReadOptions } from './page-read.js';
 import type { QueryOptions, QueryStats } from './query-options.js';
 import { QueryRun, type QueryRunOptions } from './query-run.js';
 import { QuerySlices } from './query-slices.js';
 import { StepServer, type StepLimits } from './step-server.js';
 
-export interface QueriesOptions extends Omit<PageReadOptions, 'stats' | 'permits' | 'host'>, TimestampPinsOptions {
+export interface QueriesOptions
+  extends
+    Omit<PageReadOptions, 'stats' | 'permits' | 'host' | 'gate'>,
+    Pick<PointQueryOptions, 'indexes' | 'gate'>,
+    TimestampPinsOptions {
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
 }
 

@@ -1,4 +1,4 @@
-import { prefixRange } from '../../base/key-ranges.js';
+import { prefixRange, type KeyRange } from '../../base/key-ranges.js';
 import { CairnError } from '../../base/errors.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { Principal } from '../../base/principal.js';
@@ -12,14 +12,16 @@ import { readAt, type TimestampPins } from '../reads/timestamp-pins.js';
 import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
 import type { BestItems } from './best-items.js';
 import { GroupCollector } from './collector.js';
+import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js';
 import { PageRead, type PageReader, type PageReadOptions } from './page-read.js';
 import type { Plan, Planning } from './plan.js';
+import { pointPlanOf } from './planner/point-plan.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
 import { CancellableSlice, type QuerySlices } from './query-slices.js';
 import type { Order } from './rank.js';
 
-export interface QueryRunOptions extends PageReadOptions {
+export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<PointQueryOptions, 'indexes' | 'gate'> {
   readonly timestamps: TimestampPins;
   readonly slices: QuerySlices;
   readonly allPartitions: readonly number[];
@@ -36,7 +38,9 @@ export class QueryRun implements PageReader {
   readonly #request: AnyRequest;
   readonly #client: QueryOptions;
   readonly #cursor: QueryCursor | null;
+  readonly #range: KeyRange;
   readonly #partitions: readonly number[];
+  #pointQuery: PointQuery | null = null;
   #planning: Planning | null = null;
   #page: PageRead | null = null;
   #ending: CairnError | null = null;
@@ -52,7 +56,8 @@ export class QueryRun implements PageReader {
     this.#client = client;
     this.#cursor =
       request.kind === 'query' && request.cursor !== null ? decodeQueryCursor(request.cursor, request) : null;
-    const { startKey, endKey } = prefixRange(request.prefix);
+    this.#range = prefixRange(request.prefix);
+    const { startKey, endKey } = this.#range;
     const only = partitionOfRange(startKey, endKey, options.allPartitions.length);
     this.#partitions = only < 0 ? options.allPartitions : [only];
   }
@@ -63,7 +68,7 @@ export class QueryRun implements PageReader {
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {
-        const answer = await this.#answerAt(timestamp);
+        const answer = (await this.#answerPointQuery(timestamp)) ?? (await this.#answerAt(timestamp));
         timestamp.release();
         return answer;
       }).then(resolve, (error: Error) => {
@@ -127,6 +132,22 @@ export class QueryRun implements PageReader {
     }
   }
 
+  /** Resolves with null if the request needs the planner. */
+  async #answerPointQuery(timestamp: PinnedTimestamp): Promise<Uint8Array | null> {
+    const { indexes, stats } = this.#options;
+    const plan = this.#request.kind === 'query' ? pointPlanOf(this.#request, this.#range, indexes.known) : null;
+    if (plan === null) return null;
+    this.check();
+    this.#pointQuery = new PointQuery(this.#options, plan, this, timestamp, this.#partitions);
+    const page = await this.#pointQuery.read();
+    if (page === null) return null;
+    this.check();
+    const { items, examined } = page;
+    stats.byIndex++;
+    stats.examined += examined;
+    return this.#pageJson(items, [], timestamp.revision, { index: plan.index.name, sortsInMemory: false, examined });
+  }
+
   async #answerAt(timestamp: PinnedTimestamp): Promise<Uint8Array> {
     const { planner, stats } = this.#options;
     const request = this.#request;
@@ -163,6 +184,7 @@ export class QueryRun implements PageReader {
       groups,
       maySee,
       unreadable,
+      hasTooManyRows: this.#pointQuery?.hasTooManyRows ?? false,
       slice: new CancellableSlice(this.slice, () => (this.#isAnswered ? this.#ending : null)),
     };
   }
@@ -192,9 +214,12 @@ export class QueryRun implements PageReader {
     if (collector instanceof GroupCollector) {
       return collector.json('{"groups":[', endOf(revision, null, { index, examined }), this.slice);
     }
-    const cursor = this.#cursorBehind(collector.items, plan.order, revision);
-    const end = endOf(revision, cursor, { index, sortsInMemory: plan.sortsInMemory, examined });
-    return collector.items.json('{"items":[', end);
+    const { order, sortsInMemory } = plan;
+    return this.#pageJson(collector.items, order, revision, { index, sortsInMemory, examined });
+  }
+
+  #pageJson(items: BestItems, order: Order, revision: Revision, plan: PlanJson): Uint8Array {
+    return items.json('{"items":[', endOf(revision, this.#cursorBehind(items, order, revision), plan));
   }
 
   /** A full page always has a cursor, because finding out whether an item follows might mean reading all keys. */

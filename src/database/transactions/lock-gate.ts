@@ -67,6 +67,14 @@ export class LockGate {
     return met.length === 0 ? null : this.#settleAll(met, readTimestamp, shown, deadlineMs);
   }
 
+  /** Whether `pass` would return null. Unlike `pass`, it starts no request. */
+  isClear(groups: readonly Group[], readTimestamp: Revision, isWanted: (key: Uint8Array) => boolean): boolean {
+    const { records } = this.#options;
+    if (records.intentCount === 0 && records.unreadCount === 0) return true;
+    const areRead = groups.every(({ partition }) => records.isRead(partition));
+    return areRead && this.#meet(groups, readTimestamp, isWanted).length === 0;
+  }
+
   /** Returns the intents that may hide something from the reader. */
   #meet(groups: readonly Group[], shown: Revision, isWanted: (key: Uint8Array) => boolean): MetIntent[] {
     const met: MetIntent[] = [];

@@ -164,7 +164,8 @@ test('a node that gets its replicas by snapshots has their rows, and has the ind
   const { engine, indexes, host } = joiner.running!.node;
   await world.run(engine.compact());
   await world.check();
-  for (const group of host.groups) assert.ok(await world.run(Promise.resolve(indexes.isWhole(group, id, host.now()))));
+  for (const group of host.groups)
+    assert.ok(await world.run(Promise.resolve(indexes.isWhole([group], id, host.now()))));
   world.cluster.stopAll();
 });
 
@@ -174,7 +175,7 @@ test('Rule only-whole-indexes: an index is whole from the revision of its last s
   const release = await halfBuilt(world, 'n');
   const { id } = world.node.indexes.known[0]!;
   const isWhole = (at: number): Promise<boolean> =>
-    world.run(Promise.resolve(world.node.indexes.isWhole(world.node.host.groups[0]!, id, at)));
+    world.run(Promise.resolve(world.node.indexes.isWhole([world.node.host.groups[0]!], id, at)));
   assert.equal(await isWhole(world.node.host.now()), false);
   release();
   await world.ready('n');
@@ -194,12 +195,12 @@ test('Rule only-whole-indexes: a node that has not heard of a removal sees that 
     (host) => host !== world.cluster.leaderOf(0) && host !== world.cluster.hosts[0],
   )!;
   const { indexes, host, schemas } = behind.running!.node;
-  assert.equal(indexes.isWhole(host.groups[0]!, id, host.now()), true);
+  assert.equal(indexes.isWhole([host.groups[0]!], id, host.now()), true);
   mock.method(schemas.known, 'changed', () => undefined);
   hold(RemovalStep);
   await world.run(world.node.indexes.remove('n'));
   await world.scheduler.runFor(300);
   assert.equal(indexes.known.length, 1);
-  assert.equal(indexes.isWhole(host.groups[0]!, id, host.now()), false);
+  assert.equal(indexes.isWhole([host.groups[0]!], id, host.now()), false);
   world.cluster.stopAll();
 });

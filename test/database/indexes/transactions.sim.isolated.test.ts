@@ -5,6 +5,7 @@ import type { Txn } from '../../../src/database/commands/command.js';
 import { BuildStep } from '../../../src/database/indexes/index-steps.js';
 import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';
+import { keysOf, query } from '../queries/query-world.js';
 import { hold, IndexWorld, PARTITIONS, reset } from './index-world.js';
 
 afterEach(reset);
@@ -32,6 +33,19 @@ test('Rule rows-with-their-value: a resolve writes index rows at the revision of
   await world.settle();
   assert.equal((await world.rows(revision - 1)).length, keys.length);
   for (const at of [revision - 1, revision, undefined]) await world.check(at);
+  world.cluster.stopAll();
+});
+
+test('a point query waits for the rows of a committed intent', async () => {
+  const world = await IndexWorld.started(12);
+  const keys = await world.fill(1);
+  await world.build('n', 'n');
+  await world.run(world.node.engine.flush());
+  const { resolve } = await committed(world, locking(world, keys, { n: 7 }));
+  const finding = query(world.node.service, { prefix: 'k', filter: { n: 7 } });
+  await world.scheduler.runFor(50);
+  resolve();
+  assert.deepEqual(keysOf(await world.run(finding)), [...keys, ...world.keysOf(1, 1)].sort());
   world.cluster.stopAll();
 });
 
@@ -165,7 +179,7 @@ test('a resolve after a removal leaves no rows, and a reader is told that the in
   resolve();
   await world.settle();
   assert.deepEqual(await world.rows(), []);
-  assert.equal(await world.node.indexes.isWhole(world.node.host.groups[0]!, id, revision), false);
+  assert.equal(await world.node.indexes.isWhole([world.node.host.groups[0]!], id, revision), false);
   world.cluster.stopAll();
 });
 
@@ -178,7 +192,7 @@ test('the instant at which an index became ready has the rows of an intent that 
   build();
   await world.ready('n');
   const at = world.node.host.now();
-  assert.ok(revision < at && (await world.node.indexes.isWhole(world.node.host.groups[0]!, id, at)));
+  assert.ok(revision < at && (await world.node.indexes.isWhole([world.node.host.groups[0]!], id, at)));
   await world.scheduler.runFor(100);
   resolve();
   await world.settle();

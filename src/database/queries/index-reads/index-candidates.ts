@@ -147,10 +147,7 @@ export class IndexCandidates implements Candidates {
     const { indexes } = this.#options;
     const { groups, revision } = this.#read;
     const { id } = this.#plan;
-    for (const group of groups) {
-      const answer = indexes.isWhole(group, id, revision);
-      if (answer !== true && !(await answer)) return null;
-    }
+    if (!(await indexes.isWhole(groups, id, revision))) return null;
     return indexes.known.find((index) => index.id === id) ?? null;
   }
 

@@ -16,7 +16,10 @@ const rank = new RankView();
 const fieldStarts: number[] = [];
 
 /** Whether each value with a regular row that the access path admits matches, and ranks by that row. */
-export function rowsProve({ index, orderFields }: AccessPath, filter: FilterNode): boolean {
+export function rowsProve(
+  { index, orderFields }: Pick<AccessPath, 'index' | 'orderFields'>,
+  filter: FilterNode,
+): boolean {
   if (index.arrayField >= 0 || orderFields.includes(-1)) return false;
   return conjuncts(filter).every((condition) => isDecidedBy(index.paths, condition));
 }

@@ -55,7 +55,7 @@ export class WaitingRows {
   addReading(row: RowLocation, userKey: Uint8Array, reading: Promise<FoundRecord | null>): void {
     const waiting = this.add(row, userKey, null);
     const read = reading.then((found) => {
-      if (found !== null) waiting.record = recordLocation(found.record, 0, found.record.length, found.revision);
+      if (found !== null) waiting.record = locationOf(found);
     });
     // `take` sees a failure, unless the query has ended for another reason.
     read.catch(() => {});
@@ -69,6 +69,10 @@ export class WaitingRows {
     await Promise.all(this.#reads.splice(0));
     return rows;
   }
+}
+
+export function locationOf({ record, revision }: FoundRecord): RecordLocation {
+  return recordLocation(record, 0, record.length, revision);
 }
 
 function recordLocation(bytes: Uint8Array, start: number, length: number, revision: Revision): RecordLocation {

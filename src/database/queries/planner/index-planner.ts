@@ -115,7 +115,8 @@ export class IndexPlanner implements Planner {
       return { path: ideal, rejected };
     }
     const sample = this.#sampleOf(planning);
-    if (paths.length === 1 && (await hasFewRows(sample, paths[0]!))) return { path: paths[0]!, rejected };
+    const mayHaveFewRows = paths.length === 1 && !planning.hasTooManyRows;
+    if (mayHaveFewRows && (await hasFewRows(sample, paths[0]!))) return { path: paths[0]!, rejected };
     const [winner, ...losers] = await rankPlans(sample, contest);
     for (const loser of losers)
       if (loser.path !== null) rejected.set(loser.path.index, () => whyCostlier(loser, winner!));
@@ -123,13 +124,8 @@ export class IndexPlanner implements Planner {
   }
 
   /** As far as this node can tell. Each replica checks it again before it is read. */
-  async #isReady({ id, name }: Index, { groups, revision, unreadable }: Planning): Promise<boolean> {
-    if (unreadable.has(name)) return false;
-    for (const group of groups) {
-      const answer = this.#options.indexes.isWhole(group, id, revision);
-      if (answer !== true && !(await answer)) return false;
-    }
-    return true;
+  #isReady({ id, name }: Index, { groups, revision, unreadable }: Planning): boolean | Promise<boolean> {
+    return !unreadable.has(name) && this.#options.indexes.isWhole(groups, id, revision);
   }
 
   #sampleOf({ request, groups, partitions, revision, slice }: Planning): Sample {

@@ -50,7 +50,7 @@ async function mustBeWhole(world: MirrorWorld, site: Site): Promise<void> {
   for (const { engine, host, indexes } of site.nodes) {
     const at = site === world.mirror ? site.mark : host.now();
     for (const group of host.groups) {
-      assert.equal(await world.run(Promise.resolve(indexes.isWhole(group, indexes.known[0]!.id, at))), true);
+      assert.equal(await world.run(Promise.resolve(indexes.isWhole([group], indexes.known[0]!.id, at))), true);
       const needed = await world.run(neededRows({ engine, group, at }, indexes.known));
       assert.deepEqual(await world.run(storedRows({ engine, group, at })), needed);
     }
@@ -130,7 +130,7 @@ test('a mirror does not read an index at a revision whose values its build has n
     await create(world);
     await mustBeWhole(world, world.b);
     const { indexes, host } = world.b.node;
-    assert.equal(await indexes.isWhole(host.groups[0]!, indexes.known[0]!.id, at), false);
+    assert.equal(await indexes.isWhole([host.groups[0]!], indexes.known[0]!.id, at), false);
   });
 });
 

@@ -58,7 +58,7 @@ async function mustBeWhole(world: MirrorWorld, site: Site): Promise<void> {
   for (const { engine, host, indexes } of site.nodes) {
     const at = site === world.mirror ? site.mark : host.now();
     for (const group of host.groups) {
-      for (const { id } of indexes.known) assert.ok(await world.run(Promise.resolve(indexes.isWhole(group, id, at))));
+      for (const { id } of indexes.known) assert.ok(await world.run(Promise.resolve(indexes.isWhole([group], id, at))));
       const needed = await world.run(neededRows({ engine, group, at }, indexes.known));
       assert.deepEqual(await world.run(storedRows({ engine, group, at })), needed);
     }
@@ -238,5 +238,5 @@ test("a replica does not read an index at a revision whose values the build's le
     const { engine, indexes, host } = b.nodes.find((node) => node !== leader)!;
     const replica = { engine, group: host.groups[0]!, at };
     assert.notDeepEqual(await world.run(storedRows(replica)), await world.run(neededRows(replica, indexes.known)));
-    assert.equal(await world.run(Promise.resolve(indexes.isWhole(replica.group, indexes.known[0]!.id, at))), false);
+    assert.equal(await world.run(Promise.resolve(indexes.isWhole([replica.group], indexes.known[0]!.id, at))), false);
   }));

@@ -1,0 +1,61 @@
+// A point query fixes every field of the only index that it can use, and asks for the first page without a sort. Its
+// plan follows from this shape alone, so it needs no access path and no estimates. index-reads/point-query.ts runs it.
+
+import { startsWith } from '../../../base/bytes.js';
+import type { KeyRange } from '../../../base/key-ranges.js';
+import { conjuncts } from '../../../encoding/json/filter/filter.js';
+import type { QueryRequest } from '../../../encoding/json/query/request.js';
+import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
+import { rowsProve } from '../index-reads/row-proof.js';
+import { joined } from './access-path.js';
+import { restrictionsOf, type Restriction } from './allowed-keys.js';
+
+export interface PointPlan {
+  readonly request: QueryRequest;
+  readonly index: Index;
+  /** The keys of the query's prefix. */
+  readonly range: KeyRange;
+  /** Each wanted regular row consists of these bytes and a key. */
+  readonly head: Uint8Array;
+  /** Whether a value matches the filter if it has such a row. */
+  readonly rowsProve: boolean;
+}
+
+/** Returns null unless the request is a point query. */
+export function pointPlanOf(request: QueryRequest, range: KeyRange, known: readonly Index[]): PointPlan | null {
+  const { filter, sort, cursor, explain, index: demand } = request;
+  if (known.length === 0 || sort.length > 0 || cursor !== null || explain || demand === false) return null;
+  if (range.startKey.length > MAX_INDEXED_KEY_BYTES) return null;
+  const restrictions = restrictionsOf(filter);
+  const usable = known.filter(
+    ({ name, prefix, paths }) =>
+      (typeof demand !== 'string' || demand === name) &&
+      startsWith(range.startKey, prefix) &&
+      restrictions.some(({ path }) => path.canonical === paths[0]!.canonical),
+  );
+  if (usable.length !== 1) return null;
+  const index = usable[0]!;
+  const head = headOf(index, restrictions);
+  if (head === null) return null;
+  const hasOtherConditions = conjuncts(filter).length > index.paths.length;
+  return {
+    request,
+    index,
+    range,
+    head,
+    rowsProve: !hasOtherConditions && rowsProve({ index, orderFields: [] }, filter),
+  };
+}
+
+/** Returns null unless each field has exactly one restriction, which is an equality with one value. */
+function headOf({ regularStart, paths }: Index, restrictions: readonly Restriction[]): Uint8Array | null {
+  const parts = [regularStart];
+  for (const { canonical } of paths) {
+    const own = restrictions.filter(({ path }) => path.canonical === canonical);
+    if (own.length !== 1) return null;
+    const { isEquality, keys } = own[0]!;
+    if (!isEquality || keys.points?.length !== 1) return null;
+    parts.push(keys.points[0]!);
+  }
+  return joined(parts);
+}
