@@ -22,6 +22,7 @@ import { infer, predict } from './plugins/models.js';
 import { pluginRoute } from './plugins/plugin-route.js';
 import { againstMongo } from './queries/against-mongodb.js';
 import { besideScan } from './queries/beside-scan.js';
+import { findCost } from './queries/find-cost.js';
 import { indexedPut } from './queries/indexed-put.js';
 import { queryMemory } from './queries/query-memory.js';
 import { range } from './range.js';
@@ -48,6 +49,7 @@ export const rows: readonly Row[] = [
   importExport,
   longScans,
   againstMongo,
+  findCost,
   indexedPut,
   besideScan,
   queryMemory,

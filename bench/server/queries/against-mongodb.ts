@@ -25,6 +25,7 @@ const MONGO_SETTINGS = [
   `--wiredTigerCacheSizeGB=${CACHE_GB}`,
   '--setParameter=internalQueryFrameworkControl=forceClassicEngine',
 ];
+const FIND_ONE: Bar = { reach: 0.8, aim: 1.5, better: 'higher' };
 const BY_INDEX: Bar = { reach: 0.5, aim: 1.5, better: 'higher' };
 const BY_SCAN: Bar = { reach: 0.25, aim: 1, better: 'higher' };
 
@@ -68,7 +69,7 @@ function kindsOf(count: number): Kind[] {
     command: { aggregate: COLLECTION, pipeline, cursor: {} },
   };
   return [
-    { name: 'find', title: 'find one value by an index', bar: BY_INDEX, questions: byCustomer },
+    { name: 'find', title: 'find one value by an index', bar: FIND_ONE, questions: byCustomer },
     { name: 'sorted', title: '100 sorted items by an index', bar: BY_INDEX, questions: newest },
     { name: 'scan', title: 'scan with a filter', bar: BY_SCAN, questions: [find(RARE, 1000)] },
     { name: 'aggregate', title: 'sum in 5 groups', bar: BY_SCAN, questions: [revenue] },
@@ -160,7 +161,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     for (const kind of kinds) figures.push(...(await measure(bench, node, mongo, kind, count)));
     await node.child.stop();
     const withDefaults = await startCairn(bench.folder);
-    for (const kind of kinds.filter(({ bar }) => bar === BY_INDEX)) {
+    for (const kind of kinds.filter(({ bar }) => bar !== BY_SCAN)) {
       const named = { ...kind, name: `${kind.name}-default-cache`, title: `${kind.title}, Cairn's default cache` };
       figures.push(...(await measure(bench, withDefaults, mongo, named, count)));
     }
