@@ -9,10 +9,16 @@ import { TableCursor } from '../../src/storage/lsm/cursors/table-cursor.js';
 import { UserKeyMerge } from '../../src/storage/lsm/cursors/user-key-merge.js';
 import { VisibleCursor } from '../../src/storage/lsm/cursors/visible-cursor.js';
 import { LATEST, makeRowKey, SPACE_BYTES } from '../../src/storage/lsm/row-key.js';
-import type { Block } from '../../src/storage/lsm/table/block.js';
+import type { Block, ReadKind } from '../../src/storage/lsm/table/block.js';
 import { DEFAULT_TABLE_OPTIONS, TableBuilder, type TableOptions } from '../../src/storage/lsm/table/table-builder.js';
 import { parseTableMeta } from '../../src/storage/lsm/table/table-meta.js';
-import { FOUND, readBlock, TableReader, type BlockSource } from '../../src/storage/lsm/table/table-reader.js';
+import {
+  FOUND,
+  readBlock,
+  TableReader,
+  type BlockReceiver,
+  type BlockSource,
+} from '../../src/storage/lsm/table/table-reader.js';
 
 /**
  * Measures tables and cursors in memory, on one core: `node dist/bench/micro/table.js`. 200,000
@@ -39,8 +45,8 @@ class AllInMemory implements BlockSource {
     return block;
   }
 
-  load(table: TableReader, index: number): Promise<Block> {
-    return Promise.resolve(this.getCached(table, index));
+  load(table: TableReader, index: number, _kind: ReadKind, receiver: BlockReceiver): void {
+    receiver.blockLoaded(index, this.getCached(table, index));
   }
 }
 
@@ -208,7 +214,7 @@ function main(): void {
       report(`${name}: build`, `${Math.round(rawMegabytes / took)} MB/s, to ${compressed}%`);
       report(`${name}: index and filter`, `${Math.round(table.memoryBytes / 1000)} kB`);
       const cold = seconds(() => {
-        for (let i = 0; i < table.blockCount; i++) table.cachedBlock(i);
+        for (let i = 0; i < table.blockCount; i++) table.source.getCached(table, i, 'scan');
       });
       report(`${name}: verify and decode`, `${((cold / table.blockCount) * 1e6).toFixed(1)} us a block`);
       benchFinds(`${name}: find, all cached`, table, rows, order);

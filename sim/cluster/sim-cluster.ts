@@ -17,8 +17,10 @@ import type { Member } from '../../src/replication/cluster/members/members.js';
 import type { Membership } from '../../src/replication/cluster/members/membership.js';
 import { makeDirectoryDurablySync } from '../../src/ports/file-io.js';
 import type { NodeJobs } from '../../src/server/node/node-jobs.js';
+import { CheckedBlockCache } from '../checkers/checked-block-cache.js';
 import { ClockCeiling } from '../checkers/clock-ceiling.js';
 import type { Scheduler } from '../ports/scheduler.js';
+import { SimBlockReader } from '../ports/sim-block-reader.js';
 import type { SimDisk } from '../ports/sim-disk.js';
 import { SimLogWriter } from '../ports/sim-log-writer.js';
 import { SimMachine } from '../sim-machine.js';
@@ -339,6 +341,8 @@ export class SimCluster {
     // An answer fits in an empty queue, as those to other calls do.
     const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
     const feeds = this.feeds?.(machine);
+    // Every second node has a block reader, and a cache so small that its memory is reused all the time.
+    const hasBlockReader = this.names.indexOf(name) % 2 === 1;
     const options: NodeOptions = {
       ...place,
       nodeId: name,
@@ -350,8 +354,9 @@ export class SimCluster {
       advertiseHost: '',
       clientPort: () => 0,
       memtableSizeBytes: limits.memtableSizeBytes,
-      blockCacheSizeBytes: 1024 * 1024,
       compactionThreads: 3,
+      blockCacheSizeBytes: (hasBlockReader ? 32 : 1024) * 1024,
+      ...(hasBlockReader && { blockReaderThread: new SimBlockReader(disk.blocking, clock) }),
       logSegmentSizeBytes: this.segmentBytes,
       historyWindowMs: limits.historyWindowMs,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
@@ -390,6 +395,7 @@ export class SimCluster {
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
         ...(this.#zones === undefined && { tickMs: 10 }),
+        createBlockCache: (bytes) => new CheckedBlockCache(bytes, (error) => this.#ended(host, machine, error)),
         readersStayMs: limits.readersStayMs,
         // Runs have few keys, so each deleted one begins a stretch.
         stretches: { lookRows: 1, surveyRows: 1 },

@@ -7,6 +7,7 @@ import type { Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import type { Outcome } from '../commands/command.js';
+import { copyValue } from '../commands/content.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';
 import type { Key } from '../commands/key.js';
@@ -80,7 +81,8 @@ export class ResolveStep extends Step {
     if (committed === null) return null;
     // An intent above the commit comes from a late request. The commit record does not cover it.
     const isCovered = intent.revision < committed.revision || bugPlanted('txn-late-lock-counts');
-    return isCovered ? decodeIntent(payloadOf(intent), host.groups.length) : null;
+    // The keys outlive this evaluation if their old values have to be fetched (rule blocks-in-use-stay-intact).
+    return isCovered ? decodeIntent(copyValue(payloadOf(intent)), host.groups.length) : null;
   }
 
   #resolve(record: Intent | null, state: State, limits: WriteLimits, rows: RowWriter): void {

@@ -103,7 +103,10 @@ export interface LocalNodeOptions {
   /** Largest part of a batch in one partition; the log's ring has twice the size. */
   readonly maxEntryBytes?: number;
   /** Sizes and limits that users have no option for; the simulator makes them tiny. */
-  readonly tuning?: Pick<EngineOptions, 'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0' | 'stretches'> &
+  readonly tuning?: Pick<
+    EngineOptions,
+    'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0' | 'stretches' | 'createBlockCache'
+  > &
     Pick<LogOptions, 'ringBytes'> & {
       readonly garbageIntervalMs?: number;
       readonly rotationIntervalMs?: number;

@@ -9,6 +9,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Disk } from '../../ports/disk.js';
 import type { Executor } from '../../ports/executor.js';
 import type { Random } from '../../ports/random.js';
+import type { BlockCache } from './cache/block-cache.js';
 import type { EngineJobs } from './jobs/jobs.js';
 import type { StretchLimits } from './stretches/survey.js';
 
@@ -28,6 +29,8 @@ export interface EngineOptions {
   readonly random?: Random;
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
+  /** Lets the simulator supply a cache that checks its users. */
+  readonly createBlockCache?: (capacityBytes: number) => BlockCache;
   /** Superseded versions stay readable this long. */
   readonly historyWindowMs: number;
   /** Versions that are visible from this revision on stay readable for longer. Default: none. */

@@ -5,7 +5,7 @@
 // version at or below it.
 
 import { assert, AssertionFailure } from '../../base/assert.js';
-import { copyBytes, equalRanges } from '../../base/bytes.js';
+import { equalRanges } from '../../base/bytes.js';
 import { PLAIN } from '../../base/key-id.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -15,6 +15,7 @@ import type { Cursor } from '../lsm/cursor.js';
 import type { PrefetchList } from '../lsm/memtable/hash-index.js';
 import type { Memtable } from '../lsm/memtable/memtable.js';
 import { isTombstone } from '../lsm/record.js';
+import { copyRecord } from '../lsm/record-copy.js';
 import {
   isScannedByUsers,
   isShortLived,
@@ -28,9 +29,9 @@ import {
 import { ABSENT, BLOCKED, FOUND, type FindResult } from '../lsm/table/table-reader.js';
 import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';
 import type { Version } from '../lsm/version/version.js';
+import { BlockLoader } from './block-reader/block-loader.js';
 import { BlockReader } from './block-reader/block-reader.js';
 import { BlockCache } from './cache/block-cache.js';
-import { ReadLimiter } from './cache/read-limiter.js';
 import { EngineCursor, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
 import {
   CONCURRENT_BLOCK_READS,
@@ -144,14 +145,17 @@ export class Engine {
     const manifestKeys = new ManifestKeys(options.keys, options.random);
     const { manifest, version } = await openManifest(disk, directory, tablesDirectory, manifestKeys);
     await collectOrphans(disk, tablesDirectory, version, log);
-    const cache = new BlockCache(options.blockCacheSizeBytes);
-    const limiter = new ReadLimiter(CONCURRENT_BLOCK_READS);
+    const cache =
+      options.createBlockCache?.(options.blockCacheSizeBytes) ?? new BlockCache(options.blockCacheSizeBytes);
     const { blockReaderThread, keys = NO_DIRECTORY_KEYS } = options;
     const reader =
       blockReaderThread === undefined
         ? null
-        : new BlockReader(blockReaderThread, tablesDirectory, keys, (callback) => options.clock.defer(callback));
-    const store = new TableStore(disk, tablesDirectory, keys, cache, limiter, reader, log);
+        : new BlockReader(blockReaderThread, { tablesDirectory, keys, arena: cache.buffers }, (callback) =>
+            options.clock.defer(callback),
+          );
+    const loader = new BlockLoader(cache, reader, options.clock, CONCURRENT_BLOCK_READS);
+    const store = new TableStore(disk, tablesDirectory, keys, cache, loader, reader, log);
     const tables = await openTables(store, version).catch(async (error: unknown) => {
       await store.closeAll();
       await reader?.close();
@@ -496,7 +500,7 @@ export class Engine {
       if (found === ABSENT) return Promise.resolve(null);
       if (found === FOUND) {
         const { bytes, start, length, revision } = this.hit;
-        return Promise.resolve({ record: copyBytes(bytes, start, length), revision });
+        return Promise.resolve({ record: copyRecord(bytes, start, length), revision });
       }
     }
     this.#blockedAt = -1;

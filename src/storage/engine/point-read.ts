@@ -1,14 +1,18 @@
 import { assert } from '../../base/assert.js';
-import { compareRanges, copyBytes } from '../../base/bytes.js';
+import { compareRanges } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
+import { copyRecord } from '../lsm/record-copy.js';
 import type { Block } from '../lsm/table/block.js';
-import { ABSENT, FOUND, type FindResult, type TableReader } from '../lsm/table/table-reader.js';
+import { ABSENT, FOUND, type BlockReceiver, type FindResult, type TableReader } from '../lsm/table/table-reader.js';
 import { findTable } from '../lsm/version/version.js';
-import { ANSWER_ABSENT, ANSWER_BEFORE, type BlockWaiter } from './block-reader/block-reader.js';
+import { ANSWER_ABSENT, ANSWER_BEFORE, type SearchWaiter } from './block-reader/block-reader.js';
 import type { TableStore } from './tree/table-store.js';
 import type { TreeView, VersionSet } from './tree/version-set.js';
 
-/** The version that a point read found: a view that is valid until the next call on the engine. */
+/**
+ * The version that a point read found. The fields are valid until the next call on the engine, and the bytes at most
+ * until the next `await` (rule blocks-in-use-stay-intact).
+ */
 export class Hit {
   bytes: Uint8Array = new Uint8Array(0);
   start = 0;
@@ -115,7 +119,7 @@ export interface PointReads {
  * is copied; otherwise the whole block is loaded. This is an object and not an async function, so
  * that a read needs only one promise.
  */
-export class PointRead implements BlockWaiter {
+export class PointRead implements SearchWaiter, BlockReceiver {
   readonly #shared: PointReads;
   readonly #walk: TableWalk;
   readonly #row: Uint8Array;
@@ -157,7 +161,7 @@ export class PointRead implements BlockWaiter {
     if (!this.#shared.store.search(this.#table, this.#block, this.#row, this.#at, this)) this.#load();
   }
 
-  blockAnswered(answer: number, room: Uint8Array, revision: Revision): void {
+  searchAnswered(answer: number, room: Uint8Array, revision: Revision): void {
     if (answer >= 0) {
       this.#done(room, 0, answer, revision);
       return;
@@ -168,25 +172,19 @@ export class PointRead implements BlockWaiter {
   }
 
   #load(): void {
-    let loading: Promise<Block>;
     try {
-      loading = this.#table.loadBlock(this.#block);
+      this.#shared.store.load(this.#table, this.#block, 'point', this);
     } catch (error) {
       // The engine was closed meanwhile.
-      this.#failed(error);
-      return;
+      this.loadFailed(error);
     }
-    loading.then(
-      (block) => this.#loaded(block),
-      (error: unknown) => this.#failed(error),
-    );
   }
 
-  #loaded(block: Block): void {
+  blockLoaded(index: number, block: Block): void {
     try {
-      this.#take(this.#table.findFrom(this.#block, this.#row, 0, this.#row.length, this.#at, block));
+      this.#take(this.#table.findFrom(index, this.#row, 0, this.#row.length, this.#at, block));
     } catch (error) {
-      this.#failed(error);
+      this.loadFailed(error);
     }
   }
 
@@ -197,7 +195,7 @@ export class PointRead implements BlockWaiter {
       const goesOn = before && this.#table.rowGoesOn(this.#block, this.#row, 0, length);
       this.#take(goesOn ? this.#table.findFrom(this.#block + 1, this.#row, 0, length, this.#at) : ABSENT);
     } catch (error) {
-      this.#failed(error);
+      this.loadFailed(error);
     }
   }
 
@@ -225,10 +223,10 @@ export class PointRead implements BlockWaiter {
 
   #done(bytes: Uint8Array, start: number, length: number, revision: Revision): void {
     this.#shared.versions.unpin(this.#walk.view);
-    this.#resolve({ record: copyBytes(bytes, start, length), revision });
+    this.#resolve({ record: copyRecord(bytes, start, length), revision });
   }
 
-  #failed(error: unknown): void {
+  loadFailed(error: unknown): void {
     this.#shared.versions.unpin(this.#walk.view);
     this.#reject(error);
   }

@@ -1,4 +1,5 @@
 import type { Revision } from '../../base/times.js';
+import type { LoadBatch } from './load-batch.js';
 
 /**
  * A position in an ordered run of versions: a memtable, a table, a level, or a merge of several.
@@ -11,7 +12,8 @@ import type { Revision } from '../../base/times.js';
  * once, so that the caller can let other work come first.
  *
  * After a call that returned true, `valid` tells whether there is an entry. The fields below
- * describe it until the next call on the cursor.
+ * describe it until the next move or `close`. After that, a view of the old record is valid only
+ * until the caller's next `await` (rule blocks-in-use-stay-intact).
  */
 export interface Cursor {
   readonly valid: boolean;
@@ -32,6 +34,8 @@ export interface Cursor {
    * cursor can't be used after that.
    */
   load(): Promise<void>;
+  /** Does the work of `load` as part of a batch. Cursors over tables implement this for their merge. */
+  loadIn?(batch: LoadBatch): void;
   /**
    * Implemented by `VisibleCursor`. After a move has yielded, returns a copy of the row key that the move has reached.
    * All rows that it skipped are invisible. Null if the move returned false because a block is missing.

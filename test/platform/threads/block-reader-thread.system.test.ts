@@ -4,7 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { PLAIN } from '../../../src/base/key-id.js';
-import { BlockReader } from '../../../src/storage/engine/block-reader/block-reader.js';
+import { BlockReader, type ReadTable } from '../../../src/storage/engine/block-reader/block-reader.js';
+import { BlockArena } from '../../../src/storage/engine/cache/block-arena.js';
+import type { BlockHandle } from '../../../src/storage/lsm/table/format.js';
 import { BlockEncoder } from '../../../src/storage/lsm/table/block-codec.js';
 import { NodeBlockReaderThread } from '../../../src/platform/threads/block-reader-thread.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
@@ -15,9 +17,29 @@ after(() => rmSync(directory, { recursive: true, force: true }));
 
 const key = testKey(1);
 const encryption = { keys: directoryKeys(key), random: new NodeRandom() };
+const arena = new BlockArena(1 << 20);
+const job = { tablesDirectory: directory, keys: encryption.keys, arena: arena.buffers };
+const EXTENT_BYTES = 8192;
+
+/** Ends the bytes with one restart point. */
+function blockOf(bytes: Uint8Array): Uint8Array {
+  bytes.set([0, 0, 0, 0, 1, 0, 0, 0], bytes.length - 8);
+  return bytes;
+}
+
+function read(reader: BlockReader, table: ReadTable, handle: BlockHandle): Promise<Uint8Array | null> {
+  const extent = arena.allocate(EXTENT_BYTES, Infinity)!;
+  return new Promise((resolve) => {
+    reader.read(table, handle, extent, (contents, isInExtent) => {
+      assert.equal(isInExtent, contents !== null && contents.bytes.length <= EXTENT_BYTES);
+      resolve(contents?.bytes.slice() ?? null);
+      arena.free(extent);
+    });
+  });
+}
 
 test('a thread reads and decodes blocks, says so when one is damaged, and ends when it is told to', async () => {
-  const contents = Array.from({ length: 200 }, (_, i) => new Uint8Array(5000).fill(i));
+  const contents = Array.from({ length: 200 }, (_, i) => blockOf(new Uint8Array(5000).fill(i)));
   const handles: { offset: number; sizeBytes: number }[] = [];
   const pieces: Uint8Array[] = [];
   const table = { fileNumber: 7, keyId: PLAIN };
@@ -30,18 +52,18 @@ test('a thread reads and decodes blocks, says so when one is damaged, and ends w
   }
   pieces.at(-1)![3]! ^= 1;
   writeFileSync(join(directory, '000007.sst'), Buffer.concat(pieces));
-  const reader = new BlockReader(new NodeBlockReaderThread(), directory, encryption.keys, setImmediate);
+  const reader = new BlockReader(new NodeBlockReaderThread(), job, setImmediate);
   for (let i = 0; i < handles.length - 1; i += 20) {
     const part = handles.slice(i, Math.min(i + 20, handles.length - 1));
-    const batch = part.map((handle) => Promise.resolve(reader.read(table, handle)));
+    const batch = part.map((handle) => read(reader, table, handle));
     const blocks = await Promise.all(batch);
     blocks.forEach((bytes, j) => assert.deepEqual(bytes, contents[i + j]));
   }
-  assert.equal(await reader.read(table, handles.at(-1)!), null);
-  assert.equal(await reader.read({ ...table, fileNumber: 8 }, handles[0]!), null, 'there is no such table');
+  assert.equal(await read(reader, table, handles.at(-1)!), null);
+  assert.equal(await read(reader, { ...table, fileNumber: 8 }, handles[0]!), null, 'there is no such table');
   reader.forget(7);
   await reader.close();
-  assert.equal(reader.read(table, handles[0]!), null);
+  assert.equal(reader.hasRoom, false);
 });
 
 // Native buffers whose memory is given back by the event loop alone would stay: this thread never
@@ -49,17 +71,14 @@ test('a thread reads and decodes blocks, says so when one is damaged, and ends w
 test('a thread gives back the memory of the blocks that it decrypts and decompresses', async () => {
   const raw = new Uint8Array(60_000);
   for (let i = 0; i < raw.length; i++) raw[i] = ((i * i) >> 3) & 63;
-  const stored = new BlockEncoder(9, encryption).encode(0, raw, true);
+  const stored = new BlockEncoder(9, encryption).encode(0, blockOf(raw), true);
   writeFileSync(join(directory, '000009.sst'), stored);
-  const reader = new BlockReader(new NodeBlockReaderThread(), directory, encryption.keys, setImmediate);
+  const reader = new BlockReader(new NodeBlockReaderThread(), job, setImmediate);
   const handle = { offset: 0, sizeBytes: stored.length };
   let decoded = 0;
   const readSome = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i += 20) {
-      const batch = Array.from({ length: 20 }, () =>
-        Promise.resolve(reader.read({ fileNumber: 9, keyId: key.id }, handle)),
-      );
-      // Null while the thread is busy; then it is not asked.
+      const batch = Array.from({ length: 20 }, () => read(reader, { fileNumber: 9, keyId: key.id }, handle));
       for (const bytes of await Promise.all(batch)) if (bytes?.length === raw.length) decoded++;
     }
   };

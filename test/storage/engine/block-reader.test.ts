@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CorruptionError } from '../../../src/base/errors.js';
-import { PLAIN } from '../../../src/base/key-id.js';
 import { NO_DIRECTORY_KEYS } from '../../../src/encoding/codec/keyring.js';
 import { BlockReader } from '../../../src/storage/engine/block-reader/block-reader.js';
 import { SLOT_COUNT } from '../../../src/storage/engine/block-reader/shared-slots.js';
+import { CONCURRENT_BLOCK_READS } from '../../../src/storage/engine/engine-options.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { bytesOf, DIRECTORY, newDisk, openHarness, putRecord, readAt, write, type Harness } from './engine-harness.js';
 import { InlineBlockReader } from './inline-block-reader.js';
@@ -46,11 +46,15 @@ test('with a busy reader, blocks come through the disk', async () => {
   await engine.close();
 });
 
-test('while every slot is taken by tables to forget, blocks come through the disk', () => {
+test('while every slot is taken by tables to forget, the reader accepts no read', () => {
   const thread = new InlineBlockReader(newDisk().blocking);
-  const reader = new BlockReader(thread, DIRECTORY, NO_DIRECTORY_KEYS, setImmediate);
+  const reader = new BlockReader(
+    thread,
+    { tablesDirectory: DIRECTORY, keys: NO_DIRECTORY_KEYS, arena: [] },
+    setImmediate,
+  );
   for (let fileNumber = 1; fileNumber <= 2 * SLOT_COUNT; fileNumber++) reader.forget(fileNumber);
-  assert.equal(reader.read({ fileNumber: 1, keyId: PLAIN }, { offset: 0, sizeBytes: 100 }), null);
+  assert.equal(reader.hasRoom, false);
 });
 
 test('when the reader dies, reads that wait for it and later ones come through the disk', async () => {
@@ -127,4 +131,26 @@ test('a scan reads ahead: it waits much less often than there are blocks', async
     scan.close();
     await engine.close();
   }
+});
+
+test('while the reader waits for the device, a limited number of other reads run beside it', async () => {
+  const { engine, disk, reader, replicaId } = await openWithTable();
+  reader.readMs = 1;
+  for (const key of KEYS.slice(0, 20)) await readAt(engine, replicaId, bytesOf(key), LATEST);
+  const before = disk.operationCount('read') - reader.answered;
+  const keys = KEYS.slice(100, 102 + CONCURRENT_BLOCK_READS);
+  await Promise.all(keys.map((key) => readAt(engine, replicaId, bytesOf(key), LATEST)));
+  assert.equal(disk.operationCount('read') - reader.answered - before, CONCURRENT_BLOCK_READS);
+  await engine.close();
+});
+
+test('a scan that passes into a second block reads no further blocks', async () => {
+  const { engine, reader, replicaId } = await openWithTable();
+  const spaces = [spaceOf(replicaId, USER_DATA)];
+  const scan = engine.scan({ spaces, startKey: bytesOf(KEYS[55]!), endKey: null, at: LATEST });
+  while (!scan.seekToFirst()) await scan.load();
+  while (!scan.next()) await scan.load();
+  assert.equal(reader.answered, 2);
+  scan.close();
+  await engine.close();
 });

@@ -1,3 +1,4 @@
+import { CheckedBlockCache } from '../../../sim/checkers/checked-block-cache.js';
 import { xxHash32 } from '../../../src/base/hash.js';
 import { Prng } from '../../../sim/prng.js';
 import type { Revision } from '../../../src/base/times.js';
@@ -115,6 +116,10 @@ export async function openHarness(disk: SimDisk = newDisk(), options: Partial<En
     random: new NodeRandom(),
     memtableSizeBytes: 64 * 1024,
     blockCacheSizeBytes: 64 * 1024,
+    createBlockCache: (bytes) =>
+      new CheckedBlockCache(bytes, (violation) => {
+        throw violation;
+      }),
     historyWindowMs: 0,
     targetTableSizeBytes: 16 * 1024,
     levelBaseSizeBytes: 48 * 1024,

@@ -10,6 +10,9 @@ export class InlineBlockReader implements BlockReaderThread {
   /** False: requests wait. */
   answers = true;
   answered = 0;
+  /** How long each read seems to take. */
+  readMs = 0;
+  #nowMs = 0;
   readonly #disk: SyncDisk;
   #loop: ReadLoop | null = null;
 
@@ -23,7 +26,7 @@ export class InlineBlockReader implements BlockReaderThread {
     this.#loop = new ReadLoop(
       job,
       this.#disk,
-      () => 0,
+      () => (this.#nowMs += this.readMs),
       () => queueMicrotask(() => this.onProgress()),
     );
   }

@@ -6,11 +6,16 @@ import { Keyring } from '../../../src/encoding/codec/keyring.js';
 import type { Cursor } from '../../../src/storage/lsm/cursor.js';
 import { makeRowKey, SPACE_BYTES } from '../../../src/storage/lsm/row-key.js';
 import type { TableEncryption } from '../../../src/storage/lsm/table/block-codec.js';
-import { Block } from '../../../src/storage/lsm/table/block.js';
+import { Block, type ReadKind } from '../../../src/storage/lsm/table/block.js';
 import { directoryOf } from '../../../src/storage/lsm/table/block-directory.js';
 import { TableBuilder, type FinishedTable, type TableOptions } from '../../../src/storage/lsm/table/table-builder.js';
 import { parseTableMeta } from '../../../src/storage/lsm/table/table-meta.js';
-import { readBlock, TableReader, type BlockSource } from '../../../src/storage/lsm/table/table-reader.js';
+import {
+  readBlock,
+  TableReader,
+  type BlockReceiver,
+  type BlockSource,
+} from '../../../src/storage/lsm/table/table-reader.js';
 
 export const RUNS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 60);
 
@@ -65,8 +70,8 @@ export class MemorySource implements BlockSource {
     return block;
   }
 
-  load(table: TableReader, index: number): Promise<Block> {
-    return Promise.resolve(this.getCached(table, index)!);
+  load(table: TableReader, index: number, _kind: ReadKind, receiver: BlockReceiver): void {
+    receiver.blockLoaded(index, this.getCached(table, index)!);
   }
 }
 
@@ -84,8 +89,8 @@ export class FlakySource implements BlockSource {
     return this.#coin() ? this.#inner.getCached(table, index) : undefined;
   }
 
-  load(table: TableReader, index: number): Promise<Block> {
-    return this.#inner.load(table, index);
+  load(table: TableReader, index: number, kind: ReadKind, receiver: BlockReceiver): void {
+    this.#inner.load(table, index, kind, receiver);
   }
 }
 

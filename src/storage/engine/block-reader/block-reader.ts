@@ -1,13 +1,17 @@
-import { copyBytes } from '../../../base/bytes.js';
 import { PLAIN, type KeyId } from '../../../base/key-id.js';
 import type { Revision } from '../../../base/times.js';
-import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
 import type { BlockHandle } from '../../lsm/table/format.js';
 import type { BlockReaderThread } from '../../../ports/block-reader-thread.js';
+import type { Extent } from '../cache/block-arena.js';
+import { unpackBlock, type BlockContents } from '../cache/packed-block.js';
 import type { ReadLoopJob } from './read-loop.js';
 import {
   ANSWER_FAILED,
   AT_ANSWER,
+  AT_DIRECTORY_WORDS,
+  AT_EXTENT_BUFFER,
+  AT_EXTENT_LENGTH,
+  AT_EXTENT_START,
   AT_FILE_HIGH,
   AT_FILE_LOW,
   AT_KEY_ID,
@@ -18,6 +22,7 @@ import {
   AT_REVISION_LOW,
   AT_ROW_LENGTH,
   AT_SIZE,
+  DEVICE_READ_MICROS,
   OPERATION_FORGET,
   OPERATION_READ,
   OPERATION_SEARCH,
@@ -41,14 +46,18 @@ const READ_SLOTS = SLOT_COUNT - 32;
  */
 const QUEUE_MICROS = 2000;
 
-/** Waits for an answer. The method is called once and must not throw. */
-export interface BlockWaiter {
+/** Waits for the result of a search. The method is called once and must not throw. */
+export interface SearchWaiter {
   /**
-   * `answer` is the length of the block or record at the start of `room`, which is valid only during this call. A
+   * `answer` is the length of the record at the start of `room`, which is valid only during this call. A
    * negative value is a status such as ANSWER_FAILED.
    */
-  blockAnswered(answer: number, room: Uint8Array, revision: Revision): void;
+  searchAnswered(answer: number, room: Uint8Array, revision: Revision): void;
 }
+
+/** `contents` is null if the thread has failed. Contents outside the extent are valid only during the call. */
+type ReadWaiter = (contents: BlockContents | null, isInExtent: boolean) => void;
+type Waiter = SearchWaiter | ReadWaiter;
 
 /** The table of a request. */
 export interface ReadTable {
@@ -56,20 +65,21 @@ export interface ReadTable {
   readonly keyId: KeyId;
 }
 
-const EMPTY = new Uint8Array(0);
-
 /**
- * A dedicated thread reads, checks, decrypts and decompresses blocks, and searches them when asked. The main thread
- * only copies the result. One message notifies the main thread of all results that are ready.
+ * A dedicated thread reads, checks, decrypts and decompresses blocks, and then searches them or writes them
+ * into the block cache. One message notifies the main thread of all results that are ready.
  *
  * Through libuv each read costs the main thread a queue operation, a wake-up and the decompression.
  * bench/micro/engine.ts measures this.
  */
 export class BlockReader {
+  /** Called after a series of waiters has been called. */
+  onSlotsFreed: () => void = () => undefined;
+  readonly #arena: readonly SharedArrayBuffer[];
   readonly #slots = new SharedSlots();
   readonly #thread: BlockReaderThread;
   readonly #free: number[] = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
-  readonly #waiting: (BlockWaiter | null)[] = Array.from({ length: SLOT_COUNT }, () => null);
+  readonly #waiting: (Waiter | null)[] = Array.from({ length: SLOT_COUNT }, () => null);
   readonly #forgotten: number[] = [];
   #reading = 0;
   #answered = 0;
@@ -89,39 +99,56 @@ export class BlockReader {
   };
 
   /** `defer` calls back at the end of the loop turn. */
-  constructor(
-    thread: BlockReaderThread,
-    tablesDirectory: string,
-    keys: DirectoryKeys,
-    defer: (callback: () => void) => void,
-  ) {
+  constructor(thread: BlockReaderThread, job: Omit<ReadLoopJob, 'slots'>, defer: (callback: () => void) => void) {
     this.#thread = thread;
+    this.#arena = job.arena;
     this.#defer = defer;
     thread.onProgress = () => this.#takeAnswers();
     thread.onEnd = () => this.#end();
-    const job: ReadLoopJob = { slots: this.#slots.buffer, tablesDirectory, keys };
-    thread.start(job);
+    thread.start({ ...job, slots: this.#slots.buffer });
   }
 
-  /**
-   * The decoded bytes of a block. Returns null when the thread is busy or gone, and resolves to
-   * null when the thread failed. In both cases read the block through `Disk`.
-   */
-  read(table: ReadTable, handle: BlockHandle): Promise<Uint8Array | null> | null {
-    if (!this.#takes(handle)) return null;
-    return new Promise((resolve) => {
-      this.#submit(this.#fill(OPERATION_READ, table, handle), {
-        blockAnswered: (answer, room) => resolve(answer < 0 ? null : copyBytes(room, 0, answer)),
-      });
-    });
+  get hasEnded(): boolean {
+    return this.#ended;
+  }
+
+  /** Changes whenever the thread completes a request. */
+  get answerCount(): number {
+    return Atomics.load(this.#slots.words, WORD_ANSWERS);
+  }
+
+  get isBusy(): boolean {
+    return this.#reading > 0;
+  }
+
+  /** Whether many recent reads have missed the page cache. */
+  get readsFromDevice(): boolean {
+    return this.#slots.words[WORD_READ_MICROS]! > DEVICE_READ_MICROS;
+  }
+
+  get hasRoom(): boolean {
+    // After a compaction of many tables `forget` may hold every slot.
+    if (this.#ended || this.#free.length === 0 || this.#reading >= READ_SLOTS) return false;
+    return this.#reading * this.#slots.words[WORD_READ_MICROS]! <= QUEUE_MICROS;
+  }
+
+  /** Reads a block, into `extent` if it fits. Requires `hasRoom`. The thread owns the extent until `waiter` is called. */
+  read(table: ReadTable, handle: BlockHandle, extent: Extent | null, waiter: ReadWaiter): void {
+    const slot = this.#fill(OPERATION_READ, table, handle);
+    const { words } = this.#slots;
+    const at = this.#slots.at(slot);
+    words[at + AT_EXTENT_BUFFER] = extent?.bufferIndex ?? 0;
+    words[at + AT_EXTENT_START] = extent?.start ?? 0;
+    words[at + AT_EXTENT_LENGTH] = extent?.length ?? 0;
+    this.#submit(slot, waiter);
   }
 
   /**
    * Looks in a block for the newest version of `row` at or below `revision`. False when the thread
    * is busy or gone: then `waiter` is not called.
    */
-  search(table: ReadTable, handle: BlockHandle, row: Uint8Array, revision: Revision, waiter: BlockWaiter): boolean {
-    if (!this.#takes(handle)) return false;
+  search(table: ReadTable, handle: BlockHandle, row: Uint8Array, revision: Revision, waiter: SearchWaiter): boolean {
+    if (!this.hasRoom || handle.sizeBytes > SLOT_BYTES) return false;
     const slot = this.#fill(OPERATION_SEARCH, table, handle);
     const { words, rooms } = this.#slots;
     const at = this.#slots.at(slot);
@@ -145,13 +172,6 @@ export class BlockReader {
     this.#end();
   }
 
-  #takes(handle: BlockHandle): boolean {
-    // After a compaction of many tables `forget` may hold every slot.
-    if (this.#ended || this.#free.length === 0 || handle.sizeBytes > SLOT_BYTES) return false;
-    if (this.#reading >= READ_SLOTS) return false;
-    return this.#reading * this.#slots.words[WORD_READ_MICROS]! <= QUEUE_MICROS;
-  }
-
   /** Writes the request into a free slot. */
   #fill(operation: number, { fileNumber, keyId }: ReadTable, handle: BlockHandle): number {
     const slot = this.#free.pop()!;
@@ -167,7 +187,7 @@ export class BlockReader {
     return slot;
   }
 
-  #submit(slot: number, waiter: BlockWaiter | null): void {
+  #submit(slot: number, waiter: Waiter | null): void {
     this.#waiting[slot] = waiter;
     if (waiter !== null && this.#reading++ === 0) this.#thread.hold(true);
     this.#slots.publishRequest(slot);
@@ -197,30 +217,43 @@ export class BlockReader {
 
   /** False when there are no answers. */
   #takeSome(): boolean {
-    const { words, rooms } = this.#slots;
+    const { words } = this.#slots;
     if (Atomics.load(words, WORD_ANSWERS) === this.#answered) return false;
     while (Atomics.load(words, WORD_ANSWERS) !== this.#answered) {
       const slot = this.#slots.answer(this.#answered);
       this.#answered = (this.#answered + 1) | 0;
-      const waiter = this.#waiting[slot]!;
-      if (waiter !== null) {
-        const at = this.#slots.at(slot);
-        const revision = words[at + AT_REVISION_HIGH]! * 0x1_0000_0000 + (words[at + AT_REVISION_LOW]! >>> 0);
-        this.#waiting[slot] = null;
-        if (--this.#reading === 0) this.#thread.hold(false);
-        waiter.blockAnswered(words[at + AT_ANSWER]!, rooms[slot]!, revision);
-      }
+      this.#deliver(slot, words[this.#slots.at(slot) + AT_ANSWER]!);
       this.#free.push(slot);
     }
     while (this.#forgotten.length > 0 && this.#free.length > 0) this.forget(this.#forgotten.pop()!);
+    this.onSlotsFreed();
     return true;
+  }
+
+  #deliver(slot: number, answer: number): void {
+    const waiter = this.#waiting[slot]!;
+    if (waiter === null) return;
+    this.#waiting[slot] = null;
+    if (--this.#reading === 0) this.#thread.hold(false);
+    const { words, rooms } = this.#slots;
+    const at = this.#slots.at(slot);
+    if (typeof waiter !== 'function') {
+      const revision = words[at + AT_REVISION_HIGH]! * 0x1_0000_0000 + (words[at + AT_REVISION_LOW]! >>> 0);
+      waiter.searchAnswered(answer, rooms[slot]!, revision);
+    } else if (answer === ANSWER_FAILED) {
+      waiter(null, false);
+    } else {
+      const isInExtent = words[at + AT_EXTENT_LENGTH]! > 0;
+      const buffer = isInExtent ? this.#arena[words[at + AT_EXTENT_BUFFER]!]! : this.#slots.buffer;
+      const start = isInExtent ? words[at + AT_EXTENT_START]! : rooms[slot]!.byteOffset;
+      waiter(unpackBlock(buffer, start, answer, words[at + AT_DIRECTORY_WORDS]!), isInExtent);
+    }
   }
 
   #end(): void {
     if (this.#ended) return;
     this.#ended = true;
-    const waiting = this.#waiting.filter((waiter) => waiter !== null);
-    this.#waiting.fill(null);
-    for (const waiter of waiting) waiter.blockAnswered(ANSWER_FAILED, EMPTY, 0);
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#deliver(slot, ANSWER_FAILED);
+    this.onSlotsFreed();
   }
 }

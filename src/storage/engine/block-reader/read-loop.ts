@@ -1,18 +1,25 @@
 import type { KeyId } from '../../../base/key-id.js';
+import { copyShared } from '../../../base/shared-copy.js';
 import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
+import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import { Block } from '../../lsm/table/block.js';
 import { decodeBlock, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.js';
+import { addDirectory } from '../../lsm/table/block-directory.js';
 import { BlockSearch } from '../../lsm/table/block-search.js';
-import { blockName } from '../../lsm/table/format.js';
 import type { BlockReaderJob } from '../../../ports/block-reader-thread.js';
 import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
+import { packBlock, packedBytes } from '../cache/packed-block.js';
 import { tableName } from '../tree/table-name.js';
 import {
   ANSWER_ABSENT,
   ANSWER_BEFORE,
   ANSWER_FAILED,
   AT_ANSWER,
+  AT_DIRECTORY_WORDS,
+  AT_EXTENT_BUFFER,
+  AT_EXTENT_LENGTH,
+  AT_EXTENT_START,
   AT_FILE_HIGH,
   AT_FILE_LOW,
   AT_KEY_ID,
@@ -23,6 +30,7 @@ import {
   AT_REVISION_LOW,
   AT_ROW_LENGTH,
   AT_SIZE,
+  DEVICE_READ_MICROS,
   OPERATION_FORGET,
   OPERATION_SEARCH,
   SharedSlots,
@@ -37,9 +45,13 @@ const MAX_OPEN_FILES = 256;
 const NEWEST_WEIGHT = 1 / 16;
 /** Caps the measured time of a read, because the thread may have been descheduled during it. */
 const MAX_MICROS = 200;
+/** A notification costs more than a read from the page cache, so several answers share one while requests wait. */
+const ANSWERS_PER_NOTIFICATION = 32;
 
 export interface ReadLoopJob extends BlockReaderJob {
   readonly keys: DirectoryKeys;
+  /** The buffers of the block cache's arena. */
+  readonly arena: readonly SharedArrayBuffer[];
 }
 
 interface TableHandle extends TableIdentity {
@@ -49,6 +61,7 @@ interface TableHandle extends TableIdentity {
 /** The work of the block reader's thread, without the waiting: it answers requests in order. */
 export class ReadLoop {
   readonly #slots: SharedSlots;
+  readonly #arena: readonly SharedArrayBuffer[];
   readonly #directory: string;
   readonly #disk: SyncDisk;
   readonly #keyring: Keyring;
@@ -58,6 +71,8 @@ export class ReadLoop {
   readonly #files = new Map<number, TableHandle>();
   /** The stored block of a request. A decoded block may be a view of it, valid for one step. */
   readonly #buffer = new Uint8Array(SLOT_BYTES);
+  readonly #decoder = new Lz4Decoder(SLOT_BYTES);
+  readonly #blockDirectory = new Int32Array(SLOT_BYTES / 4);
   readonly #search = new BlockSearch();
   /** The next request's number. */
   #next = 0;
@@ -67,6 +82,7 @@ export class ReadLoop {
   constructor(job: ReadLoopJob, disk: SyncDisk, nowMs: () => number, notify: () => void) {
     this.#slots = new SharedSlots(job.slots);
     this.#directory = job.tablesDirectory;
+    this.#arena = job.arena;
     this.#disk = disk;
     this.#keyring = new Keyring(job.keys);
     this.#nowMs = nowMs;
@@ -81,7 +97,9 @@ export class ReadLoop {
     this.#next = (this.#next + 1) | 0;
     words[this.#slots.at(slot) + AT_ANSWER] = this.#answer(slot);
     this.#slots.publishAnswer(slot);
-    if (Atomics.exchange(words, WORD_NOTIFIED, 1) === 0) this.#notify();
+    const isLast = Atomics.load(words, WORD_REQUESTS) === this.#next;
+    const isDue = isLast || this.#next % ANSWERS_PER_NOTIFICATION === 0 || this.#readMicros > DEVICE_READ_MICROS;
+    if (isDue && Atomics.exchange(words, WORD_NOTIFIED, 1) === 0) this.#notify();
     return true;
   }
 
@@ -90,7 +108,7 @@ export class ReadLoop {
   }
 
   #answer(slot: number): number {
-    const { words, rooms } = this.#slots;
+    const { words } = this.#slots;
     const at = this.#slots.at(slot);
     const fileNumber = words[at + AT_FILE_HIGH]! * 0x1_0000_0000 + (words[at + AT_FILE_LOW]! >>> 0);
     const offset = words[at + AT_OFFSET_HIGH]! * 0x1_0000_0000 + (words[at + AT_OFFSET_LOW]! >>> 0);
@@ -104,13 +122,11 @@ export class ReadLoop {
       const stored = this.#buffer.subarray(0, size);
       const table = this.#open(fileNumber, words[at + AT_KEY_ID]! >>> 0);
       this.#read(table.file, stored, offset);
-      const contents = decodeBlock(table, offset, stored);
-      if (contents.length > SLOT_BYTES) return ANSWER_FAILED;
-      if (words[at + AT_OPERATION] === OPERATION_SEARCH) {
-        return this.#searchBlock(new Block(contents, blockName(fileNumber, offset)), slot);
-      }
-      rooms[slot]!.set(contents);
-      return contents.length;
+      const block = new Block(decodeBlock(table, offset, stored, this.#decoder), table.file.path);
+      if (block.bytes.length > SLOT_BYTES) return ANSWER_FAILED;
+      return words[at + AT_OPERATION] === OPERATION_SEARCH
+        ? this.#searchBlock(block, slot)
+        : this.#storeBlock(block, slot);
     } catch {
       // The main thread then reads the block through `Disk` and reports what goes wrong there.
       return ANSWER_FAILED;
@@ -129,6 +145,22 @@ export class ReadLoop {
     this.#slots.words[WORD_READ_MICROS] = this.#readMicros;
   }
 
+  #storeBlock(block: Block, slot: number): number {
+    const { words, rooms, buffer } = this.#slots;
+    const at = this.#slots.at(slot);
+    addDirectory(block, this.#blockDirectory);
+    const bytes = packedBytes(block);
+    if (bytes > SLOT_BYTES) return ANSWER_FAILED;
+    if (bytes <= words[at + AT_EXTENT_LENGTH]!) {
+      packBlock(block, this.#arena[words[at + AT_EXTENT_BUFFER]!]!, words[at + AT_EXTENT_START]!);
+    } else {
+      packBlock(block, buffer, rooms[slot]!.byteOffset);
+      words[at + AT_EXTENT_LENGTH] = 0;
+    }
+    words[at + AT_DIRECTORY_WORDS] = block.directory?.length ?? 0;
+    return block.bytes.length;
+  }
+
   #searchBlock(block: Block, slot: number): number {
     const { words, rooms } = this.#slots;
     const at = this.#slots.at(slot);
@@ -138,7 +170,7 @@ export class ReadLoop {
     if (!this.#search.sameRow) return ANSWER_ABSENT;
     const { entry } = this.#search;
     const start = entry.keyAt + entry.unshared;
-    room.set(block.bytes.subarray(start, start + entry.valueLength));
+    copyShared(room, 0, block.bytes.subarray(start, start + entry.valueLength));
     words[at + AT_REVISION_LOW] = entry.revision;
     words[at + AT_REVISION_HIGH] = Math.floor(entry.revision / 0x1_0000_0000);
     return entry.valueLength;

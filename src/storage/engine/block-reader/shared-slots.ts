@@ -1,14 +1,17 @@
+import { MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.js';
+
 /**
  * Memory that the main thread and the block reader's thread share: control words, two queues of slot numbers, the words
  * of each slot, and a buffer (`rooms`) for each slot. The buffer holds a row key in a request, and a decoded block or a
  * record in an answer. The thread owns a slot from the publication of its request to the publication of its answer, the
- * main thread at all other times (rule shared-buffers-have-one-owner).
+ * main thread at all other times (rule shared-buffers-have-one-owner). The same holds for the extent of the block
+ * cache that a request names. A block that fits into the extent is written there, and not into the slot's buffer.
  *
  * Each queue has one writer, one reader and capacity for all slots, so it never overflows.
  */
-export const SLOT_COUNT = 128;
+export const SLOT_COUNT = 256;
 /** Larger decoded blocks are read through `Disk`. */
-export const SLOT_BYTES = 64 * 1024;
+export const SLOT_BYTES: number = MAX_REUSED_BLOCK_BYTES;
 
 /** Requests published so far, modulo 2^32; written by the main thread. The reader sleeps on it. */
 export const WORD_REQUESTS = 0;
@@ -21,6 +24,8 @@ export const WORD_NOTIFIED = 3;
 export const WORD_STOP = 4;
 /** Microseconds that a read waits for the disk, a moving average; written by the reader. */
 export const WORD_READ_MICROS = 5;
+/** Above this average, many reads come from the device and not from the page cache. */
+export const DEVICE_READ_MICROS = 50;
 const CONTROL_WORDS = 16;
 
 const SLOT_WORDS = 16;
@@ -30,7 +35,7 @@ export const AT_FILE_HIGH = 2;
 export const AT_OFFSET_LOW = 3;
 export const AT_OFFSET_HIGH = 4;
 export const AT_SIZE = 5;
-/** The length of the block or record in the slot's buffer, or one of the ANSWER_ codes below. */
+/** The length of the block or record, or one of the ANSWER_ codes below. */
 export const AT_ANSWER = 6;
 /** The length of the row key in the slot's buffer. */
 export const AT_ROW_LENGTH = 7;
@@ -39,6 +44,11 @@ export const AT_REVISION_LOW = 8;
 export const AT_REVISION_HIGH = 9;
 /** The id of the encryption key, from the table's footer. */
 export const AT_KEY_ID = 10;
+/** The extent for the block. Its length is 0 if there is no extent, and in the answer if the block did not fit. */
+export const AT_EXTENT_BUFFER = 11;
+export const AT_EXTENT_START = 12;
+export const AT_EXTENT_LENGTH = 13;
+export const AT_DIRECTORY_WORDS = 14;
 
 export const OPERATION_READ = 1;
 /** Close a file that is about to be removed. */

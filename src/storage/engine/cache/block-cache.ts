@@ -1,7 +1,31 @@
-import type { Block } from '../../lsm/table/block.js';
+// An ArrayBuffer for each cached block costs more in malloc and garbage collection than reading the block does. So
+// blocks are stored in an arena of shared memory, which the block reader's thread fills and which is reused.
+//
+// Reused memory must never be visible to a reader (rule blocks-in-use-stay-intact). Two conditions ensure that:
+// - The extent of a pinned block is never freed. Cursors pin the blocks that they stand in.
+// - Only `reserve` and `add` hand out extents, and no reader's call leads to them synchronously. So an unpinned view,
+//   such as the result of a lookup, stays valid until its holder awaits or returns to the event loop.
 
-/** About the size of an entry and the block's view objects. */
-const ENTRY_OVERHEAD_BYTES = 256;
+import { copyBytes } from '../../../base/bytes.js';
+import { bugPlanted } from '../../../base/mutations.js';
+import { MAX_REUSED_BLOCK_BYTES, type Block, type ReadKind } from '../../lsm/table/block.js';
+import { packBlock, packedBytes, unpackBlock, type BlockContents } from './packed-block.js';
+import { BlockArena, type Extent } from './block-arena.js';
+import { CachedBlock, EvictionOrder } from './eviction-order.js';
+import { RecentMisses } from './recent-misses.js';
+
+/** The arena cannot shrink, so it leaves the rest of the capacity to spans and to blocks outside the arena. */
+const ARENA_SHARE = 7 / 8;
+/** Scans may grow the arena up to this share even if that evicts blocks outside the arena. */
+const MIN_ARENA_SHARE = 1 / 4;
+/** About the size of a block's objects. */
+const BLOCK_OVERHEAD_BYTES = 256;
+/** The capacity that a byte of the arena takes, including the objects of blocks of the default size. */
+const ARENA_COST = 1 + BLOCK_OVERHEAD_BYTES / 4096;
+/** Limits the work for one block if the arena is fragmented or pinned. The block is then stored outside the arena. */
+const MAX_VICTIMS = 64;
+/** A block that fills less of its reserved extent is moved to a smaller extent. */
+const MIN_EXTENT_FILL = 3 / 4;
 
 /**
  * The cache remembers about a quarter as many recent misses as it has blocks. Remembering four times as many admits 18%
@@ -10,184 +34,199 @@ const ENTRY_OVERHEAD_BYTES = 256;
  */
 const WINDOW_BYTES_PER_MISS = 16 * 1024;
 
-interface Entry {
-  readonly block: Block;
+/** Names a block, and the kind of read that needs the block. */
+export interface WantedBlock {
   readonly fileNumber: number;
   readonly index: number;
-  readonly bytes: number;
-  /** Set by a hit, cleared when the clock's hand passes. */
-  used: boolean;
-  previous: Entry;
-  next: Entry;
+  readonly kind: ReadKind;
+}
+
+interface CachedFile {
+  readonly where: string;
+  /**
+   * Uses 8 bytes per block, cached or not. A scan makes hundreds of lookups, and a Map would add two CPU cache misses
+   * to each.
+   */
+  readonly blocks: (CachedBlock | undefined)[];
 }
 
 /**
- * Decoded blocks by file number and block number, limited by their bytes. Eviction uses CLOCK: a
- * hit only sets a bit, where LRU would write six links, and the hand spares entries that were used
- * since it last passed. A new entry starts unused, just behind the hand, so the blocks of a scan go
- * before blocks that were read twice. File numbers are never reused, so an entry may be useless but
- * never wrong (rule numbers-never-reused).
+ * Decoded blocks by file number and block number, limited by their bytes. File numbers are never reused, so an entry
+ * may be useless but never wrong (rule numbers-never-reused).
  */
 export class BlockCache {
   readonly capacityBytes: number;
-  /**
-   * The blocks of each file, in an array that uses 8 bytes per block, cached or not. A scan makes hundreds of lookups,
-   * and a Map would add two CPU cache misses to each.
-   */
-  readonly #files = new Map<number, (Entry | undefined)[]>();
-  #hand: Entry | null = null;
+  readonly #files = new Map<number, CachedFile>();
+  readonly #arena: BlockArena;
+  readonly #inArena = new EvictionOrder();
+  /** Blocks that have their own ArrayBuffer, usually because they are too large for the arena. */
+  readonly #outside = new EvictionOrder();
   readonly #recentMisses: RecentMisses;
-  /** Includes `#lentBytes`. */
-  #bytes = 0;
   #lentBytes = 0;
   #count = 0;
-  #lastAddedBytes = 0;
+  #isFull: boolean;
   hits = 0;
   misses = 0;
 
   constructor(capacityBytes: number) {
     this.capacityBytes = capacityBytes;
+    this.#arena = new BlockArena(Math.floor((capacityBytes * ARENA_SHARE) / ARENA_COST));
     this.#recentMisses = new RecentMisses(capacityBytes / WINDOW_BYTES_PER_MISS);
+    this.#isFull = capacityBytes <= BLOCK_OVERHEAD_BYTES;
   }
 
+  /** The memory to which extents refer. */
+  get buffers(): readonly SharedArrayBuffer[] {
+    return this.#arena.buffers;
+  }
+
+  /** Includes the lent bytes. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#arena.allocatedBytes * ARENA_COST + this.#outside.bytes + this.#lentBytes;
   }
 
   get count(): number {
     return this.#count;
   }
 
-  get(fileNumber: number, index: number): Block | undefined {
-    const entry = this.#files.get(fileNumber)?.[index];
-    if (entry === undefined) {
+  /** True from the time when a block finds no free memory until memory is released. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  /** The limit for the sum of all `lend` calls. The limit falls as the arena grows, but never below that sum. */
+  get lendableBytes(): number {
+    return this.capacityBytes - this.#arena.residentBytes * ARENA_COST;
+  }
+
+  get(fileNumber: number, index: number, kind: ReadKind): Block | undefined {
+    const block = this.#files.get(fileNumber)?.blocks[index];
+    if (block === undefined) {
       this.misses++;
       return undefined;
     }
     this.hits++;
-    if (!entry.used) entry.used = true;
-    return entry.block;
+    if (kind === 'point' && block.kind === 'scan') this.#orderOf(block).requeue(block, kind);
+    else if (!block.used) block.used = true;
+    return block;
   }
 
   /** Whether the block is cached. This does not count as a use. */
   has(fileNumber: number, index: number): boolean {
-    return this.#files.get(fileNumber)?.[index] !== undefined;
+    return this.#files.get(fileNumber)?.blocks[index] !== undefined;
   }
 
   /**
-   * The admission policy: a missed block is cached if there is room, or if it was also missed recently. Otherwise,
-   * caching and evicting the block would cost more than searching it on the block reader's thread.
+   * The admission policy of point reads: a missed block is cached if there is room, or if it was also missed recently.
+   * Otherwise, caching and evicting the block would cost more than searching it on the block reader's thread.
    */
-  wants(fileNumber: number, index: number, storedBytes: number): boolean {
-    const again = this.#recentMisses.add(fileNumber, index);
-    // Blocks are cached uncompressed. Their stored size alone could make a full cache appear to have room.
-    const bytes = Math.max(storedBytes + ENTRY_OVERHEAD_BYTES, this.#lastAddedBytes);
-    return again || this.#bytes + bytes <= this.capacityBytes;
+  wants(fileNumber: number, index: number): boolean {
+    return this.#recentMisses.add(fileNumber, index) || !this.#isFull;
   }
 
-  /** Adds the block, unless it alone is larger than the cache. */
-  add(fileNumber: number, index: number, block: Block): void {
-    const bytes = block.sizeBytes + ENTRY_OVERHEAD_BYTES;
-    if (bytes > this.capacityBytes - this.#lentBytes) return;
-    const blocks = this.#files.get(fileNumber);
+  /** Makes room in the arena, or returns null. The caller owns the extent until passing it to `add` or `release`. */
+  reserve(bytes: number, kind: ReadKind): Extent | null {
+    if (bytes === 0 || bytes > MAX_REUSED_BLOCK_BYTES) return null;
+    const keptBytes = kind === 'scan' ? Math.min(this.#outside.bytes, (1 - MIN_ARENA_SHARE) * this.capacityBytes) : 0;
+    let extent = this.#arena.allocate(bytes, (this.capacityBytes - this.#lentBytes - keptBytes) / ARENA_COST);
+    this.#makeRoomOutside(0, 'point');
+    for (let victims = 0; extent === null && victims < MAX_VICTIMS; victims++) {
+      this.#isFull = true;
+      const victim = this.#inArena.victim(kind, this.#arena.residentBytes);
+      if (victim === null) break;
+      this.#evict(victim);
+      extent = this.#arena.allocate(bytes, 0);
+    }
+    return extent;
+  }
+
+  release(extent: Extent): void {
+    this.#arena.free(extent);
+  }
+
+  /**
+   * Returns a block with these contents, and caches the block if it fits. `filled` is the reserved extent in which the
+   * contents are. Other contents are copied, unless they are too large for reused memory.
+   */
+  add({ fileNumber, index, kind }: WantedBlock, contents: BlockContents, filled: Extent | null = null): Block {
+    const file = this.#files.get(fileNumber);
     // A read may end after its file was dropped.
-    if (blocks === undefined || blocks[index] !== undefined) return;
-    while (this.#bytes + bytes > this.capacityBytes) this.#evict();
-    const entry = { block, fileNumber, index, bytes, used: false } as Entry;
-    blocks[index] = entry;
-    this.#link(entry);
-    this.#bytes += bytes;
-    this.#lastAddedBytes = bytes;
+    const isKept = file !== undefined && file.blocks[index] === undefined;
+    const sizeBytes = packedBytes(contents);
+    const staysInPlace = isKept && filled !== null && sizeBytes >= MIN_EXTENT_FILL * filled.length;
+    const extent = staysInPlace ? filled : isKept ? this.reserve(sizeBytes, kind) : null;
+    const { bytes, directory } = staysInPlace ? contents : this.#copy(contents, extent);
+    if (filled !== null && !staysInPlace) this.release(filled);
+    const block = new CachedBlock(bytes, file?.where ?? 'a block of a removed table');
+    block.directory = directory;
+    block.extent = extent;
+    block.chargedBytes = extent?.length ?? sizeBytes + BLOCK_OVERHEAD_BYTES;
+    if (!isKept || (extent === null && !this.#makeRoomOutside(block.chargedBytes, kind))) return block;
+    block.siblings = file.blocks;
+    block.index = index;
+    block.kind = kind;
+    file.blocks[index] = block;
+    this.#orderOf(block).add(block);
     this.#count++;
+    return block;
   }
 
   /** Reserves part of the capacity for another cache. A negative number returns the capacity. */
   lend(bytes: number): void {
     this.#lentBytes += bytes;
-    this.#bytes += bytes;
-    while (this.#bytes > this.capacityBytes) this.#evict();
+    this.#makeRoomOutside(0, 'point');
   }
 
   /** Call it before blocks of the file are added. */
   addFile(fileNumber: number, blockCount: number): void {
-    this.#files.set(fileNumber, Array.from<Entry | undefined>({ length: blockCount }));
+    const blocks = Array.from<CachedBlock | undefined>({ length: blockCount });
+    this.#files.set(fileNumber, { where: `a block of table ${fileNumber}`, blocks });
   }
 
-  /** Forgets a file and its blocks. */
+  /** Forgets a file and its blocks. A block that is still pinned is left to a later eviction. */
   dropFile(fileNumber: number): void {
-    const blocks = this.#files.get(fileNumber);
-    if (blocks === undefined) return;
+    for (const block of this.#files.get(fileNumber)?.blocks ?? []) {
+      if (block === undefined) continue;
+      this.#evict(block);
+      this.#isFull = false;
+    }
     this.#files.delete(fileNumber);
-    for (const entry of blocks) if (entry !== undefined) this.#unlink(entry);
   }
 
-  #evict(): void {
-    let hand = this.#hand!;
-    while (hand.used) {
-      hand.used = false;
-      hand = hand.next;
+  #copy(contents: BlockContents, extent: Extent | null): BlockContents {
+    const { bytes, directory } = contents;
+    if (bytes.length > MAX_REUSED_BLOCK_BYTES) return contents;
+    if (extent === null) return { bytes: copyBytes(bytes), directory: directory?.slice() ?? null };
+    const buffer = this.buffers[extent.bufferIndex]!;
+    packBlock(contents, buffer, extent.start);
+    return unpackBlock(buffer, extent.start, bytes.length, directory?.length ?? 0);
+  }
+
+  /** Returns whether `bytes` more fit outside the arena. */
+  #makeRoomOutside(bytes: number, kind: ReadKind): boolean {
+    const capacityBytes = this.lendableBytes - this.#lentBytes;
+    if (bytes > capacityBytes) return false;
+    while (this.#outside.bytes + bytes > capacityBytes) {
+      const victim = this.#outside.victim(kind, capacityBytes);
+      if (victim === null) return false;
+      this.#evict(victim);
     }
-    this.#hand = hand;
-    this.#files.get(hand.fileNumber)![hand.index] = undefined;
-    this.#unlink(hand);
+    return true;
   }
 
-  #link(entry: Entry): void {
-    const hand = this.#hand;
-    if (hand === null) {
-      entry.previous = entry;
-      entry.next = entry;
-      this.#hand = entry;
+  /** A pinned block in the arena goes to the end of its queue instead. */
+  #evict(block: CachedBlock): void {
+    if (block.extent !== null && block.isPinned && !bugPlanted('engine-pinned-block-evicted')) {
+      this.#inArena.requeue(block, block.kind);
       return;
     }
-    entry.previous = hand.previous;
-    entry.next = hand;
-    hand.previous.next = entry;
-    hand.previous = entry;
-  }
-
-  #unlink(entry: Entry): void {
-    this.#bytes -= entry.bytes;
+    this.#orderOf(block).remove(block);
+    block.siblings![block.index] = undefined;
     this.#count--;
-    if (entry.next === entry) {
-      this.#hand = null;
-      return;
-    }
-    entry.previous.next = entry.next;
-    entry.next.previous = entry.previous;
-    if (this.#hand === entry) this.#hand = entry.next;
-  }
-}
-
-/** A slot takes 4 bytes, so this is 1 MiB. */
-const MAX_SLOTS = 1 << 18;
-const MIN_SLOTS = 64;
-
-/**
- * Remembers blocks that were missed a short time ago, as a table of hashes. A new hash replaces the
- * old one in its slot, so old misses are forgotten. The table may forget a miss early, or take one
- * block for another (1 in 2^32).
- */
-export class RecentMisses {
-  readonly #fingerprints: Int32Array;
-
-  /** `window`: about how many misses are remembered. */
-  constructor(window: number) {
-    let slots = MIN_SLOTS;
-    while (slots < window && slots < MAX_SLOTS) slots *= 2;
-    this.#fingerprints = new Int32Array(slots);
+    if (block.extent !== null) this.#arena.free(block.extent);
   }
 
-  /** Remembers a miss. True when the block was missed a short time ago. */
-  add(fileNumber: number, block: number): boolean {
-    const high = Math.floor(block / 0x1_0000_0000);
-    let hash = Math.imul(fileNumber ^ Math.imul(high + 1, 0x85ebca6b), 0x9e3779b1) ^ Math.imul(block | 0, 0xc2b2ae35);
-    hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
-    hash ^= hash >>> 13;
-    const fingerprints = this.#fingerprints;
-    const slot = hash & (fingerprints.length - 1);
-    if (fingerprints[slot] === hash) return true;
-    fingerprints[slot] = hash;
-    return false;
+  #orderOf({ extent }: CachedBlock): EvictionOrder {
+    return extent === null ? this.#outside : this.#inArena;
   }
 }

@@ -7,10 +7,10 @@ import { tableIdentity } from '../../lsm/table/block-codec.js';
 import type { TableProperties } from '../../lsm/table/properties.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import { LATEST } from '../../lsm/row-key.js';
-import { Block } from '../../lsm/table/block.js';
+import { Block, type ReadKind } from '../../lsm/table/block.js';
 import { TableIndex, type IndexArrays } from '../../lsm/table/table-index.js';
 import { parseTableMeta } from '../../lsm/table/table-meta.js';
-import { readBlock, TableReader, type BlockSource } from '../../lsm/table/table-reader.js';
+import { readBlock, TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
 
@@ -132,8 +132,8 @@ export class SyncBlockSource implements BlockSource {
     return file;
   }
 
-  load(table: TableReader, index: number): Promise<Block> {
-    return Promise.resolve(this.getCached(table, index));
+  load(table: TableReader, index: number, _kind: ReadKind, receiver: BlockReceiver): void {
+    receiver.blockLoaded(index, this.getCached(table, index));
   }
 
   close(): void {

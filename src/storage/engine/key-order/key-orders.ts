@@ -18,8 +18,9 @@ import type { BlockCache } from '../cache/block-cache.js';
 import { mergeSpaces, openTables, type ScanRange } from '../range-cursors.js';
 import type { TreeView } from '../tree/version-set.js';
 import { PrefixFilters } from './prefix-filters.js';
-import { SpanCache, SpanList } from './span-cache.js';
+import { SpanCache } from './span-cache.js';
 import { SpanCursor } from './span-cursor.js';
+import { SpanList } from './span-list.js';
 
 /** Spans may take this share of the block cache's memory. */
 const SPAN_SHARE = 1 / 4;
@@ -85,7 +86,10 @@ export class KeyOrders {
     if (range.at < newest && !bugPlanted('engine-spans-used-in-the-past')) cursors.push(merge());
     else {
       const { spaces, startKey, endKey } = range;
-      cursors.push(new SpanCursor({ cache, list: this.#setOf(spaces).spans, startKey, endKey, openTables: merge }));
+      const list = this.#setOf(spaces).spans;
+      cursors.push(
+        new SpanCursor({ cache, list, isCacheFull: this.#blockCache.isFull, startKey, endKey, openTables: merge }),
+      );
     }
   }
 
@@ -113,7 +117,10 @@ export class KeyOrders {
       view,
       filters: new WeakMap(),
       newest: view.levels.flat().reduce((newest, { file }) => Math.max(newest, file.largestRevision), -1),
-      cache: new SpanCache(blockCache.capacityBytes * SPAN_SHARE, (bytes) => blockCache.lend(bytes)),
+      cache: new SpanCache(
+        () => Math.min(blockCache.capacityBytes * SPAN_SHARE, blockCache.lendableBytes),
+        (bytes) => blockCache.lend(bytes),
+      ),
     });
   }
 

@@ -5,8 +5,9 @@ import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { VisibleCursor } from '../../lsm/cursors/visible-cursor.js';
 import { LATEST } from '../../lsm/row-key.js';
-import { FULL_SPAN_BYTES, MAX_SPAN_ROWS, SpanBuilder, type Span } from './span.js';
-import { compareBounds, type SpanCache, type SpanList } from './span-cache.js';
+import { compareBounds, FULL_SPAN_BYTES, MAX_SPAN_ROWS, SpanBuilder, type Span } from './span.js';
+import type { SpanCache } from './span-cache.js';
+import type { SpanList } from './span-list.js';
 
 const EMPTY = new Uint8Array(0);
 /**
@@ -30,6 +31,8 @@ export interface SpanCursorOptions {
   readonly endKey: Uint8Array | null;
   /** Opens a cursor over all versions in [startKey, endKey). Called at the first miss. */
   readonly openTables: () => Cursor;
+  /** Whether the block cache is evicting blocks. */
+  readonly isCacheFull?: boolean;
   /** A fixed length for spans, at most MAX_SPAN_ROWS. */
   readonly spanRows?: number;
   /** Default: MAX_SPANS_CACHED_BY_A_SCAN. */
@@ -72,7 +75,7 @@ export class SpanCursor implements Cursor {
   }
 
   seek(key: Uint8Array, revision: Revision): boolean {
-    if (this.#direct !== null) return this.#direct.seek(key, revision) && this.#mirror(this.#direct);
+    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.seek(key, revision));
     const { startKey, endKey } = this.#options;
     if (compareBytes(key, startKey) < 0) return this.seekToFirst();
     let bound: Uint8Array | null = key;
@@ -87,7 +90,7 @@ export class SpanCursor implements Cursor {
   }
 
   seekBefore(key: Uint8Array, revision: Revision): boolean {
-    if (this.#direct !== null) return this.#direct.seekBefore(key, revision) && this.#mirror(this.#direct);
+    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.seekBefore(key, revision));
     if (compareBounds(key, this.#options.endKey) >= 0) return this.seekToLast();
     // The key's own version is before the target if it is newer than `revision`.
     return this.#seekBack(revision === LATEST ? key : keyBehind(key), key, revision);
@@ -98,14 +101,14 @@ export class SpanCursor implements Cursor {
   }
 
   seekToLast(): boolean {
-    if (this.#direct !== null) return this.#direct.seekToLast() && this.#mirror(this.#direct);
+    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.seekToLast());
     const { endKey } = this.#options;
     return this.#seekBack(endKey, endKey, LATEST);
   }
 
   next(): boolean {
     assert(this.valid, 'next of a cursor without a position');
-    if (this.#direct !== null) return this.#direct.next() && this.#mirror(this.#direct);
+    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.next());
     const span = this.#span!;
     if (this.#row + 1 < this.#endRow) return this.#show(span, this.#row + 1);
     if (this.#leaveSpans(span, 'forward')) return this.next();
@@ -115,7 +118,7 @@ export class SpanCursor implements Cursor {
 
   previous(): boolean {
     assert(this.valid, 'previous of a cursor without a position');
-    if (this.#direct !== null) return this.#direct.previous() && this.#mirror(this.#direct);
+    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.previous());
     const span = this.#span!;
     if (this.#row > this.#firstRow) return this.#show(span, this.#row - 1);
     if (this.#leaveSpans(span, 'backward')) return this.previous();
@@ -170,7 +173,7 @@ export class SpanCursor implements Cursor {
     if (last?.has(key) === true) return last;
     const tables = this.#openTables();
     if (this.#tablesGoOn !== 'forward' || compareBounds(last!.high, key) !== 0) this.#tablesGoOn = null;
-    if (!(this.#tablesGoOn === null ? tables.seek(key, LATEST) : tables.next())) return null;
+    if (!(this.#tablesGoOn === null ? tables.seek(key, LATEST) : tables.next())) return this.#blocked();
     this.#collect(tables, true);
     const high = tables.valid ? keyBehind(builder.lastKey()) : copyBound(this.#options.endKey);
     return this.#keep(builder.finish(copyBytes(key), high, true), tables.valid ? 'forward' : null);
@@ -186,10 +189,19 @@ export class SpanCursor implements Cursor {
     if (this.#tablesGoOn !== 'backward' || compareBounds(last!.low, bound) !== 0) this.#tablesGoOn = null;
     if (this.#tablesGoOn !== null) {
       if (!tables.previous()) return null;
-    } else if (!(bound === null ? tables.seekToLast() : tables.seekBefore(bound, LATEST))) return null;
+    } else if (!(bound === null ? tables.seekToLast() : tables.seekBefore(bound, LATEST))) return this.#blocked();
     this.#collect(tables, false);
     const low = tables.valid ? builder.lastKey() : copyBytes(this.#options.startKey);
     return this.#keep(builder.finish(low, copyBound(bound), false), tables.valid ? 'backward' : null);
+  }
+
+  /**
+   * If a scan begins with a miss in a full block cache, its range has not been read recently. Spans of that range would
+   * probably be evicted unused, so the scan builds none. A repeated scan finds the blocks, and builds the spans.
+   */
+  #blocked(): null {
+    if (this.#options.isCacheFull === true && !this.valid && this.#spansRead === 0) this.#direct = this.#tables;
+    return null;
   }
 
   #openTables(): Cursor {
@@ -237,7 +249,8 @@ export class SpanCursor implements Cursor {
     return true;
   }
 
-  #mirror(tables: Cursor): boolean {
+  /** Also after a blocked move, because the record of the position may have been copied. */
+  #mirror(tables: Cursor, hasMoved: boolean): boolean {
     this.valid = tables.valid;
     this.key = tables.key;
     this.keyStart = tables.keyStart;
@@ -246,7 +259,7 @@ export class SpanCursor implements Cursor {
     this.value = tables.value;
     this.valueStart = tables.valueStart;
     this.valueLength = tables.valueLength;
-    return true;
+    return hasMoved;
   }
 
   #leave(): boolean {

@@ -115,3 +115,9 @@ export class SpanBuilder {
     return span;
   }
 }
+
+/** Compares two keys. Null sorts after every key. */
+export function compareBounds(a: Uint8Array | null, b: Uint8Array | null): number {
+  if (a === null) return b === null ? 0 : 1;
+  return b === null ? -1 : compareBytes(a, b);
+}

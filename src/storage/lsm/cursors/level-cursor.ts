@@ -2,6 +2,7 @@ import { assert } from '../../../base/assert.js';
 import { compareRanges } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
+import { LoadBatch } from '../load-batch.js';
 import type { TableReader } from '../table/table-reader.js';
 import { TableCursor } from './table-cursor.js';
 
@@ -103,8 +104,12 @@ export class LevelCursor implements Cursor {
     return index >= 0 ? this.#moveToLastOf(index) : this.#leave();
   }
 
-  async load(): Promise<void> {
-    await this.#blocked?.load();
+  load(): Promise<void> {
+    return LoadBatch.run((batch) => this.loadIn(batch));
+  }
+
+  loadIn(batch: LoadBatch): void {
+    this.#blocked?.loadIn(batch);
   }
 
   close(): void {

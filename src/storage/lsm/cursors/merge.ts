@@ -3,6 +3,8 @@ import { compareRanges, copyBytes } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { keyHead } from '../key-head.js';
+import { LoadBatch } from '../load-batch.js';
+import { retainRecord } from '../record-copy.js';
 
 const EMPTY = new Uint8Array(0);
 export const FORWARD = 1;
@@ -94,10 +96,15 @@ export abstract class Merge implements Cursor {
     return this.#step(BACKWARD);
   }
 
-  async load(): Promise<void> {
+  load(): Promise<void> {
     const blocked = this.#blocked;
     this.#blocked = [];
-    await Promise.all(blocked.map((child) => child.load()));
+    return LoadBatch.run((batch) => {
+      for (const child of blocked) {
+        if (child.loadIn === undefined) batch.add(child.load());
+        else child.loadIn(batch);
+      }
+    });
   }
 
   close(): void {
@@ -119,6 +126,15 @@ export abstract class Merge implements Cursor {
     return true;
   }
 
+  /** Ends a call that lacks a block. A child may have left the block that has the record of the position. */
+  #suspend(): boolean {
+    if (this.valid) {
+      this.value = retainRecord(this.value, this.valueStart, this.valueLength);
+      this.valueStart = 0;
+    }
+    return false;
+  }
+
   /** The heap index of another child with the same entry as the first one; 0 when there is none. */
   #duplicate(): number {
     const heap = this.#heap;
@@ -131,7 +147,7 @@ export abstract class Merge implements Cursor {
     const child = this.#children[this.#heap[index]!]!;
     if (!(this.#direction === FORWARD ? child.next() : child.previous())) {
       this.#blocked.push(child);
-      return false;
+      return this.#suspend();
     }
     this.#reorder(index);
     return true;
@@ -192,7 +208,7 @@ export abstract class Merge implements Cursor {
     if (!this.#resumesSeek(kind, key, revision)) this.#scatter(kind, key, revision);
     this.#blocked = [];
     this.#seekRest(kind, key, revision);
-    if (this.#blocked.length > 0) return false;
+    if (this.#blocked.length > 0) return this.#suspend();
     this.#scattered = false;
     this.#gather(kind === 'seek' || kind === 'seekToFirst' ? FORWARD : BACKWARD);
     this.#settle();

@@ -1,11 +1,22 @@
 import { assert } from '../../../base/assert.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
+import { LoadBatch } from '../load-batch.js';
 import type { Block } from '../table/block.js';
 import { BlockCursor } from '../table/block-cursor.js';
 import type { TableReader } from '../table/table-reader.js';
 
-/** A position in one table. */
+/** The readahead grows with the blocks that a cursor has passed, so that a short range reads no block in vain. */
+const MAX_READAHEAD_BLOCKS = 16;
+
+/** A list of pinned blocks. */
+interface HeldBlock {
+  readonly index: number;
+  readonly block: Block;
+  readonly next: HeldBlock | null;
+}
+
+/** A position in one table. Must be closed, because it pins blocks. */
 export class TableCursor implements Cursor {
   readonly table: TableReader;
   #current = new BlockCursor();
@@ -15,7 +26,9 @@ export class TableCursor implements Cursor {
   /** The block that the last call lacked. */
   #wanted = -1;
   /** Keeps the blocks loaded for an unfinished call. Otherwise evictions could make the call retry forever. */
-  #held: Map<number, Block> | null = null;
+  #held: HeldBlock | null = null;
+  /** How many times in a row the cursor has moved to an adjacent block. */
+  #sequentialBlocks = 0;
 
   constructor(table: TableReader) {
     this.table = table;
@@ -98,23 +111,41 @@ export class TableCursor implements Cursor {
     return index >= 0 ? this.#moveToLastOf(index) : this.#leave();
   }
 
-  async load(): Promise<void> {
+  load(): Promise<void> {
+    return LoadBatch.run((batch) => this.loadIn(batch));
+  }
+
+  loadIn(batch: LoadBatch): void {
+    const { table } = this;
     const wanted = this.#wanted;
     if (wanted < 0) return;
-    const block = await this.table.loadBlock(wanted);
-    this.#held ??= new Map();
-    this.#held.set(wanted, block);
+    batch.begin();
+    table.source.load(table, wanted, 'scan', {
+      blockLoaded: (index, block) => {
+        // The cursor may have moved or closed meanwhile.
+        if (index === this.#wanted) {
+          block.pin();
+          this.#held = { index, block, next: this.#held };
+        }
+        batch.end();
+      },
+      loadFailed: batch.fail,
+    });
+    const step = wanted - this.#blockIndex;
+    const ahead = Math.min(MAX_READAHEAD_BLOCKS, this.#sequentialBlocks - 1);
+    if (ahead > 0 && Math.abs(step) === 1) table.source.prefetch?.(table, wanted, step * ahead);
   }
 
   close(): void {
     this.#leave();
     this.#current.reset(undefined);
-    this.#spare = null;
+    this.#spare?.reset(undefined);
   }
 
   #block(index: number): Block | undefined {
-    const near = index === this.#blockIndex ? this.#current.block : undefined;
-    const block = near ?? this.#held?.get(index) ?? this.table.cachedBlock(index);
+    if (index === this.#blockIndex && this.#current.block !== undefined) return this.#current.block;
+    for (let held = this.#held; held !== null; held = held.next) if (held.index === index) return held.block;
+    const block = this.table.source.getCached(this.table, index, 'scan');
     if (block === undefined) this.#wanted = index;
     return block;
   }
@@ -154,6 +185,8 @@ export class TableCursor implements Cursor {
       this.#spare = old;
       old.reset(undefined);
     }
+    const distance = Math.abs(index - this.#blockIndex);
+    this.#sequentialBlocks = distance > 1 ? 0 : this.#sequentialBlocks + distance;
     this.#blockIndex = index;
     this.#release();
     return true;
@@ -167,6 +200,7 @@ export class TableCursor implements Cursor {
 
   #release(): void {
     this.#wanted = -1;
+    for (let held = this.#held; held !== null; held = held.next) held.block.unpin();
     this.#held = null;
   }
 }

@@ -1,8 +1,10 @@
 import { assert } from '../../../base/assert.js';
 import { compareRanges, copyBytes } from '../../../base/bytes.js';
+import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { isAbsentAt, recordExpiresAt } from '../record.js';
+import { retainRecord } from '../record-copy.js';
 import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
 import type { SeekKind } from './merge.js';
 
@@ -88,8 +90,8 @@ class RowKeyBuffer {
  *
  * A call repeats two steps: it moves the child as `#move` says, then looks at the entry. When the
  * child lacks a block or the steps of a turn are used up, the call returns false, and the repeated
- * call continues there. Until then the fields below keep the old position. Views of values stay
- * valid when the child moves, because blocks and arenas don't change while a cursor is open.
+ * call continues there. Until then the fields below keep the old position. The child pins only
+ * the blocks that it stands in, so records that it has passed are copied before a call returns.
  */
 export class VisibleCursor implements Cursor {
   valid = false;
@@ -154,7 +156,7 @@ export class VisibleCursor implements Cursor {
       this.#begin('seek', rowKey, revision);
       this.#seekChild('seek', this.#targetKey, LATEST);
     }
-    return this.#forward();
+    return this.#forward() || this.#suspend();
   }
 
   seekBefore(rowKey: Uint8Array, revision: Revision): boolean {
@@ -163,7 +165,7 @@ export class VisibleCursor implements Cursor {
       // The row's visible version sorts before the target if it is newer than `revision`, so examine all versions.
       this.#seekChild('seekBefore', this.#targetKey, revision === LATEST ? LATEST : 0);
     }
-    return this.#backward();
+    return this.#backward() || this.#suspend();
   }
 
   seekToFirst(): boolean {
@@ -171,7 +173,7 @@ export class VisibleCursor implements Cursor {
       this.#begin('seekToFirst', EMPTY, LATEST);
       this.#move = 'seekToFirst';
     }
-    return this.#forward();
+    return this.#forward() || this.#suspend();
   }
 
   seekToLast(): boolean {
@@ -179,7 +181,7 @@ export class VisibleCursor implements Cursor {
       this.#begin('seekToLast', EMPTY, LATEST);
       this.#move = 'seekToLast';
     }
-    return this.#backward();
+    return this.#backward() || this.#suspend();
   }
 
   next(): boolean {
@@ -191,7 +193,7 @@ export class VisibleCursor implements Cursor {
       if (standing === 'at') this.#move = 'step';
       else this.#seekChild('seek', this.#current.view(), 0);
     }
-    return this.#forward();
+    return this.#forward() || this.#suspend();
   }
 
   previous(): boolean {
@@ -202,7 +204,7 @@ export class VisibleCursor implements Cursor {
       if (standing === 'before') this.#move = 'stay';
       else this.#seekChild('seekBefore', this.#current.view(), LATEST);
     }
-    return this.#backward();
+    return this.#backward() || this.#suspend();
   }
 
   load(): Promise<void> {
@@ -261,6 +263,23 @@ export class VisibleCursor implements Cursor {
     if (this.#stepsLeft-- > 0) return false;
     this.#hasYielded = true;
     return true;
+  }
+
+  /** Ends a call that has to be repeated. */
+  #suspend(): boolean {
+    if (this.#inRow && this.#found) this.#retainFound();
+    if (this.valid) {
+      this.value = retainRecord(this.value, this.valueStart, this.valueLength);
+      this.valueStart = 0;
+    }
+    return false;
+  }
+
+  #retainFound(): void {
+    const isPinned = this.#child.valid && this.#child.value === this.#foundValue;
+    if (isPinned || bugPlanted('engine-passed-record-not-copied')) return;
+    this.#foundValue = retainRecord(this.#foundValue, this.#foundStart, this.#foundLength);
+    this.#foundStart = 0;
   }
 
   #yield(): boolean {
@@ -354,6 +373,7 @@ export class VisibleCursor implements Cursor {
         }
         this.#inRow = false;
         if (this.#found && !this.#isAbsent(this.#foundValue, this.#foundStart, this.#foundRevision)) {
+          this.#retainFound();
           this.#arrive('before', this.#foundRevision, this.#foundValue, this.#foundStart, this.#foundLength);
           return true;
         }

@@ -10,6 +10,7 @@ import { ENVELOPE_BYTES, type FileCipher } from '../../../encoding/codec/cipher.
 import { crc32c } from '../../../encoding/codec/crc32c.js';
 import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
 import { lz4Compress, lz4Decompress } from '../../../encoding/codec/lz4.js';
+import type { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import type { Random } from '../../../ports/random.js';
 import {
   BLOCK_ENCRYPTED,
@@ -108,37 +109,42 @@ export class BlockEncoder {
 /**
  * The contents of the stored block `bytes`, trailer included. It verifies the checksum first (rule
  * checksum-before-decompressing). Contents that were stored plain and uncompressed are a view of
- * `bytes`.
+ * `bytes`. With a `decoder`, compressed contents may be a view of the decoder's buffer.
  */
-export function decodeBlock({ fileNumber, cipher }: TableIdentity, offset: number, bytes: Uint8Array): Uint8Array {
-  const where = blockName(fileNumber, offset);
+export function decodeBlock(
+  { fileNumber, cipher }: TableIdentity,
+  offset: number,
+  bytes: Uint8Array,
+  decoder?: Lz4Decoder,
+): Uint8Array {
+  const where = (): string => blockName(fileNumber, offset);
   const trailerAt = bytes.length - BLOCK_TRAILER_BYTES;
   if (trailerAt <= 0) {
-    throw new CorruptionError(where, `more than ${BLOCK_TRAILER_BYTES} bytes`, `${bytes.length}`);
+    throw new CorruptionError(where(), `more than ${BLOCK_TRAILER_BYTES} bytes`, `${bytes.length}`);
   }
   const expected = readUint32(bytes, trailerAt + 1);
   const found = locationChecksum(fileNumber, offset, bytes.subarray(0, trailerAt + 1));
   if (found !== expected) {
-    throw new CorruptionError(where, `CRC32C ${expected.toString(16)}`, found.toString(16));
+    throw new CorruptionError(where(), `CRC32C ${expected.toString(16)}`, found.toString(16));
   }
   const encoding = bytes[trailerAt]!;
   const isEncrypted = (encoding & BLOCK_ENCRYPTED) !== 0;
   let payload = bytes.subarray(0, trailerAt);
   if (cipher !== null) {
     // Anybody can compute a checksum, so a plain block could have been put here without the key.
-    if (!isEncrypted) throw new CorruptionError(where, `a block under key ${keyName(cipher.keyId)}`, 'a plain one');
-    payload = cipher.decrypt(payload, associatedData(offset, encoding), where);
+    if (!isEncrypted) throw new CorruptionError(where(), `a block under key ${keyName(cipher.keyId)}`, 'a plain one');
+    payload = cipher.decrypt(payload, associatedData(offset, encoding), where());
   } else if (isEncrypted) {
-    throw new CorruptionError(where, 'a plain block, because the footer names no key', 'an encrypted one');
+    throw new CorruptionError(where(), 'a plain block, because the footer names no key', 'an encrypted one');
   }
   const compression = encoding & ~BLOCK_ENCRYPTED;
   switch (compression) {
     case COMPRESSION_NONE:
       return payload;
     case COMPRESSION_LZ4:
-      return lz4Decompress(payload, MAX_BLOCK_BYTES, where);
+      return decoder?.decompress(payload) ?? lz4Decompress(payload, MAX_BLOCK_BYTES, where());
     default:
-      throw new CorruptionError(where, 'a known compression (0 or 1)', `${compression}`);
+      throw new CorruptionError(where(), 'a known compression (0 or 1)', `${compression}`);
   }
 }
 

@@ -55,8 +55,10 @@ export class BlockCursor {
     return this.#block;
   }
 
-  /** Switches to `block`. The cursor then has no position. */
+  /** Switches to `block`, which stays pinned until the next `reset`. The cursor then has no position. */
   reset(block: Block | undefined): void {
+    block?.pin();
+    this.#block?.unpin();
     this.#block = block;
     this.#runPosition = -1;
     this.valid = false;

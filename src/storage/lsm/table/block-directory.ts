@@ -10,7 +10,13 @@ const AT_COUNT = 0;
 const AT_COMMON = 1;
 const HEADER_WORDS = 2;
 
-export function directoryOf(block: Block): BlockDirectory {
+/** Prepares a block for the cache. A block with a single restart point has too few entries to need a directory. */
+export function addDirectory(block: Block, scratch?: Int32Array): void {
+  if (block.restartCount > 1) block.directory = directoryOf(block, scratch);
+}
+
+/** The result is a view of `scratch` if it fits there. */
+export function directoryOf(block: Block, scratch?: Int32Array): BlockDirectory {
   const { bytes, entriesEnd } = block;
   entry.read(block, 0);
   const firstKey = entry.keyAt;
@@ -25,7 +31,8 @@ export function directoryOf(block: Block): BlockDirectory {
     if (shared < common) common = shared;
   }
   const commonWords = (common + 3) >>> 2;
-  const words = new Int32Array(HEADER_WORDS + commonWords + 2 * count);
+  const size = HEADER_WORDS + commonWords + 2 * count;
+  const words = scratch !== undefined && size <= scratch.length ? scratch.subarray(0, size) : new Int32Array(size);
   words[AT_COUNT] = count;
   words[AT_COMMON] = common;
   for (let i = 0; i < commonWords; i++) words[HEADER_WORDS + i] = keyHead(bytes, firstKey + 4 * i, firstKey + common);

@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.js';
 import { readUint32 } from '../../../base/bytes.js';
 import { CorruptionError } from '../../../base/errors.js';
 import { RESTART_BYTES } from './format.js';
@@ -10,9 +11,16 @@ import { RESTART_BYTES } from './format.js';
  */
 export type BlockDirectory = Int32Array;
 
+/** The block cache protects the blocks of point reads from scans. */
+export type ReadKind = 'point' | 'scan';
+
+/** A larger block always has memory of its own, which is never overwritten. */
+export const MAX_REUSED_BLOCK_BYTES: number = 64 * 1024;
+
 /**
- * The decoded contents of one data block (FORMAT.md "Data block"): what a block cache holds. Its
- * bytes never change and are never reused, because cursors keep views on them.
+ * The decoded contents of one data block (FORMAT.md "Data block"). The block cache reuses the memory of its blocks. So
+ * the bytes are valid only while the block is pinned, and for the rest of the synchronous step in which the block was
+ * obtained or unpinned (rule blocks-in-use-stay-intact).
  */
 export class Block {
   readonly bytes: Uint8Array;
@@ -20,8 +28,9 @@ export class Block {
   readonly entriesEnd: number;
   readonly restartCount: number;
   readonly where: string;
-  /** Makes searches faster. Blocks in the main thread's cache have one. */
+  /** Makes searches faster. Cached blocks with many entries have one. */
   directory: BlockDirectory | null = null;
+  #pins = 0;
 
   constructor(bytes: Uint8Array, where: string) {
     const restartCount = bytes.length < 2 * RESTART_BYTES ? 0 : readUint32(bytes, bytes.length - RESTART_BYTES);
@@ -39,8 +48,17 @@ export class Block {
     this.where = where;
   }
 
-  get sizeBytes(): number {
-    return this.bytes.length + (this.directory?.byteLength ?? 0);
+  get isPinned(): boolean {
+    return this.#pins > 0;
+  }
+
+  pin(): void {
+    this.#pins++;
+  }
+
+  unpin(): void {
+    assert(this.#pins > 0, 'a block is unpinned more often than it was pinned');
+    this.#pins--;
   }
 
   /** Offset of the first entry of run `index`; its key is stored whole. */

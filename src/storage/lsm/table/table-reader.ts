@@ -3,7 +3,7 @@ import { CorruptionError } from '../../../base/errors.js';
 import { PLAIN, type KeyId } from '../../../base/key-id.js';
 import type { Revision } from '../../../base/times.js';
 import { readSpace, readRevisionTrailer, REVISION_TRAILER_BYTES } from '../row-key.js';
-import { Block } from './block.js';
+import { Block, type ReadKind } from './block.js';
 import { decodeBlock, type TableIdentity } from './block-codec.js';
 import { BlockSearch } from './block-search.js';
 import { mayContain, rowHash } from './bloom-filter.js';
@@ -17,8 +17,7 @@ export const ABSENT = 0;
 /** The newest such version is in the reader's `found*` fields; it may be a tombstone. */
 export const FOUND = 1;
 /**
- * Block `blockedOn` is not in memory: await `loadBlock(blockedOn)` and pass its result to
- * `findFrom`.
+ * Block `blockedOn` is not in memory: load it from the source, and pass it to `findFrom`.
  */
 export const BLOCKED = 2;
 
@@ -27,13 +26,20 @@ const EMPTY = new Uint8Array(0);
 /**
  * Supplies decoded blocks: on the main thread from a block cache over asynchronous reads, in a
  * worker from synchronous reads, which always answer `getCached`.
- *
- * Cursors keep views of blocks, so a source must never write into a block's bytes again.
  */
 export interface BlockSource {
-  getCached(table: TableReader, block: number): Block | undefined;
-  /** Reads and verifies the block (`readBlock`). Rejects with CorruptionError or DiskError. */
-  load(table: TableReader, block: number): Promise<Block>;
+  getCached(table: TableReader, block: number, kind: ReadKind): Block | undefined;
+  /** Reads and verifies the block (`readBlock`). May call `receiver` before it returns. */
+  load(table: TableReader, block: number, kind: ReadKind, receiver: BlockReceiver): void;
+  /** Announces that a scan will need `count` blocks after `block`, or before `block` if `count` is negative. */
+  prefetch?(table: TableReader, block: number, count: number): void;
+}
+
+/** Gets the result of a load. Unlike a promise, a call lets the receiver pin the block in time. Must not throw. */
+export interface BlockReceiver {
+  blockLoaded(index: number, block: Block): void;
+  /** The error is usually a CorruptionError or a DiskError. */
+  loadFailed(error: unknown): void;
 }
 
 /** An open table. It has only its index and filter in memory; blocks come from the source. */
@@ -112,7 +118,7 @@ export class TableReader {
   ): FindResult {
     let here = held;
     for (let at = block; ; at++) {
-      here ??= this.cachedBlock(at);
+      here ??= this.source.getCached(this, at, 'point');
       if (here === undefined) {
         this.blockedOn = at;
         return BLOCKED;
@@ -130,15 +136,6 @@ export class TableReader {
   rowGoesOn(block: number, key: Uint8Array, keyStart: number, keyLength: number): boolean {
     const { index } = this.meta;
     return block + 1 < index.count && index.startsWithRow(block + 1, key, keyStart, keyLength);
-  }
-
-  /** The block from memory, or undefined. */
-  cachedBlock(index: number): Block | undefined {
-    return this.source.getCached(this, index);
-  }
-
-  loadBlock(index: number): Promise<Block> {
-    return this.source.load(this, index);
   }
 
   /** Whether a row may lie between the table's first and last. */

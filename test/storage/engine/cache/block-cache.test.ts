@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { BlockCache, RecentMisses } from '../../../../src/storage/engine/cache/block-cache.js';
-import { ReadLimiter } from '../../../../src/storage/engine/cache/read-limiter.js';
-import { Block } from '../../../../src/storage/lsm/table/block.js';
+import { BlockCache } from '../../../../src/storage/engine/cache/block-cache.js';
+import { RecentMisses } from '../../../../src/storage/engine/cache/recent-misses.js';
+import type { Block, ReadKind } from '../../../../src/storage/lsm/table/block.js';
 
-/** The smallest thing that counts as a block, of a given size. */
-function blockOf(sizeBytes: number): Block {
-  const bytes = new Uint8Array(sizeBytes);
+/** Bytes that count as a block, and that differ from those of other blocks. */
+function bytesOf(fileNumber: number, index: number, sizeBytes: number): Uint8Array {
+  const bytes = new Uint8Array(sizeBytes).fill(10 * fileNumber + index, 0, -8);
   bytes[sizeBytes - 4] = 1;
-  return new Block(bytes, 'test');
+  return bytes;
+}
+
+function add(cache: BlockCache, fileNumber: number, index: number, size: number, kind: ReadKind = 'point'): Block {
+  return cache.add({ fileNumber, index, kind }, { bytes: bytesOf(fileNumber, index, size), directory: null });
 }
 
 const FILES = [0, 1, 2, 3, 4];
@@ -36,7 +40,7 @@ test('the cache never holds more bytes than it may, and never gives a block that
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const cache = cacheOf(3000);
-      const added = new Map<string, Block>();
+      const added = new Map<string, number>();
       for (const action of steps) {
         if (action.kind === 'drop') {
           cache.dropFile(action.file);
@@ -46,13 +50,13 @@ test('the cache never holds more bytes than it may, and never gives a block that
         }
         const name = `${action.file}:${action.offset}`;
         if (action.kind === 'add') {
-          const block = added.get(name) ?? blockOf(action.size);
-          added.set(name, block);
-          cache.add(action.file, action.offset, block);
+          const size = added.get(name) ?? action.size;
+          added.set(name, size);
+          add(cache, action.file, action.offset, size, size % 2 === 0 ? 'point' : 'scan');
           assert.ok(cache.bytes <= 3000);
         } else {
-          const found = cache.get(action.file, action.offset);
-          assert.ok(found === undefined || found === added.get(name), name);
+          const found = cache.get(action.file, action.offset, 'point');
+          if (found !== undefined) assert.deepEqual(found.bytes, bytesOf(action.file, action.offset, added.get(name)!));
         }
       }
       for (const file of FILES) cache.dropFile(file);
@@ -64,70 +68,63 @@ test('the cache never holds more bytes than it may, and never gives a block that
 
 test('a block that was used since the hand passed outlives one that was not', () => {
   const cache = cacheOf(4 * (1000 + 256));
-  for (let offset = 0; offset < 4; offset++) cache.add(1, offset, blockOf(1000));
+  for (let offset = 0; offset < 4; offset++) add(cache, 1, offset, 1000);
   for (let round = 0; round < 20; round++) {
-    assert.notEqual(cache.get(1, 0), undefined, `round ${round}`);
-    cache.add(2, round, blockOf(1000));
+    assert.notEqual(cache.get(1, 0, 'point'), undefined, `round ${round}`);
+    add(cache, 2, round, 1000);
   }
 });
 
 test('a block that was read while its file was dropped is not kept', () => {
   const cache = cacheOf(3000);
   cache.dropFile(1);
-  cache.add(1, 0, blockOf(20));
-  assert.equal(cache.get(1, 0), undefined);
+  add(cache, 1, 0, 20);
+  assert.equal(cache.get(1, 0, 'point'), undefined);
   assert.equal(cache.bytes, 0);
 });
 
 test('a block larger than the cache is not kept, and a cache of 0 bytes keeps nothing', () => {
   const cache = cacheOf(0);
-  cache.add(1, 0, blockOf(20));
-  assert.equal(cache.get(1, 0), undefined);
+  add(cache, 1, 0, 20);
+  assert.equal(cache.get(1, 0, 'point'), undefined);
   assert.equal(cache.count, 0);
 });
 
-test('at most so many reads are under way, the others wait in order', async () => {
-  const limiter = new ReadLimiter(2);
-  const started: number[] = [];
-  const finish: (() => void)[] = [];
-  const tasks = [0, 1, 2, 3].map((i) =>
-    limiter.run(
-      () =>
-        new Promise<void>((resolve, reject) => {
-          started.push(i);
-          finish[i] = i === 1 ? () => reject(new Error('failed')) : resolve;
-        }),
-    ),
-  );
-  const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-  await turn();
-  assert.deepEqual(started, [0, 1]);
-  finish[1]!();
-  await assert.rejects(tasks[1]!);
-  await turn();
-  assert.deepEqual(started, [0, 1, 2]);
-  finish[0]!();
-  finish[2]!();
-  await turn();
-  assert.deepEqual(started, [0, 1, 2, 3]);
-  finish[3]!();
-  await Promise.all([tasks[0], tasks[2], tasks[3]]);
+test('a scan does not evict the blocks of point reads, unless nobody reads them any more', () => {
+  const cache = cacheOf(40_000);
+  const hot = Array.from({ length: 20 }, (_, i) => i);
+  const scan = (): void => {
+    for (let i = 0; i < BLOCKS; i++) {
+      add(cache, 2, i, 1000, 'scan');
+      assert.notEqual(cache.get(2, i, 'scan'), undefined);
+    }
+  };
+  scan();
+  for (const i of hot) add(cache, 1, i, 1000, i % 2 === 0 ? 'point' : 'scan');
+  for (let round = 0; round < 20; round++) {
+    for (const i of hot) assert.notEqual(cache.get(1, i, 'point'), undefined);
+    scan();
+  }
+  for (let round = 0; round < 20; round++) scan();
+  assert.ok(hot.every((i) => !cache.has(1, i)));
+});
+
+test('a pinned block keeps its bytes, also after its file was dropped', () => {
+  const cache = cacheOf(3000);
+  const block = add(cache, 1, 0, 1000);
+  block.pin();
+  cache.dropFile(1);
+  for (let i = 0; i < 10; i++) add(cache, 2, i, 1000);
+  assert.deepEqual(block.bytes, bytesOf(1, 0, 1000));
 });
 
 test('while there is room every block is wanted, then those that are missed again', () => {
   const cache = cacheOf(3000);
-  assert.equal(cache.wants(1, 0, 500), true);
-  for (let i = 0; i < 4; i++) cache.add(1, i, blockOf(500));
-  assert.equal(cache.wants(1, 90, 500), false);
-  assert.equal(cache.wants(2, 90, 500), false, 'the same place of another file is another block');
-  assert.equal(cache.wants(1, 90, 500), true);
-});
-
-test('a full cache wants no block that would fit only while it is compressed', () => {
-  const cache = cacheOf(12_000);
-  for (let i = 0; i < 2; i++) cache.add(1, i, blockOf(4000));
-  assert.ok(cache.capacityBytes - cache.bytes > 3000);
-  assert.equal(cache.wants(1, 90, 2000), false);
+  assert.equal(cache.wants(1, 0), true);
+  for (let i = 0; i < 5; i++) add(cache, 1, i, 500);
+  assert.equal(cache.wants(1, 90), false);
+  assert.equal(cache.wants(2, 90), false, 'the same position in another file is another block');
+  assert.equal(cache.wants(1, 90), true);
 });
 
 test('a miss long ago is forgotten', () => {

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
-import { SpanCache, SpanList } from '../../../../src/storage/engine/key-order/span-cache.js';
+import { SpanCache } from '../../../../src/storage/engine/key-order/span-cache.js';
+import { SpanList } from '../../../../src/storage/engine/key-order/span-list.js';
 import { SpanCursor } from '../../../../src/storage/engine/key-order/span-cursor.js';
 import { LevelCursor } from '../../../../src/storage/lsm/cursors/level-cursor.js';
 import { UserKeyMerge } from '../../../../src/storage/lsm/cursors/user-key-merge.js';
@@ -17,6 +18,7 @@ const scans = fc.array(
     script: calls(userKeys),
     spanRows: fc.constantFrom(1, 2, 5, 64),
     maxCachedSpans: fc.constantFrom(0, 1, 32, 32),
+    isCacheFull: fc.boolean(),
     readyOdds: fc.constantFrom(0, 0.5, 1),
     abandonOdds: fc.constantFrom(0, 0, 0.4),
   }),
@@ -35,10 +37,13 @@ test('Rule key-orders-hide-nothing: span cursors that share a cache show the new
         const table = rows.length === 0 ? null : buildTable(rows, { blockSizeBytes: 64, compress: false }).bytes;
         const newest = sorted.filter(({ key }, i) => i === 0 || compareBytes(sorted[i - 1]!.key, key) !== 0);
         let cachedBytes = 0;
-        const cache = new SpanCache(capacityBytes, (bytes) => {
-          cachedBytes += bytes;
-          assert.ok(cachedBytes <= capacityBytes);
-        });
+        const cache = new SpanCache(
+          () => capacityBytes,
+          (bytes) => {
+            cachedBytes += bytes;
+            assert.ok(cachedBytes <= capacityBytes);
+          },
+        );
         const list = new SpanList();
         const check = ({ range, script, readyOdds, abandonOdds, ...limits }: (typeof scanList)[0]): Promise<void> => {
           const openTables = (): UserKeyMerge => {
@@ -75,7 +80,10 @@ for (const [rows, recordBytes, mostCopied] of [
     for (const isForward of [true, false]) {
       const startKey = new Uint8Array(0);
       const tables = new UserKeyMerge([new LevelCursor([table])], [space], startKey, null);
-      const cache = new SpanCache(1e7, () => {});
+      const cache = new SpanCache(
+        () => 1e7,
+        () => {},
+      );
       const cursor = new SpanCursor({ cache, list: new SpanList(), startKey, endKey: null, openTables: () => tables });
       const revisions: number[] = [];
       let copied = 0;

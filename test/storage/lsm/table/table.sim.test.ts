@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import type { Block } from '../../../../src/storage/lsm/table/block.js';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import { CairnError, CorruptionError } from '../../../../src/base/errors.js';
 import { Keyring } from '../../../../src/encoding/codec/keyring.js';
@@ -51,7 +52,10 @@ async function find(table: TableReader, key: Uint8Array, revision: number): Prom
   for (let waits = 0; result === BLOCKED; waits++) {
     assert.ok(waits < 100, 'find makes no progress');
     const at = table.blockedOn;
-    result = table.findFrom(at, key, 0, key.length, revision, await table.loadBlock(at));
+    const block = await new Promise<Block>((resolve, loadFailed) =>
+      table.source.load(table, at, 'point', { blockLoaded: (_, loaded) => resolve(loaded), loadFailed }),
+    );
+    result = table.findFrom(at, key, 0, key.length, revision, block);
   }
   if (result === ABSENT) return 'absent';
   const end = table.foundStart + table.foundLength;

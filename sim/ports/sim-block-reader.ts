@@ -1,0 +1,45 @@
+import type { BlockReaderThread } from '../../src/ports/block-reader-thread.js';
+import type { Clock, Timer } from '../../src/ports/clock.js';
+import type { SyncDisk } from '../../src/ports/disk.js';
+import { ReadLoop, type ReadLoopJob } from '../../src/storage/engine/block-reader/read-loop.js';
+import { SharedSlots, WORD_ASLEEP } from '../../src/storage/engine/block-reader/shared-slots.js';
+
+const READ_MS = 0.02;
+
+/** The block reader's thread, simulated by timers. It runs the real read loop, one request for each timer. */
+export class SimBlockReader implements BlockReaderThread {
+  onProgress: () => void = () => undefined;
+  onEnd: () => void = () => undefined;
+  readonly #disk: SyncDisk;
+  readonly #clock: Clock;
+  #loop: ReadLoop | null = null;
+  #timer: Timer | null = null;
+
+  constructor(disk: SyncDisk, clock: Clock) {
+    this.#disk = disk;
+    this.#clock = clock;
+  }
+
+  start(job: ReadLoopJob): void {
+    // The thread always counts as asleep, so that each request wakes it.
+    Atomics.store(new SharedSlots(job.slots).words, WORD_ASLEEP, 1);
+    const notify = (): void => this.#clock.defer(() => this.onProgress());
+    this.#loop = new ReadLoop(job, this.#disk, () => 0, notify);
+  }
+
+  wake(): void {
+    this.#timer ??= this.#clock.setTimer(READ_MS, () => {
+      this.#timer = null;
+      if (this.#loop?.step() === true) this.wake();
+    });
+  }
+
+  hold(): void {}
+
+  stop(): Promise<void> {
+    this.#loop?.close();
+    this.#loop = null;
+    this.onEnd();
+    return Promise.resolve();
+  }
+}

@@ -1,0 +1,181 @@
+// The block reader's thread is the cheapest way to load a block, but it reads one block at a time. Reads through
+// `Disk` run concurrently, but the main thread has to decode their blocks. So loads wait in a queue. The thread
+// takes them while the files are in the page cache, and `Disk` helps when the thread waits for the device.
+
+import { CairnError } from '../../../base/errors.js';
+import { Fifo } from '../../../base/fifo.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { DiskFile } from '../../../ports/disk.js';
+import { readExactly } from '../../../ports/file-io.js';
+import { MAX_REUSED_BLOCK_BYTES, type ReadKind } from '../../lsm/table/block.js';
+import { addDirectory } from '../../lsm/table/block-directory.js';
+import type { BlockHandle } from '../../lsm/table/format.js';
+import { readBlock, type BlockReceiver, type TableReader } from '../../lsm/table/table-reader.js';
+import type { Extent } from '../cache/block-arena.js';
+import type { BlockCache, WantedBlock } from '../cache/block-cache.js';
+import { packedBytes, type BlockContents } from '../cache/packed-block.js';
+import type { BlockReader } from './block-reader.js';
+
+/** If the thread completes no request for this long, the waiting loads go through `Disk`. */
+const STALL_MS = 50;
+/** Loads leave some of the thread's slots to the searches of point reads. */
+const MAX_THREAD_LOADS = 160;
+/** How fast `expectedBytes` follows smaller blocks. */
+const SHRINK_WEIGHT = 1 / 32;
+
+/** An open table, with the state of its loads. */
+export interface LoadableTable {
+  readonly file: DiskFile;
+  readonly reader: TableReader;
+  /** Loads that have not ended, by block. Concurrent readers of a block share one load. */
+  readonly loads: Map<number, Load>;
+  /**
+   * The memory to reserve for a block, whose decoded size is known only after the read. This is about the size of the
+   * largest recent block. The main thread copies a block that does not fit.
+   */
+  expectedBytes: number;
+  isClosed: boolean;
+}
+
+interface Load extends WantedBlock {
+  readonly table: LoadableTable;
+  readonly handle: BlockHandle;
+  readonly receivers: BlockReceiver[];
+}
+
+/** Loads blocks into the cache. */
+export class BlockLoader {
+  readonly #cache: BlockCache;
+  readonly #reader: BlockReader | null;
+  readonly #clock: Clock;
+  /** The kinds take turns, so that a point read does not wait for all blocks of several ranges. */
+  readonly #queues = { point: new Fifo<Load>(), scan: new Fifo<Load>() };
+  #lastKind: ReadKind = 'scan';
+  #threadLoads = 0;
+  /** Loads that the thread cannot do. */
+  readonly #diskQueue = new Fifo<Load>();
+  /** Reads through `Disk` must leave part of libuv's pool free, or a manifest sync would wait behind them. */
+  #diskPermits: number;
+  #isDispatchDue = false;
+  #isWatchingThread = false;
+  /** The thread's `answerCount` at its last stall. */
+  #stalledAt: number | null = null;
+
+  constructor(cache: BlockCache, reader: BlockReader | null, clock: Clock, concurrentDiskReads: number) {
+    this.#cache = cache;
+    this.#reader = reader;
+    this.#clock = clock;
+    this.#diskPermits = concurrentDiskReads;
+    if (reader !== null) reader.onSlotsFreed = () => this.#dispatch();
+  }
+
+  /** Whether a read through `Disk` could start now, and would probably end sooner than a read by the thread. */
+  get prefersDisk(): boolean {
+    const reader = this.#reader;
+    if (this.#diskPermits === 0) return false;
+    if (reader === null || reader.hasEnded) return true;
+    return reader.isBusy && (reader.readsFromDevice || reader.answerCount === this.#stalledAt);
+  }
+
+  /** `receiver` is null for a readahead. */
+  load(table: LoadableTable, index: number, kind: ReadKind, receiver: BlockReceiver | null): void {
+    const running = table.loads.get(index);
+    if (running !== undefined) {
+      if (receiver !== null) running.receivers.push(receiver);
+      return;
+    }
+    const { fileNumber, meta } = table.reader;
+    const handle = meta.index.handle(index);
+    const load = { fileNumber, index, kind, table, handle, receivers: receiver === null ? [] : [receiver] };
+    table.loads.set(index, load);
+    (handle.sizeBytes > MAX_REUSED_BLOCK_BYTES ? this.#diskQueue : this.#queues[kind]).push(load);
+    if (this.#isDispatchDue) return;
+    this.#isDispatchDue = true;
+    // Dispatching reuses memory of which the caller may still have views (rule blocks-in-use-stay-intact).
+    void Promise.resolve().then(() => {
+      this.#isDispatchDue = false;
+      this.#dispatch();
+    });
+  }
+
+  #dispatch(): void {
+    while (this.#diskQueue.length > 0 && this.#diskPermits > 0) void this.#readFromDisk(this.#diskQueue.shift()!);
+    const reader = this.#reader;
+    while (this.#queues.point.length + this.#queues.scan.length > 0) {
+      if (this.prefersDisk) void this.#readFromDisk(this.#takeNext());
+      else if (reader?.hasRoom === true && this.#threadLoads < MAX_THREAD_LOADS)
+        this.#readOnThread(reader, this.#takeNext());
+      else return this.#watchThread();
+    }
+  }
+
+  #takeNext(): Load {
+    const { point, scan } = this.#queues;
+    const load = (scan.length === 0 || (point.length > 0 && this.#lastKind === 'scan') ? point : scan).shift()!;
+    this.#lastKind = load.kind;
+    return load;
+  }
+
+  /** A single read that hangs must not hold up all other loads. */
+  #watchThread(): void {
+    const reader = this.#reader;
+    if (reader === null || reader.hasEnded || this.#isWatchingThread || reader.answerCount === this.#stalledAt) return;
+    this.#isWatchingThread = true;
+    const { answerCount } = reader;
+    this.#clock.setTimer(STALL_MS, () => {
+      this.#isWatchingThread = false;
+      if (reader.answerCount === answerCount) this.#stalledAt = answerCount;
+      this.#dispatch();
+    });
+  }
+
+  #readOnThread(reader: BlockReader, load: Load): void {
+    // The thread would open the file again, and so keep the disk space of a removed table.
+    if (load.table.isClosed) return this.#fail(load, new CairnError('unavailable', 'the table was closed'));
+    const extent = this.#cache.reserve(Math.max(load.table.expectedBytes, load.handle.sizeBytes), load.kind);
+    this.#threadLoads++;
+    reader.read(load.table.reader, load.handle, extent, (contents, isInExtent) => {
+      this.#threadLoads--;
+      if (extent !== null && !isInExtent) this.#cache.release(extent);
+      // The read through `Disk` reports what is wrong.
+      if (contents === null) this.#diskQueue.push(load);
+      else this.#complete(load, contents, isInExtent ? extent : null);
+    });
+  }
+
+  async #readFromDisk(load: Load): Promise<void> {
+    const { table, handle } = load;
+    this.#diskPermits--;
+    try {
+      const block = readBlock(table.reader.meta, handle, await readRange(table.file, handle));
+      addDirectory(block);
+      this.#complete(load, block, null);
+    } catch (error) {
+      this.#fail(load, error);
+    }
+    this.#diskPermits++;
+    this.#dispatch();
+  }
+
+  #complete(load: Load, contents: BlockContents, filled: Extent | null): void {
+    const { table, index } = load;
+    const bytes = packedBytes(contents);
+    // An outlier, such as the block of a large value, raises the expectation only a little.
+    if (bytes > table.expectedBytes) table.expectedBytes = Math.min(bytes, 2 * table.expectedBytes || bytes);
+    else table.expectedBytes -= Math.ceil((table.expectedBytes - bytes) * SHRINK_WEIGHT);
+    table.loads.delete(index);
+    const block = this.#cache.add(load, contents, filled);
+    for (const receiver of load.receivers) receiver.blockLoaded(index, block);
+  }
+
+  #fail({ table, index, receivers }: Load, error: unknown): void {
+    table.loads.delete(index);
+    for (const receiver of receivers) receiver.loadFailed(error);
+  }
+}
+
+export async function readRange(file: DiskFile, range: BlockHandle): Promise<Uint8Array> {
+  const bytes = new Uint8Array(range.sizeBytes);
+  await readExactly(file, bytes, range.offset);
+  return bytes;
+}

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { lz4Compress, lz4Decompress } from '../../../src/encoding/codec/lz4.js';
+import { Lz4Decoder } from '../../../src/encoding/codec/lz4-decoder.js';
+
+const MAX_BYTES = 8192;
+const decoder = new Lz4Decoder(MAX_BYTES);
+
+/** Repeated patterns give literals and matches of all lengths, also matches that overlap their output. */
+const pattern = fc.oneof(
+  fc.uint8Array({ minLength: 1, maxLength: 9 }),
+  fc.uint8Array({ minLength: 1, maxLength: 600, size: 'max' }),
+);
+const texts = fc
+  .array(fc.tuple(pattern, fc.integer({ min: 1, max: 700 })), { minLength: 1, maxLength: 8 })
+  .map((runs) => new Uint8Array(Buffer.concat(runs.map(([bytes, length]) => Buffer.alloc(length, bytes)))));
+
+test('the decoder restores what the native library has compressed', () => {
+  const restores = (text: Uint8Array): void => assert.deepEqual(decoder.decompress(lz4Compress(text)), text);
+  fc.assert(fc.property(texts, restores), { numRuns: 300 });
+  restores(new Uint8Array(MAX_BYTES).fill(7));
+  assert.equal(decoder.decompress(lz4Compress(new Uint8Array(MAX_BYTES + 1))), null);
+});
+
+test('the decoder rejects damaged input, or agrees with the native library', () => {
+  fc.assert(
+    fc.property(texts, fc.nat(), fc.nat(255), (text, position, byte) => {
+      const input = lz4Compress(text);
+      assert.equal(decoder.decompress(input.subarray(0, position % input.length)), null);
+      input[position % input.length] = byte;
+      const output = decoder.decompress(input);
+      if (output !== null) assert.deepEqual(output, lz4Decompress(input, MAX_BYTES, 'test'));
+    }),
+    { numRuns: 300 },
+  );
+});
