@@ -1,3 +1,4 @@
+import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Child, root, runTool } from './child.js';
@@ -51,6 +52,18 @@ export function runCommand(node: CairnNode, ...args: readonly string[]): Promise
     CAIRN_HTTP: new URL(node.httpUrl).host,
     CAIRN_MANAGEMENT: new URL(node.managementUrl).host,
   });
+}
+
+/** The body of a GET of `/api/v1/ROUTE` at the management port, whatever the status code. */
+export async function readStatus({ managementUrl }: CairnNode, route: string): Promise<string> {
+  return (await fetch(`${managementUrl}/api/v1/${route}`, { headers: { connection: 'close' } })).text();
+}
+
+/** Resolves when the folder has a full backup. The node then keeps copying its changes. */
+export async function startBackup(node: CairnNode, folder: string): Promise<void> {
+  fs.mkdirSync(folder, { recursive: true });
+  await runCommand(node, 'backup', 'start', folder);
+  while (!(await readStatus(node, 'backup')).includes('"following"')) await sleep(POLL_MS);
 }
 
 /** Reads one sample of /metrics, for example `cairn_x{quantile="0.99"}`. */

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Prng } from '../../sim/prng.js';
-import { runCommand, startCairn } from '../runner/cairn-node.js';
+import { runCommand, startBackup, startCairn } from '../runner/cairn-node.js';
 import { root, runTool } from '../runner/child.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
 import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
@@ -45,7 +45,32 @@ function timed(name: string, file: string, work: () => Promise<unknown>): Contes
   };
 }
 
-async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
+/** Each command writes the same items into a new node, so a warm-up would change nothing. */
+async function restoreFigure({ folder, rounds }: Bench, input: string, backup: string): Promise<Figure> {
+  const intoNewNode = async (...command: string[]): Promise<number> => {
+    const nodeFolder = path.join(folder, 'new');
+    const node = await startCairn(nodeFolder);
+    const rate = await timed(command[0]!, input, () => runCommand(node, ...command)).run(0);
+    await node.child.stop('SIGKILL');
+    fs.rmSync(nodeFolder, { recursive: true });
+    return rate;
+  };
+  const [restores, imports]: [number[], number[]] = [[], []];
+  for (let round = 0; round < rounds; round++) {
+    restores.push(await intoNewNode('restore', backup, '--to=newest'));
+    imports.push(await intoNewNode('import', input));
+  }
+  return ratioFigure(
+    'restore',
+    'cairn restore of the same values into a new node',
+    { reach: 0.6, aim: 1, better: 'higher' },
+    { name: 'Cairn', unit: 'MB/s', rounds: restores },
+    { name: 'cairn import', unit: 'MB/s', rounds: imports },
+  );
+}
+
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  const { folder, quick, rounds, seconds, say } = bench;
   const lines = quick ? 2000 : LINES;
   const [input, output] = [path.join(folder, 'in.ndjson'), path.join(folder, 'out.ndjson')];
   writeFile(input, lines);
@@ -71,12 +96,14 @@ async function run({ folder, quick, rounds, seconds, say }: Bench): Promise<read
   const found = Number(await runTool(process.execPath, [parser, output])) - 1;
   if (found !== lines) throw new Error(`expected an export of ${lines} items, found ${found}`);
   const imported = await figureOf('import', importing, 0.4, 0.8);
+  const backup = path.join(folder, 'backup');
+  await startBackup(node, backup);
   await node.child.stop();
-  return [imported, exported];
+  return [imported, exported, await restoreFigure(bench, input, backup)];
 }
 
 export const importExport: Row = {
   name: 'import-export',
-  title: 'cairn import and cairn export against a process that only parses the file',
+  title: 'cairn import and cairn export against a process that only parses the file, and cairn restore',
   run,
 };

@@ -6,7 +6,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterStatus } from '../../../src/base/cluster-json.js';
 import { binaryLoad } from '../../runner/binary-load.js';
 import { compiled } from '../../runner/c-program.js';
-import { metric, runCommand, settle, startCairn, type CairnNode } from '../../runner/cairn-node.js';
+import {
+  metric,
+  readStatus,
+  runCommand,
+  settle,
+  startBackup,
+  startCairn,
+  type CairnNode,
+} from '../../runner/cairn-node.js';
 import { diskBytes } from '../../runner/data-files.js';
 import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
 import { ratioFigure } from '../../runner/statistics.js';
@@ -121,10 +129,8 @@ function copiesOf({ bench }: CapacityRun): string {
 
 async function backUp(run: CapacityRun, node: CairnNode): Promise<void> {
   const target = path.join(copiesOf(run), 'backup');
-  fs.mkdirSync(target, { recursive: true });
   const elapsed = stopwatch();
-  await runCommand(node, 'backup', 'start', target);
-  while (!(await readStatus(node, 'backup')).includes('"following"')) await sleep(POLL_MS);
+  await startBackup(node, target);
   run.reportTime('backup', `full backup into a folder (${gigabytes(diskBytes(target))})`, elapsed());
 }
 
@@ -165,10 +171,6 @@ async function join(run: CapacityRun, first: CairnNode): Promise<void> {
 async function hasApplied(node: CairnNode, before: ClusterStatus): Promise<boolean> {
   const { partitions = [] } = JSON.parse(await readStatus(node, 'cluster')) as Partial<ClusterStatus>;
   return before.partitions.every(({ commitIndex }, i) => (partitions[i]?.appliedIndex ?? -1) >= commitIndex);
-}
-
-async function readStatus({ managementUrl }: CairnNode, route: string): Promise<string> {
-  return (await fetch(`${managementUrl}/api/v1/${route}`, { headers: { connection: 'close' } })).text();
 }
 
 async function runPhases(bench: Bench): Promise<readonly Figure[]> {
