@@ -27,9 +27,10 @@ function linesOf(block: string, run: SavedRun, find: Find): string[] {
 }
 
 function machineLines({ machine, seconds }: SavedRun): string[] {
+  const { cpus, cpu, platform, memoryGigabytes, node } = machine;
   return [
-    `The machine has ${machine.cpus} cores (${machine.cpu ?? machine.platform}) and ${machine.memoryGigabytes} GiB of memory.`,
-    `Cairn runs on Node.js ${machine.node.slice(1)}, and a round lasts ${seconds} s.`,
+    `The machine has ${cpus} cores (${cpu ?? platform}) and ${memoryGigabytes} GiB of memory.`,
+    `Cairn runs on Node.js ${node.slice(1)}, and a round lasts ${seconds} s.`,
   ];
 }
 

@@ -16,7 +16,7 @@ const INDEXES = { 'by-customer': ['customer'], 'by-status': ['status', 'createdA
 /** So many different questions of a kind are asked in turn. */
 const VARIANTS = 10_000;
 const INSERTS_AT_ONCE = 10_000;
-/** The values and indexes fit into it. By default MongoDB takes half of the memory, and Cairn 256 MB. */
+/** The values and indexes fit into it. The default caches of both stores depend on the machine. */
 const CACHE_GB = 1;
 /** Long enough to fill the caches. */
 const WARM_UP_SECONDS = 25;
@@ -111,6 +111,9 @@ async function expectSameAnswer(node: CairnNode, mongo: Mongo, { call, body, com
 
 async function measure(bench: Bench, node: CairnNode, mongo: Mongo, kind: Kind, count: number): Promise<Figure[]> {
   const { name, title, bar, questions } = kind;
+  const isScan = bar === BY_SCAN;
+  const concurrencies = (isScan ? [1] : [1, 8]).filter((connections) => bench.wants(`query-${name}-${connections}`));
+  if (concurrencies.length === 0) return [];
   await expectSameAnswer(node, mongo, questions[0]!);
   const loads = [
     {
@@ -126,11 +129,10 @@ async function measure(bench: Bench, node: CairnNode, mongo: Mongo, kind: Kind, 
       requests: questions.map(({ command }) => mongoRequest(command)),
     },
   ];
-  const isScan = bar === BY_SCAN;
   if (!isScan && !bench.quick) for (const load of loads) await socketLoad({ ...load, connections: 8 }, WARM_UP_SECONDS);
   const [unit, perAnswer] = isScan ? ['values/s', count] : ['/s', 1];
   const figures: Figure[] = [];
-  for (const connections of isScan ? [1] : [1, 8]) {
+  for (const connections of concurrencies) {
     const contestants = loads.map((load) => ({
       name: `${title}, ${load.name}`,
       run: async (seconds: number) => perAnswer * (await socketLoad({ ...load, connections }, seconds)),
