@@ -12,6 +12,7 @@ import { httpPut } from './http-put.js';
 import { importExport } from './import-export.js';
 import { capacity } from './large/capacity.js';
 import { largeStore } from './large/large-store.js';
+import { replicaMoves } from './large/replica-moves.js';
 import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
@@ -74,5 +75,6 @@ export const rows: readonly Row[] = [
   encryption,
   scaling,
   writeAmplification,
+  replicaMoves,
   capacity,
 ];
