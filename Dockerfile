@@ -16,6 +16,7 @@ RUN npm run build \
 
 FROM node:24-trixie-slim
 ENV NODE_ENV=production \
+    UV_THREADPOOL_SIZE=16 \
     CAIRN_HOST=0.0.0.0 \
     CAIRN_DATA_DIR=/data
 WORKDIR /app

@@ -35,6 +35,7 @@ import { NodeHttp } from './platform/http/node-http.js';
 import { LogThreadWriter } from './platform/threads/log-thread-writer.js';
 import { openSourceAccess } from './platform/network/mirror-source.js';
 import { collectWhenIdle } from './platform/process/idle-collection.js';
+import { concurrentDiskReads } from './platform/process/machine-limits.js';
 import { JwtKeys } from './platform/secrets/jwt-keys.js';
 import { keepTicksFast } from './platform/process/fast-ticks.js';
 import { NodeClock } from './platform/node-clock.js';
@@ -168,6 +169,7 @@ export async function startNode(
       workers: config.scanWorkers,
       // One worker stays free for backups, snapshots and long schema checks.
       compactionThreads: Math.max(1, config.workers - 1),
+      concurrentReads: concurrentDiskReads(process.env),
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
       logWriter: new LogThreadWriter(),
       ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),

@@ -2,6 +2,9 @@ import { readFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
 import { posix } from 'node:path';
 
+const DEFAULT_LIBUV_THREADS = '4';
+const MAX_LIBUV_THREADS = 1024;
+
 export interface MachineLimits {
   /** May be a fraction. */
   readonly cores: number;
@@ -20,6 +23,15 @@ export function machineLimits(): MachineLimits & { readonly hasQuota: boolean } 
     hasQuota: cores < availableParallelism(),
     memoryBytes: Math.min(memoryBytes, totalmem()),
   };
+}
+
+/**
+ * Block reads may use three quarters of libuv's pool, so that syncs never wait behind them. A node cannot enlarge the
+ * pool itself, because Node.js 20 starts the pool to load the first module.
+ */
+export function concurrentDiskReads(environment: NodeJS.ProcessEnv): number {
+  const threads = Number.parseInt(environment['UV_THREADPOOL_SIZE'] ?? DEFAULT_LIBUV_THREADS, 10);
+  return threads > 1 ? Math.floor(0.75 * Math.min(threads, MAX_LIBUV_THREADS)) : 1;
 }
 
 /** The lowest limits of cgroup v1 and v2; Infinity without one. `root` stands before each path. */

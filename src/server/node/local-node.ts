@@ -77,6 +77,8 @@ export interface LocalNodeOptions {
   readonly memoryShare?: number;
   /** The number of workers that may share one compaction. Default: 1. */
   readonly compactionThreads?: number;
+  /** The number of blocks that may be read through `disk` at once. */
+  readonly concurrentReads?: number;
   readonly historyWindowMs: number;
   /** Compactions keep all history from this revision on. */
   readonly keepFrom?: Revision;
@@ -244,6 +246,7 @@ function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
     blockCacheSizeBytes: options.blockCacheSizeBytes,
     ...(blockReaderThread === undefined ? {} : { blockReaderThread }),
     compactionThreads: options.compactionThreads ?? 1,
+    concurrentReads: options.concurrentReads,
     historyWindowMs: options.historyWindowMs,
     ...(options.keepFrom === undefined ? {} : { keepFrom: options.keepFrom }),
     nowRevision: () => parts.revisionClock?.boundNow() ?? 0,

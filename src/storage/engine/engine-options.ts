@@ -51,6 +51,8 @@ export interface EngineOptions {
   readonly stretches?: StretchLimits;
   /** The number of workers that may share one compaction. Default: 1. */
   readonly compactionThreads?: number;
+  /** Default: CONCURRENT_BLOCK_READS. */
+  readonly concurrentReads?: number | undefined;
   /** False: tables are only compacted by `compact`. */
   readonly automaticCompaction?: boolean;
   /** A thread that reads and decodes blocks. Without it the main thread decodes them. */

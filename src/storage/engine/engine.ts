@@ -154,7 +154,7 @@ export class Engine {
         : new BlockReader(blockReaderThread, { tablesDirectory, keys, arena: cache.buffers }, (callback) =>
             options.clock.defer(callback),
           );
-    const loader = new BlockLoader(cache, reader, options.clock, CONCURRENT_BLOCK_READS);
+    const loader = new BlockLoader(cache, reader, options.clock, options.concurrentReads ?? CONCURRENT_BLOCK_READS);
     const store = new TableStore(disk, tablesDirectory, keys, cache, loader, reader, log);
     const tables = await openTables(store, version).catch(async (error: unknown) => {
       await store.closeAll();

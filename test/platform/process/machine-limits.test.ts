@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { cgroupLimits, type MachineLimits } from '../../../src/platform/process/machine-limits.js';
+import { cgroupLimits, concurrentDiskReads, type MachineLimits } from '../../../src/platform/process/machine-limits.js';
 
 const NONE = { cores: Infinity, memoryBytes: Infinity };
 const V2_MOUNT = '35 24 0:30 / /sys/fs/cgroup rw,nosuid shared:9 - cgroup2 cgroup2 rw,nsdelegate\n';
@@ -66,4 +66,12 @@ test('cgroup v1: each controller has its own mount, which may begin at the group
 
 test('a system without control groups has no limits', () => {
   assert.deepEqual(limitsWith({}), NONE);
+});
+
+test("block reads leave a quarter of libuv's pool to other file calls", () => {
+  const sizes = [undefined, '16', '2', '1', '', 'many', '5000'];
+  assert.deepEqual(
+    sizes.map((size) => concurrentDiskReads({ UV_THREADPOOL_SIZE: size })),
+    [3, 12, 1, 1, 1, 1, 768],
+  );
 });
