@@ -8,7 +8,7 @@ import { largeCairn, largeEtcd, largeMongo, smallCairn, type LoadedStore } from 
 import { GET, RANGE, YCSB, type Workload } from './workloads.js';
 
 /** V8 compiles the hot code in these rounds, and the cache fills. */
-const WARM_UP_ROUNDS = 2;
+const WARM_UP_ROUNDS = 5;
 const CPU_BARS = new Map<Workload, Bar>([
   [GET, { reach: 2, aim: 1.5, better: 'lower' }],
   [RANGE, { reach: 10, aim: 4, better: 'lower' }],
