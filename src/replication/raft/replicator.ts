@@ -61,10 +61,24 @@ export class Replicator {
     this.hasDeferred = false;
     if (this.members.length === 0) return;
     const defers = !isUrgent && this.#hasStableVoters && this.#core.environment.pacing?.defers === true;
+    const spare = defers ? this.#waitingSpare() : null;
+    const { log, commit } = this.#core;
     for (const progress of this.members) {
       if (progress.state === 'probe') this.#sendProbe(progress);
-      else if (progress.state === 'replicate') this.#sendEntries(progress, defers);
+      if (progress.state !== 'replicate') continue;
+      progress.deferredEntries = progress === spare ? log.lastIndex + 1 - progress.next : 0;
+      // The spare's partner learns of commits with the next batch. It then applies many entries of the group at once,
+      // instead of one entry before each acknowledgement.
+      if (progress !== spare) this.#sendEntries(progress, progress === spare?.partner ? progress.sentCommit : commit);
+      if (defers) this.hasDeferred ||= progress.deferredEntries > 0 || progress.sentCommit < commit;
+      else this.#sendCommitNotice(progress);
     }
+  }
+
+  /** The member whose appends can be deferred, or null. */
+  #waitingSpare(): Progress | null {
+    for (const progress of this.members) if (progress.state === 'replicate' && this.#mayWait(progress)) return progress;
+    return null;
   }
 
   #sendProbe(progress: Progress): void {
@@ -74,27 +88,21 @@ export class Replicator {
     this.#send(progress, progress.next - 1, entries);
   }
 
-  #sendEntries(progress: Progress, defers: boolean): void {
-    const { log, options, commit, environment } = this.#core;
-    progress.deferredEntries = defers && this.#mayWait(progress) ? log.lastIndex + 1 - progress.next : 0;
-    if (progress.deferredEntries > 0) {
-      this.hasDeferred = true;
-      return;
+  /** `commit` is the commit index that the appends announce. */
+  #sendEntries(progress: Progress, commit: number): void {
+    const { log, options, environment } = this.#core;
+    while (progress.next <= log.lastIndex) {
+      if (this.#isFull(progress) || !this.#reaches(progress)) return;
+      this.#send(progress, progress.next - 1, log.slice(progress.next, options.maxAppendBytes), commit);
+      if (environment.pacing !== undefined) environment.pacing.hasSentEntries = true;
     }
-    let sent = false;
-    while (progress.next <= log.lastIndex && !this.#isFull(progress)) {
-      if (!this.#reaches(progress)) return;
-      this.#send(progress, progress.next - 1, log.slice(progress.next, options.maxAppendBytes));
-      sent = true;
-    }
-    if (progress.next > log.lastIndex) progress.sentUpToBytes = log.appendedBytes;
-    if (sent && environment.pacing !== undefined) environment.pacing.hasSentEntries = true;
-    if (sent || progress.sentCommit >= commit) return;
-    if (defers) {
-      this.hasDeferred = true;
-      return;
-    }
-    const { group, id, term } = this.#core;
+    progress.sentUpToBytes = log.appendedBytes;
+  }
+
+  #sendCommitNotice(progress: Progress): void {
+    const { group, id, term, commit } = this.#core;
+    // A member that waits for a snapshot, or for entries from disk, learns the commit index with them.
+    if (progress.sentCommit >= commit || progress.state !== 'replicate' || progress.loadingFrom !== 0) return;
     progress.sentCommit = commit;
     this.#core.send({ type: 'commit', group, from: id, to: progress.id, term, commit });
   }
@@ -177,8 +185,8 @@ export class Replicator {
     failpoint('raft-snapshot-needed');
   }
 
-  #send(progress: Progress, prevIndex: number, entries: readonly Entry[]): void {
-    const { group, id, term, commit, log } = this.#core;
+  #send(progress: Progress, prevIndex: number, entries: readonly Entry[], commit: number = this.#core.commit): void {
+    const { group, id, term, log } = this.#core;
     const prevTerm = log.term(prevIndex);
     if (prevTerm === UNKNOWN_TERM) throw new AssertionFailure(`entry ${prevIndex} has a term`);
     this.#core.send({ type: 'append', group, from: id, to: progress.id, term, prevIndex, prevTerm, commit, entries });

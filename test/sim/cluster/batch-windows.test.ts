@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { afterEach, test, type TestContext } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/replication/groups/host/batch-windows.js';
+import {
+  BATCH_WINDOW_MS,
+  MAX_BATCH_WINDOW_MS,
+  READERS_STAY_MS,
+} from '../../../src/replication/groups/host/batch-windows.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { StagedWatch } from './staged-watch.js';
 import { DeferredEntries } from '../../../sim/cluster/standing/deferred-entries.js';
@@ -117,6 +121,34 @@ test('when the faster follower stops, writes wait for one batch and then go to t
   const { tookMs } = await world.write(80);
   assert.ok(Math.max(...tookMs) <= BATCH_WINDOW_MS + WRITE_MS, `${tookMs.join(' ')}`);
   assert.ok(Math.max(...tookMs.slice(3 * BATCH_WINDOW_MS)) <= WRITE_MS, `${tookMs.join(' ')}`);
+});
+
+test('Rule deferred-messages-follow: steady writes extend a window, up to its limit', async (t) => {
+  const world = await WrittenCluster.open(t);
+  const lags = world.followers.map(() => 0);
+  for (let i = 0; i < 5 * MAX_BATCH_WINDOW_MS; i++) {
+    void world.put(world.leader, 'k', 'v');
+    await world.scheduler.runFor(1);
+    const { appliedIndex } = world.group(world.leader, 0);
+    for (const [n, host] of world.followers.entries()) {
+      lags[n] = Math.max(lags[n]!, appliedIndex - world.group(host, 0).appliedIndex);
+    }
+  }
+  // Each millisecond adds one entry.
+  for (const lag of lags) assert.ok(lag > 2 * BATCH_WINDOW_MS && lag <= MAX_BATCH_WINDOW_MS + WRITE_MS, `${lag}`);
+});
+
+test('a follower that stops during an extended window delays writes by one short window at most', async (t) => {
+  const world = await WrittenCluster.open(t);
+  const { raft } = world.group(world.leader, 0);
+  for (let i = 0; !raft.progress.some(({ deferredEntries }) => deferredEntries > BATCH_WINDOW_MS + 2); i++) {
+    assert.ok(i < 200, 'expected an extended window');
+    void world.put(world.leader, 'k', 'v');
+    await world.scheduler.runFor(1);
+  }
+  world.followers.find((host) => host !== world.spare)!.machine.events.pause();
+  const { tookMs } = await world.write(MAX_BATCH_WINDOW_MS);
+  assert.ok(Math.max(...tookMs) <= BATCH_WINDOW_MS + WRITE_MS, `${tookMs.join(' ')}`);
 });
 
 const READERS: Record<string, (world: WrittenCluster, host: Host) => Promise<unknown>> = {
