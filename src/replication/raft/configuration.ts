@@ -78,6 +78,22 @@ export class Configuration {
   }
 }
 
+const MAX_INTERNED = 256;
+const interned = new Map<string, Configuration>();
+
+/**
+ * Returns one shared object for equal configurations. Many groups have the same members, and every message looks up a
+ * member. With a copy for each group, that lookup would cost several CPU cache misses.
+ */
+export function internConfiguration(configuration: Configuration): Configuration {
+  const key = JSON.stringify(configuration);
+  const known = interned.get(key);
+  if (known !== undefined) return known;
+  if (interned.size >= MAX_INTERNED) interned.clear();
+  interned.set(key, configuration);
+  return configuration;
+}
+
 /** The configuration of a new learner before it gets its first entries or snapshot. */
 export const NO_CONFIGURATION = new Configuration([], false);
 

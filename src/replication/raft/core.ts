@@ -72,13 +72,14 @@ export class Core {
   #clockBound = 0;
   #installing: SnapshotMeta | null = null;
 
-  // Contents of the next `Ready`.
+  // Contents of the next `Ready`. A list is null until it is needed, because even reading the length of an empty list
+  // costs a CPU cache miss for each group and turn.
   #outbox: Message[] | null = null;
-  reads: ReadState[] = [];
-  refusedReads: number[] = [];
-  loads: LoadRequest[] = [];
-  snapshotsTo: MemberId[] = [];
-  snapshotVerdicts: Ready['snapshotVerdicts'][number][] = [];
+  reads: ReadState[] | null = null;
+  refusedReads: number[] | null = null;
+  loads: LoadRequest[] | null = null;
+  snapshotsTo: MemberId[] | null = null;
+  snapshotVerdicts: Ready['snapshotVerdicts'][number][] | null = null;
 
   constructor(start: RaftStart, environment: RaftEnvironment, options: RaftOptions) {
     this.group = start.group;

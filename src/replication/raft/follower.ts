@@ -161,7 +161,7 @@ export class Follower implements Role {
     const { index, term } = snapshot;
     const back = bugPlanted('raft-snapshot-goes-back') && index > 0;
     if (index <= core.commit && !back) {
-      core.snapshotVerdicts.push({ snapshot, verdict: 'stale' });
+      (core.snapshotVerdicts ??= []).push({ snapshot, verdict: 'stale' });
       failpoint('raft-snapshot-stale');
       if (core.commit <= core.durability.lastIndex) this.#answerDue = true;
       return;
@@ -171,7 +171,7 @@ export class Follower implements Role {
     const has = isInLog && !bugPlanted('raft-snapshot-drops-suffix') && !back;
     if (has) core.commitTo(index);
     else core.install(snapshot);
-    core.snapshotVerdicts.push({ snapshot, verdict: has ? 'log_has_it' : 'install' });
+    (core.snapshotVerdicts ??= []).push({ snapshot, verdict: has ? 'log_has_it' : 'install' });
     this.#matched = has ? Math.max(this.#matched, index) : index;
     // A snapshot is acknowledged when it is installed and durable.
     if (index <= core.durability.lastIndex) this.#answerDue = true;
@@ -254,7 +254,7 @@ export class Follower implements Role {
     this.#core.changed = true;
     if (age >= electionTicks) {
       this.#reads.delete(token);
-      this.#core.refusedReads.push(token);
+      (this.#core.refusedReads ??= []).push(token);
       return;
     }
     this.#reads.set(token, age);
@@ -275,12 +275,12 @@ export class Follower implements Role {
     const core = this.#core;
     if (!this.#reads.delete(token)) return;
     if (refused) {
-      core.refusedReads.push(token);
+      (core.refusedReads ??= []).push(token);
       return;
     }
     core.environment.raiseClock(clock);
     if (clock <= core.environment.durableClock() || bugPlanted('raft-read-asker-unbound')) {
-      core.reads.push({ token, index, clock });
+      (core.reads ??= []).push({ token, index, clock });
       return;
     }
     core.requestClockBound(clock);
@@ -288,20 +288,20 @@ export class Follower implements Role {
   }
 
   #takeBoundReads(): void {
-    const { durability, reads } = this.#core;
+    const { durability } = this.#core;
     let head = this.#unboundReads.peek();
     while (head !== undefined && head.durableAt <= durability.completedSequence) {
-      reads.push(head.read);
+      (this.#core.reads ??= []).push(head.read);
       this.#unboundReads.shift();
       head = this.#unboundReads.peek();
     }
   }
 
   #refuseReads(): void {
-    this.#core.refusedReads.push(...this.#reads.keys());
+    (this.#core.refusedReads ??= []).push(...this.#reads.keys());
     this.#reads.clear();
     for (let unbound = this.#unboundReads.shift(); unbound !== undefined; unbound = this.#unboundReads.shift()) {
-      this.#core.refusedReads.push(unbound.read.token);
+      (this.#core.refusedReads ??= []).push(unbound.read.token);
     }
   }
 

@@ -210,7 +210,7 @@ export class Leader implements Role {
 
   #appendOwn(kind: 'noop' | 'config', data: Uint8Array): Entry {
     const core = this.#core;
-    const revision = core.environment.nextRevision(Math.max(core.log.lastRevision, this.electionClock));
+    const revision = core.environment.nextRevision(Math.max(core.log.lastRevision, this.electionClock), core.group);
     const entry = core.appendOwn(kind, revision, data);
     this.#addUncommitted(entryBytes(entry));
     return entry;
@@ -340,8 +340,8 @@ export class Leader implements Role {
         index: Math.max(index, 0),
         clock,
       });
-    } else if (refused) this.#core.refusedReads.push(token);
-    else this.#core.reads.push({ token, index, clock });
+    } else if (refused) (this.#core.refusedReads ??= []).push(token);
+    else (this.#core.reads ??= []).push({ token, index, clock });
   }
 
   // --- transfer
@@ -489,7 +489,7 @@ export class Leader implements Role {
     failpoint('raft-leader-deposed');
     this.#addUncommitted(-this.#uncommittedBytes);
     // The host would send these snapshots under the new term, as if this member led it.
-    this.#core.snapshotsTo = [];
+    this.#core.snapshotsTo = null;
     for (let read = this.#reads.takeAny(); read !== undefined; read = this.#reads.takeAny()) {
       this.#answerRead(read, true);
     }

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { decodeConfiguration } from './configuration-codec.js';
-import { NO_CONFIGURATION, type Configuration } from './configuration.js';
+import { internConfiguration, NO_CONFIGURATION, type Configuration } from './configuration.js';
 import type { Entry, MemberId } from './entry.js';
 
 /** A configuration and the index of the entry that it comes from. */
@@ -25,7 +25,7 @@ export class Membership {
 
   constructor(start: ConfigurationAt) {
     this.#history = [start];
-    this.#current = start.configuration;
+    this.#current = internConfiguration(start.configuration);
   }
 
   get current(): Configuration {
@@ -43,14 +43,14 @@ export class Membership {
 
   append(entry: Entry): void {
     assert(entry.index > this.currentIndex, 'configuration entries come in index order');
-    this.#current = decodeConfiguration(entry.data);
+    this.#current = internConfiguration(decodeConfiguration(entry.data));
     this.#history.push({ index: entry.index, configuration: this.#current });
   }
 
   truncateFrom(index: number): void {
     if (bugPlanted('raft-configuration-kept')) return;
     while (this.currentIndex >= index && this.#history.length > 1) this.#history.pop();
-    this.#current = this.#history.at(-1)!.configuration;
+    this.#current = internConfiguration(this.#history.at(-1)!.configuration);
     assert(this.currentIndex < index, 'a configuration below the commit index stays');
   }
 
@@ -61,7 +61,7 @@ export class Membership {
 
   reset(start: ConfigurationAt): void {
     this.#history = [start];
-    this.#current = start.configuration;
+    this.#current = internConfiguration(start.configuration);
   }
 
   /**

@@ -23,8 +23,8 @@ export interface RaftEnvironment {
   durableClock(): number;
   /** Keeps the clock at or above `timestamp` from now on, because a read relies on that timestamp. */
   raiseClock(timestamp: number): void;
-  /** A revision above `above` and the clock, for an entry that the core itself appends. */
-  nextRevision(above: number): number;
+  /** A revision above `above` and the clock, for an entry that the core of `group` itself appends. */
+  nextRevision(above: number, group: number): number;
   /**
    * The ReadIndex round of this loop turn: the same for all groups until the host has collected
    * their `ready()`, then a higher one. A data directory must never use a token twice, also after a

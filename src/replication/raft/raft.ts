@@ -68,8 +68,8 @@ export class Raft implements Transitions {
   #electionsStood = 0;
   #electionsWon = 0;
 
-  constructor(start: RaftStart, environment: RaftEnvironment, options: Partial<RaftOptions> = {}) {
-    this.#core = new Core(start, environment, { ...DEFAULT_RAFT_OPTIONS, ...options });
+  constructor(start: RaftStart, environment: RaftEnvironment, options: RaftOptions = DEFAULT_RAFT_OPTIONS) {
+    this.#core = new Core(start, environment, options);
     this.#core.resetElectionTimer();
     this.#role = new Follower(this.#core, this);
     this.#shown = { role: 'follower', leader: NO_MEMBER, term: this.#core.term };
@@ -250,18 +250,18 @@ export class Raft implements Transitions {
       messages: core.takeMessages() ?? NOTHING,
       persist: core.takePersist(),
       committed: core.takeCommitted(),
-      reads: core.reads.length > 0 ? core.reads : NOTHING,
-      refusedReads: core.refusedReads.length > 0 ? core.refusedReads : NOTHING,
-      loads: core.loads.length > 0 ? core.loads : NOTHING,
-      snapshotsTo: core.snapshotsTo.length > 0 ? core.snapshotsTo : NOTHING,
-      snapshotVerdicts: core.snapshotVerdicts.length > 0 ? core.snapshotVerdicts : NOTHING,
+      reads: core.reads ?? NOTHING,
+      refusedReads: core.refusedReads ?? NOTHING,
+      loads: core.loads ?? NOTHING,
+      snapshotsTo: core.snapshotsTo ?? NOTHING,
+      snapshotVerdicts: core.snapshotVerdicts ?? NOTHING,
       softState: this.#takeSoftState(),
     };
-    if (core.reads.length > 0) core.reads = [];
-    if (core.refusedReads.length > 0) core.refusedReads = [];
-    if (core.loads.length > 0) core.loads = [];
-    if (core.snapshotsTo.length > 0) core.snapshotsTo = [];
-    if (core.snapshotVerdicts.length > 0) core.snapshotVerdicts = [];
+    core.reads = null;
+    core.refusedReads = null;
+    core.loads = null;
+    core.snapshotsTo = null;
+    core.snapshotVerdicts = null;
     return ready;
   }
 
@@ -510,7 +510,7 @@ export class Raft implements Transitions {
         break;
       case 'snapshot':
         if (this.#role.name === 'follower') this.#role.onSnapshot(message.snapshot);
-        else core.snapshotVerdicts.push({ snapshot: message.snapshot, verdict: 'stale' });
+        else (core.snapshotVerdicts ??= []).push({ snapshot: message.snapshot, verdict: 'stale' });
         break;
       default:
         // Late answers to requests of an earlier term.

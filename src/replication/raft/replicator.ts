@@ -129,7 +129,7 @@ export class Replicator {
    * they are compacted.
    */
   #reaches(progress: Progress): boolean {
-    const { log, options, loads } = this.#core;
+    const { log, options } = this.#core;
     const { next, id } = progress;
     if (next <= log.baseIndex || log.term(next - 1) === UNKNOWN_TERM) {
       this.#needsSnapshot(progress);
@@ -139,7 +139,12 @@ export class Replicator {
     // Entries loaded from disk use extra memory, so load more only when less than one full append is in flight.
     if (progress.loadingFrom === 0 && progress.sentBytes < options.maxAppendBytes) {
       progress.loadingFrom = next;
-      loads.push({ follower: id, from: next, to: log.memoryFirst - 1, maxBytes: options.maxAppendBytes });
+      (this.#core.loads ??= []).push({
+        follower: id,
+        from: next,
+        to: log.memoryFirst - 1,
+        maxBytes: options.maxAppendBytes,
+      });
     }
     return false;
   }
@@ -181,7 +186,7 @@ export class Replicator {
 
   #needsSnapshot(progress: Progress): void {
     progress.becomeSnapshot();
-    this.#core.snapshotsTo.push(progress.id);
+    (this.#core.snapshotsTo ??= []).push(progress.id);
     failpoint('raft-snapshot-needed');
   }
 

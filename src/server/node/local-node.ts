@@ -407,26 +407,25 @@ function coreFactory(
   );
   const maxBytesInMemory = (memoryShare * KEPT_ENTRIES_BYTES) / groupCount;
   const options = { ...DEFAULT_RAFT_OPTIONS, maxBytesInMemory, ...tuning?.raft };
-  return (start) => {
-    const partition = partitionOfGroup(start.group);
-    const environment: RaftEnvironment = {
-      random: (bound) => random.uint32() % bound,
-      clock: () => revisionClock.now(),
-      promisedClock: () => revisionClock.promised,
-      wallClock: () => revisionClock.wall,
-      durableClock: () => revisionClock.durableBound,
-      raiseClock: (revision) => {
-        if (!bugPlanted('cluster-clock-not-raised')) revisionClock.raise(revision);
-      },
-      nextRevision: (above) => parts.host!.nextRevisionAbove(partition, above),
-      readToken: () => parts.host!.readToken,
-      hasSlowLinks: () => roundTrips.longestMs > 0,
-      uncommitted,
-      // Every node acts on what the meta group commits.
-      pacing: partition < 0 ? undefined : pacing,
-    };
-    return new Raft(start, environment, options);
+  // The cores share these objects, which therefore stay in the CPU cache during a turn.
+  const environment: RaftEnvironment = {
+    random: (bound) => random.uint32() % bound,
+    clock: () => revisionClock.now(),
+    promisedClock: () => revisionClock.promised,
+    wallClock: () => revisionClock.wall,
+    durableClock: () => revisionClock.durableBound,
+    raiseClock: (revision) => {
+      if (!bugPlanted('cluster-clock-not-raised')) revisionClock.raise(revision);
+    },
+    nextRevision: (above, group) => parts.host!.nextRevisionAbove(partitionOfGroup(group), above),
+    readToken: () => parts.host!.readToken,
+    hasSlowLinks: () => roundTrips.longestMs > 0,
+    uncommitted,
+    pacing,
   };
+  // The meta group defers nothing, because every node acts on what it commits.
+  const metaEnvironment = { ...environment, pacing: undefined };
+  return (start) => new Raft(start, partitionOfGroup(start.group) < 0 ? metaEnvironment : environment, options);
 }
 
 /** The state of each group in the manifest. In a new directory this makes the groups. */

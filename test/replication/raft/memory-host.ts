@@ -4,7 +4,12 @@ import { NO_CONFIGURATION, type Configuration } from '../../../src/replication/r
 import type { Entry, MemberId } from '../../../src/replication/raft/entry.js';
 import type { ConfigurationAt } from '../../../src/replication/raft/membership.js';
 import type { Message, SnapshotMeta } from '../../../src/replication/raft/message.js';
-import type { HardState, RaftEnvironment, RaftOptions } from '../../../src/replication/raft/options.js';
+import {
+  DEFAULT_RAFT_OPTIONS,
+  type HardState,
+  type RaftEnvironment,
+  type RaftOptions,
+} from '../../../src/replication/raft/options.js';
 import { Raft } from '../../../src/replication/raft/raft.js';
 import { UncommittedBytes } from '../../../src/replication/raft/uncommitted-bytes.js';
 import type { TermRun } from '../../../src/replication/raft/raft-log.js';
@@ -170,7 +175,7 @@ export class MemoryHost {
         tailBehindDamage,
       },
       environment,
-      this.#options,
+      { ...DEFAULT_RAFT_OPTIONS, ...this.#options },
     );
   }
 
