@@ -140,6 +140,8 @@ const VERSIONS = {
     'feed-skip',
     /** `headers` in the sink of a feed. An earlier release would send its batches without them. */
     'webhook-headers',
+    /** `appends` and `append_replies` of a PeerFrame. An earlier release would skip them, and replicate nothing. */
+    'packed-appends',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -48,6 +48,8 @@ export const TAG = {
     pong: 0x3a,
     bulkChunk: 0x5a,
     part: 0x7a,
+    appends: 0x82,
+    appendReplies: 0x8a,
   },
   message: {
     type: 0x08,

@@ -1,6 +1,11 @@
 import { PEER_HEADER_BYTES, writePeerHeader } from '../../encoding/codec/peer-frame.js';
+import { writeVarint } from '../../encoding/codec/varint.js';
 
 const SLAB_BYTES = 64 << 10;
+/** The length of a packed item is a varint that is padded to this size, so that the item can grow in place. */
+const LENGTH_BYTES = 4;
+/** The tag and the length of a packed item. */
+export const PACKED_HEAD_BYTES: number = 2 + LENGTH_BYTES;
 /** With less room than this left a new frame begins in a new slab. */
 const MIN_ROOM_BYTES = 4 << 10;
 
@@ -15,6 +20,10 @@ export class FrameBuilder {
   /** Items in the frame, entries included. */
   items = 0;
   #start = 0;
+  /** The tag of the frame's last packed item, or 0, and the offsets of its rows within the frame. */
+  #packedTag = 0;
+  #rowsStart = 0;
+  #rowsEnd = 0;
 
   /** Length of the frame so far, with its header. */
   get pendingBytes(): number {
@@ -38,6 +47,28 @@ export class FrameBuilder {
     if (isFirst) this.at += PEER_HEADER_BYTES;
   }
 
+  /** Makes room at `at` for a row of a packed item. Begins a new item unless the frame ends with one of this tag. */
+  beginRow(tag: number, maxBytes: number): void {
+    this.reserve(PACKED_HEAD_BYTES + maxBytes);
+    if (tag === this.#packedTag && this.pendingBytes === this.#rowsEnd) return;
+    this.at = writeVarint(this.bytes, this.at, tag) + LENGTH_BYTES;
+    this.#packedTag = tag;
+    this.#rowsStart = this.pendingBytes;
+  }
+
+  /** Adds the row that ends at `end` to its item. */
+  endRow(end: number): void {
+    this.at = end;
+    this.#rowsEnd = this.pendingBytes;
+    const { bytes } = this;
+    const length = this.#rowsEnd - this.#rowsStart;
+    const at = end - length - LENGTH_BYTES;
+    bytes[at] = length | 0x80;
+    bytes[at + 1] = (length >>> 7) | 0x80;
+    bytes[at + 2] = (length >>> 14) | 0x80;
+    bytes[at + 3] = length >>> 21;
+  }
+
   /** The finished frame, or null when there is nothing in it. */
   take(): Uint8Array | null {
     if (this.at === this.#start) return null;
@@ -45,6 +76,7 @@ export class FrameBuilder {
     writePeerHeader(this.bytes, this.#start, this.at);
     this.#start = this.at;
     this.items = 0;
+    this.#packedTag = 0;
     return frame;
   }
 
@@ -54,5 +86,6 @@ export class FrameBuilder {
     this.at = 0;
     this.items = 0;
     this.#start = 0;
+    this.#packedTag = 0;
   }
 }

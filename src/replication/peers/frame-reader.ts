@@ -89,7 +89,13 @@ export class FrameReader extends FieldReader {
           this.#heartbeats(this.enter());
           break;
         case TAG.frame.heartbeatReplies:
-          this.#heartbeatReplies(this.enter());
+          this.#replies(this.enter(), 'heartbeat_reply');
+          break;
+        case TAG.frame.appends:
+          this.#appends(this.enter());
+          break;
+        case TAG.frame.appendReplies:
+          this.#replies(this.enter(), 'append_reply');
           break;
         case TAG.frame.requests:
           this.#request(this.enter());
@@ -162,8 +168,7 @@ export class FrameReader extends FieldReader {
       case RaftMessageType.APPEND:
       case RaftMessageType.TAIL: {
         if (entries !== null && firstEntry !== index + 1) throw malformed('the index in front of entries', 'it behind');
-        if (index > MAX_PREV_INDEX) throw malformed('entries below 2^53', `the previous index ${index}`);
-        const prevIndex = index;
+        const prevIndex = checkedPrevIndex(index);
         const prevTerm = logTerm;
         entries ??= [];
         if (type === RaftMessageType.APPEND) {
@@ -221,10 +226,35 @@ export class FrameReader extends FieldReader {
       }
     }
     this.leave(outer);
-    const name = ENTRY_KINDS[kind];
-    // An entry of an unknown kind cannot be skipped, because the log would then differ from the leader's.
-    if (name === undefined) throw malformed('a kind of entry', `${kind}`);
-    return { term, index, kind: name, revision, data };
+    return { term, index, kind: kindName(kind), revision, data };
+  }
+
+  /** Reads the rows that append-packer.ts writes. */
+  #appends(outer: number): void {
+    while (this.at < this.end) {
+      this.#countItem();
+      const group = this.varint();
+      const from = this.varint();
+      const to = this.varint();
+      const term = this.varint();
+      const commit = this.varint();
+      const entryCount = this.varint() - 1;
+      if (entryCount < 0) {
+        this.messages.push({ type: 'commit', group, from, to, term, commit });
+        continue;
+      }
+      const prevIndex = checkedPrevIndex(this.varint());
+      const prevTerm = this.varint();
+      const entries = entryCount === 0 ? [] : [this.#packedEntry(prevIndex + 1)];
+      while (entries.length < entryCount) entries.push(this.#packedEntry(prevIndex + 1 + entries.length));
+      this.messages.push({ type: 'append', group, from, to, term, prevIndex, prevTerm, commit, entries });
+    }
+    this.leave(outer);
+  }
+
+  #packedEntry(index: number): Entry {
+    this.#countItem();
+    return { term: this.varint(), index, kind: kindName(this.varint()), revision: this.fixed64(), data: this.view() };
   }
 
   #heartbeats(outer: number): void {
@@ -274,7 +304,7 @@ export class FrameReader extends FieldReader {
     this.leave(outer);
   }
 
-  #heartbeatReplies(outer: number): void {
+  #replies(outer: number, type: 'heartbeat_reply' | 'append_reply'): void {
     let token = 0;
     let clock = 0;
     let hasRows = false;
@@ -294,16 +324,14 @@ export class FrameReader extends FieldReader {
           const batch = this.enter();
           while (this.at < this.end) {
             this.#countItem();
-            this.messages.push({
-              type: 'heartbeat_reply',
-              group: this.varint(),
-              from: this.varint(),
-              to: this.varint(),
-              term: this.varint(),
-              token,
-              index: this.varint(),
-              clock: clockNear(clock, this.varint()),
-            });
+            const group = this.varint();
+            const from = this.varint();
+            const to = this.varint();
+            const term = this.varint();
+            const index = this.varint();
+            const rowClock = clockNear(clock, this.varint());
+            if (type === 'append_reply') this.messages.push({ type, group, from, to, term, index, clock: rowClock });
+            else this.messages.push({ type, group, from, to, term, token, index, clock: rowClock });
           }
           this.leave(batch);
           break;
@@ -376,6 +404,18 @@ export class FrameReader extends FieldReader {
     this.leave(outer);
     return id;
   }
+}
+
+function checkedPrevIndex(index: number): number {
+  if (index > MAX_PREV_INDEX) throw malformed('entries below 2^53', `the previous index ${index}`);
+  return index;
+}
+
+/** An entry of an unknown kind cannot be skipped, because the log would then differ from the leader's. */
+function kindName(kind: number): Entry['kind'] {
+  const name = ENTRY_KINDS[kind];
+  if (name === undefined) throw malformed('a kind of entry', `${kind}`);
+  return name;
 }
 
 function clockNear(base: number, zigzagged: number): number {

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { TAG } from '../../encoding/codec/peer-protocol.js';
 import { writeVarint } from '../../encoding/codec/varint.js';
-import type { HeartbeatMessage, HeartbeatReply } from '../raft/message.js';
+import type { AppendReply, HeartbeatMessage, HeartbeatReply } from '../raft/message.js';
 import type { FrameBuilder } from './frame-builder.js';
 import { writeFixed, writeNumber } from './message-writer.js';
 
@@ -18,23 +18,29 @@ const MAX_ROWS = 4096;
 /**
  * Collects the heartbeats and replies for one node during a loop turn, and writes them to the end
  * of the frame. All groups with the same round share one item. Each has a row of small numbers in
- * it, about 12 bytes instead of 40.
+ * it, about 12 bytes instead of 40. Replies to appends are packed like replies to heartbeats.
  */
 export class HeartbeatPacker {
-  readonly #heartbeats: HeartbeatMessage[] = [];
-  readonly #replies: HeartbeatReply[] = [];
+  #heartbeats: HeartbeatMessage[] = [];
+  #replies: HeartbeatReply[] = [];
+  #appendReplies: AppendReply[] = [];
 
   /** An approximate upper bound on the bytes that `writeTo` writes. */
   get maxBytes(): number {
-    return (this.#heartbeats.length + this.#replies.length) * MAX_ROW_BYTES;
+    return (this.#heartbeats.length + this.#replies.length + this.#appendReplies.length) * MAX_ROW_BYTES;
   }
 
-  add(message: HeartbeatMessage | HeartbeatReply): void {
+  add(message: HeartbeatMessage | HeartbeatReply | AppendReply): void {
     if (message.type === 'heartbeat') this.#heartbeats.push(message);
+    else if (message.type === 'append_reply') this.#appendReplies.push(message);
     else this.#replies.push(message);
   }
 
   writeTo(frame: FrameBuilder): void {
+    if (this.maxBytes === 0) return;
+    // These come first, because a leader answers a heartbeat reply by asking for missing acknowledgements.
+    const appendReplies = this.#appendReplies;
+    for (let from = 0; from < appendReplies.length;) from = writeReplies(frame, appendReplies, from);
     const heartbeats = this.#heartbeats;
     for (let from = 0; from < heartbeats.length;) from = writeHeartbeats(frame, heartbeats, from);
     const replies = this.#replies;
@@ -43,8 +49,9 @@ export class HeartbeatPacker {
   }
 
   clear(): void {
-    this.#heartbeats.length = 0;
-    this.#replies.length = 0;
+    this.#heartbeats = [];
+    this.#replies = [];
+    this.#appendReplies = [];
   }
 }
 
@@ -77,14 +84,19 @@ function writeHeartbeats(frame: FrameBuilder, heartbeats: readonly HeartbeatMess
   return at;
 }
 
-function writeReplies(frame: FrameBuilder, replies: readonly HeartbeatReply[], from: number): number {
-  const { token, clock } = replies[from]!;
+function writeReplies(
+  frame: FrameBuilder,
+  replies: readonly HeartbeatReply[] | readonly AppendReply[],
+  from: number,
+): number {
+  const { type, clock } = replies[from]!;
+  const token = tokenOf(replies[from]!);
   let length = 0;
   let at = from;
   for (; at < replies.length && at - from < MAX_ROWS; at++) {
     const row = replies[at]!;
     const above = row.clock - clock;
-    if (row.token !== token || !isSmall(above)) break;
+    if (tokenOf(row) !== token || !isSmall(above)) break;
     length = writeVarint(scratch, length, row.group);
     length = writeVarint(scratch, length, row.from);
     length = writeVarint(scratch, length, row.to);
@@ -93,10 +105,15 @@ function writeReplies(frame: FrameBuilder, replies: readonly HeartbeatReply[], f
     length = writeVarint(scratch, length, zigzag(above));
   }
   const T = TAG.heartbeatReplies;
-  writeBatch(frame, TAG.frame.heartbeatReplies, T.rows, at - from, length, (bytes, offset) =>
+  const tag = type === 'append_reply' ? TAG.frame.appendReplies : TAG.frame.heartbeatReplies;
+  writeBatch(frame, tag, T.rows, at - from, length, (bytes, offset) =>
     writeFixed(bytes, writeNumber(bytes, offset, T.token, token), T.clock, clock),
   );
   return at;
+}
+
+function tokenOf(reply: HeartbeatReply | AppendReply): number {
+  return reply.type === 'append_reply' ? 0 : reply.token;
 }
 
 const head = new Uint8Array(MAX_HEAD_BYTES);
@@ -116,8 +133,7 @@ function writeBatch(
   frame.items += rows;
   frame.reserve(MAX_HEAD_BYTES + headBytes + rowsBytes);
   const { bytes } = frame;
-  bytes[frame.at] = tag;
-  const at = writeVarint(bytes, frame.at + 1, headBytes + rowsBytes);
+  const at = writeVarint(bytes, writeVarint(bytes, frame.at, tag), headBytes + rowsBytes);
   bytes.set(head.subarray(0, headBytes), at);
   bytes.set(scratch.subarray(0, rowsBytes), at + headBytes);
   frame.at = at + headBytes + rowsBytes;

@@ -1,11 +1,13 @@
 import { CairnError } from '../../base/errors.js';
 import { detour, failpoint } from '../../base/failpoints.js';
+import { FEATURE_VERSIONS } from '../../base/versions.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { MAX_FRAME_ITEMS, TAG } from '../../encoding/codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
 import type { Message } from '../raft/message.js';
 import { backOffMs } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
+import { packAppend } from './append-packer.js';
 import { Dial, type DialOutcome } from './dial.js';
 import { FrameBuilder } from './frame-builder.js';
 import { FrameQueue } from './frame-queue.js';
@@ -13,7 +15,7 @@ import { FrameReader } from './frame-reader.js';
 import type { PeerIdentity, PeerAddress } from './handshake.js';
 import { HeartbeatPacker, MAX_ROW_BYTES } from './heartbeat-packer.js';
 import type { Flushable, PeerHost } from './host.js';
-import { writeBytes, writeMessage, writeNumber } from './message-writer.js';
+import { writeBytes, writeMessage, writeNumber, type SingleMessage } from './message-writer.js';
 import type { PeerSocket, SocketOwner } from './peer-socket.js';
 import { PendingRequests, notDelivered } from './pending-requests.js';
 import { refusalOf, type Refusal } from './refusal.js';
@@ -43,6 +45,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
   /** Failures since the last long-lived connection. Determines the backoff. */
   #failures = 0;
   #isClosed = false;
+  /** Stays true, because the cluster version never falls. */
+  #packsAppends = false;
   /** This and the fields below belong to the current connection. */
   #socket: PeerSocket | null = null;
   #peer: PeerIdentity | null = null;
@@ -222,9 +226,10 @@ export class OutgoingLink implements SocketOwner, Flushable {
       this.#host.counters.droppedMessages++;
       return;
     }
-    const { limits } = this.#host;
+    const { limits, self } = this.#host;
     const { type } = message;
-    if (type === 'heartbeat' || type === 'heartbeat_reply') {
+    const packs = (this.#packsAppends ||= self.clusterVersion >= FEATURE_VERSIONS['packed-appends']);
+    if (type === 'heartbeat' || type === 'heartbeat_reply' || (packs && type === 'append_reply')) {
       if (this.#room(limits.maxQueuedBytes) < MAX_ROW_BYTES) {
         this.#overflow();
         return;
@@ -232,9 +237,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
       this.#heartbeats.add(message);
     } else {
       const room = this.#room(type === 'append' || type === 'tail' ? this.#bulkyLimit : limits.maxQueuedBytes);
-      const frame = this.#queue.isEmpty || !isUrgent(message) ? this.#frame : this.#urgent;
       const isFull = detour('peers-queue-full');
-      if (isFull || !writeMessage(frame, message, Math.min(room, limits.maxFrameBytes / 2))) {
+      if (isFull || !this.#write(message, Math.min(room, limits.maxFrameBytes / 2))) {
         this.#overflow();
         return;
       }
@@ -242,6 +246,12 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#host.counters.sentMessages++;
     if (type === 'commit') this.#wakeLater();
     else this.#wakeOrFlush();
+  }
+
+  #write(message: SingleMessage, room: number): boolean {
+    const { type } = message;
+    if (this.#packsAppends && (type === 'append' || type === 'commit')) return packAppend(this.#frame, message, room);
+    return writeMessage(this.#queue.isEmpty || !isUrgent(message) ? this.#frame : this.#urgent, message, room);
   }
 
   /** A commit notice is not urgent. It is sent with the next frame, or alone after a short delay. */

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import { PEER_HEADER_BYTES, PeerFrameSplitter } from '../../../src/encoding/codec/peer-frame.js';
 import { TAG, decodePeerFrame, encodePeerFields, peerWire } from '../../../src/encoding/codec/peer-protocol.js';
+import { packAppend } from '../../../src/replication/peers/append-packer.js';
 import { FrameBuilder } from '../../../src/replication/peers/frame-builder.js';
 import { FrameReader } from '../../../src/replication/peers/frame-reader.js';
 import { HeartbeatPacker, unzigzag } from '../../../src/replication/peers/heartbeat-packer.js';
@@ -17,11 +18,14 @@ type peerWireMessage = NonNullable<Parameters<typeof encodePeerFields>[0]['messa
 const { RaftMessageType } = peerWire;
 
 /** Writes as a link does: heartbeats behind all others. */
-function bodyOf(messages: readonly Message[]): Uint8Array {
+function bodyOf(messages: readonly Message[], packs = false): Uint8Array {
   const frame = new FrameBuilder();
   const packer = new HeartbeatPacker();
   for (const message of messages) {
     if (message.type === 'heartbeat' || message.type === 'heartbeat_reply') packer.add(message);
+    else if (packs && message.type === 'append_reply') packer.add(message);
+    else if (packs && (message.type === 'append' || message.type === 'commit'))
+      assert.ok(packAppend(frame, message, Infinity));
     else assert.ok(writeMessage(frame, message, Infinity));
   }
   packer.writeTo(frame);
@@ -284,8 +288,9 @@ test('any bytes are read or refused with protocol_error, never anything else', (
       fc.array(anyMessage, { minLength: 1, maxLength: 3 }),
       fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }),
       fc.nat(),
-      (messages, changes, cut) => {
-        const body = bodyOf(messages);
+      fc.boolean(),
+      (messages, changes, cut, packs) => {
+        const body = bodyOf(messages, packs);
         for (const [place, byte] of changes) body[place % body.length] = byte;
         for (const bytes of [body, body.subarray(0, cut % body.length)]) {
           try {
@@ -296,7 +301,7 @@ test('any bytes are read or refused with protocol_error, never anything else', (
         }
       },
     ),
-    { numRuns: 1000 },
+    { numRuns: 2000 },
   );
 });
 
@@ -308,18 +313,23 @@ test('whatever is read from damaged bytes holds only integers below 2^53', () =>
     }
   };
   fc.assert(
-    fc.property(anyMessage, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 6 }), (message, changes) => {
-      const body = bodyOf([message]);
-      for (const [place, byte] of changes) body[place % body.length] = byte;
-      const reader = new FrameReader();
-      try {
-        reader.read(body, 0, body.length);
-      } catch {
-        // Refused.
-      }
-      check(reader.messages);
-    }),
-    { numRuns: 1000 },
+    fc.property(
+      anyMessage,
+      fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 6 }),
+      fc.boolean(),
+      (message, changes, packs) => {
+        const body = bodyOf([message], packs);
+        for (const [place, byte] of changes) body[place % body.length] = byte;
+        const reader = new FrameReader();
+        try {
+          reader.read(body, 0, body.length);
+        } catch {
+          // Refused.
+        }
+        check(reader.messages);
+      },
+    ),
+    { numRuns: 2000 },
   );
 });
 
@@ -344,4 +354,31 @@ test('a snapshot whose configuration makes no sense is refused', () => {
   }
   const without = encodePeerFields({ messages: [{ type: RaftMessageType.SNAPSHOT }] });
   assert.throws(() => read(without.subarray(PEER_HEADER_BYTES)), { code: 'protocol_error' });
+});
+
+test('packed appends keep their order among other messages, and their replies follow at the end', () => {
+  const rankOf = ({ type }: Message): number => ['append_reply', 'heartbeat', 'heartbeat_reply'].indexOf(type);
+  fc.assert(
+    fc.property(fc.array(anyMessage, { maxLength: 40, size: 'max' }), (messages) => {
+      const expected = [...messages].sort((a, b) => rankOf(a) - rankOf(b));
+      assert.deepEqual(read(bodyOf(messages, true)).messages, expected);
+    }),
+  );
+});
+
+test('the appends of 64 groups are one item for the generated code, and so are their replies', () => {
+  const messages = Array.from({ length: 64 }, (_, group): Message[] => [
+    { ...append(7, 40_000), group },
+    { type: 'append_reply', group, from: 1, to: 2, term: 3, index: 7, clock: 1000 + group },
+  ]);
+  const body = bodyOf(messages.flat(), true);
+  const frame = decodePeerFrame(body, 0, body.length);
+  assert.deepEqual([frame.messages.length, frame.appends.length, frame.appendReplies.length], [0, 1, 1]);
+  assert.equal(read(body).messages.length, 128);
+});
+
+test('a packed append that does not fit into the room is not written', () => {
+  const frame = new FrameBuilder();
+  assert.equal(packAppend(frame, append(1, 1000), 1000), false);
+  assert.equal(frame.take(), null);
 });
