@@ -1,5 +1,5 @@
 import type { BlockReaderThread } from '../../src/ports/block-reader-thread.js';
-import type { Clock, Timer } from '../../src/ports/clock.js';
+import type { Clock } from '../../src/ports/clock.js';
 import type { SyncDisk } from '../../src/ports/disk.js';
 import { ReadLoop, type ReadLoopJob } from '../../src/storage/engine/block-reader/read-loop.js';
 import { SharedSlots, WORD_ASLEEP } from '../../src/storage/engine/block-reader/shared-slots.js';
@@ -13,7 +13,7 @@ export class SimBlockReader implements BlockReaderThread {
   readonly #disk: SyncDisk;
   readonly #clock: Clock;
   #loop: ReadLoop | null = null;
-  #timer: Timer | null = null;
+  #isBusy = false;
 
   constructor(disk: SyncDisk, clock: Clock) {
     this.#disk = disk;
@@ -28,8 +28,10 @@ export class SimBlockReader implements BlockReaderThread {
   }
 
   wake(): void {
-    this.#timer ??= this.#clock.setTimer(READ_MS, () => {
-      this.#timer = null;
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    this.#clock.setTimer(READ_MS, () => {
+      this.#isBusy = false;
       if (this.#loop?.step() === true) this.wake();
     });
   }
