@@ -20,7 +20,7 @@ import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
 import { ratioFigure } from '../../runner/statistics.js';
 import { BYTES_PER_GB, CapacityRun, gigabytes, stopwatch } from './capacity-run.js';
 import { ITEM_BYTES, shuffledIds, VALUE_BYTES } from './documents.js';
-import { CAIRN_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.js';
+import { CACHE_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.js';
 
 const PREFIX = 'key:';
 const BYTES_PER_MB = 1 << 20;
@@ -139,7 +139,7 @@ async function stopBackup(_: CapacityRun, node: CairnNode): Promise<void> {
 }
 
 async function restore(run: CapacityRun): Promise<void> {
-  const restored = await startCairn(path.join(copiesOf(run), 'restored'), CAIRN_FLAGS);
+  const restored = await startCairn(path.join(copiesOf(run), 'restored'), CACHE_FLAGS);
   const elapsed = stopwatch();
   await runCommand(restored, 'restore', path.join(copiesOf(run), 'backup'), '--to=newest');
   const timing = elapsed();
@@ -158,7 +158,7 @@ async function join(run: CapacityRun, first: CairnNode): Promise<void> {
   const before = JSON.parse(await readStatus(first, 'cluster')) as ClusterStatus;
   first.child.resetPeak();
   const elapsed = stopwatch();
-  const flags = [...CAIRN_FLAGS, '--node-id=n2', `--join=127.0.0.1:${first.peerPort}`];
+  const flags = [...CACHE_FLAGS, '--node-id=n2', `--join=127.0.0.1:${first.peerPort}`];
   const second = await startCairn(path.join(run.bench.folder, 'second'), flags);
   while (!(await Promise.all([first, second].map((node) => hasApplied(node, before)))).every(Boolean))
     await sleep(POLL_MS);

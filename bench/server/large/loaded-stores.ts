@@ -7,7 +7,7 @@ import { Etcd } from '../../runner/etcd.js';
 import { startMongo } from '../../runner/mongodb.js';
 import type { Bench } from '../../runner/row.js';
 import { shuffledIds } from './documents.js';
-import { CACHE_MB, CAIRN_FLAGS, cairnStore, etcdStore, LARGE_BATCHES, load, mongoStore } from './stores.js';
+import { CACHE_MB, CACHE_FLAGS, cairnStore, etcdStore, LARGE_BATCHES, load, mongoStore } from './stores.js';
 import type { Batching, Store } from './stores.js';
 
 /** A transaction of etcd has at most 128 operations, and Cairn gets the same batches. */
@@ -47,7 +47,7 @@ function largeKeys({ keys, quick }: Bench): number {
 
 async function loadCairn(bench: Bench, name: string, keys: number): Promise<LoadedCairn> {
   const folder = path.join(bench.folder, name);
-  const node = await startCairn(folder, CAIRN_FLAGS);
+  const node = await startCairn(folder, CACHE_FLAGS);
   const loaded = await fill(bench, cairnStore(node), keys, COMPARED_BATCHES);
   await settle(node);
   return { ...loaded, node, folder };

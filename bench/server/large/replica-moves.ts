@@ -11,7 +11,7 @@ import type { Bench, Figure, Row } from '../../runner/row.js';
 import { plainFigure } from '../../runner/statistics.js';
 import { stopwatch } from './capacity-run.js';
 import { shuffledIds } from './documents.js';
-import { CACHE_MB, CAIRN_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.js';
+import { CACHE_MB, CACHE_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.js';
 
 const MIB = 1 << 20;
 const DOCUMENTED_MB = neededBytes({ memtableSizeBytes: 100 * MIB, blockCacheSizeBytes: CACHE_MB * MIB }) / MIB;
@@ -24,7 +24,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const firstPort = await localPort(4);
   const cluster = `--cluster=${[0, 1, 2].map((i) => `n${i + 1}=127.0.0.1:${firstPort + i}`).join(',')}`;
   const start = (i: number, membership = cluster): Promise<CairnNode> => {
-    const flags = [...CAIRN_FLAGS, `--node-id=n${i + 1}`, `--peer-port=${firstPort + i}`, membership];
+    const flags = [...CACHE_FLAGS, `--node-id=n${i + 1}`, `--peer-port=${firstPort + i}`, membership];
     return startCairn(path.join(bench.folder, `n${i + 1}`), flags);
   };
   const nodes = await Promise.all([start(0), start(1), start(2)]);

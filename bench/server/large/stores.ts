@@ -12,7 +12,7 @@ import { documentOf, jsonOf, VALUE_BYTES, type Document } from './documents.js';
 
 /** The default cache depends on the machine, so the benchmarks set its size. */
 export const CACHE_MB = 256;
-export const CAIRN_FLAGS = [`--block-cache-size-mb=${CACHE_MB}`];
+export const CACHE_FLAGS = [`--block-cache-size-mb=${CACHE_MB}`];
 const COLLECTION = 'documents';
 
 export interface Store {
