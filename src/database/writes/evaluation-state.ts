@@ -1,5 +1,5 @@
 import type { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
 import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
@@ -16,6 +16,9 @@ interface MissingKey {
   readonly key: Key;
   readonly namespace: number;
 }
+
+/** If only two clocks are known, the later clock may be the wrong clock. It must not keep records for years. */
+const MAX_RETENTION_DELAY = 30 * 86_400_000 * REVISIONS_PER_MS;
 
 /**
  * The state of a group that this node leads: what is applied, and the leader's own unapplied writes
@@ -74,7 +77,8 @@ export class EvaluationState implements State {
   }
 
   retentionStart(revision: Revision): Revision {
-    return Math.max(revision + this.clockLag, this.#host.clusterClocks.upperMedian);
+    const byPeers = Math.min(this.#host.clusterClocks.upperMedian, revision + MAX_RETENTION_DELAY);
+    return Math.max(revision + this.clockLag, byPeers);
   }
 
   violation(key: Key, value: ValueToStore): CairnError | null {

@@ -45,7 +45,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   /** Failures since the last long-lived connection. Determines the backoff. */
   #failures = 0;
   #isClosed = false;
-  /** Stays true, because the cluster version never falls. */
+  /** Stays true, because the cluster version never falls once Raft has sent a message. */
   #packsAppends = false;
   /** This and the fields below belong to the current connection. */
   #socket: PeerSocket | null = null;

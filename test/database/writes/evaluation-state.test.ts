@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { GroupHost } from '../../../src/replication/groups/group-host.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { BLOCKED, type Engine } from '../../../src/storage/engine/engine.js';
@@ -21,4 +22,13 @@ test('a write that waits for a worker is not given the keys that later writes mi
   state.open(group, 11, null, 0).read(key);
   assert.deepEqual(ofFirst, []);
   assert.deepEqual(state.takeMissing(), [{ key, namespace: USER_DATA }]);
+});
+
+test("a peer's clock delays the retention of a retry's record by at most 30 days", () => {
+  const day = 86_400_000 * REVISIONS_PER_MS;
+  const startWith = (upperMedian: number): number => {
+    const host = { clockLag: 0, clusterClocks: { upperMedian } } as GroupHost;
+    return new EvaluationState({} as Engine, {} as ValueValidator, host).retentionStart(day);
+  };
+  assert.deepEqual([0, 3 * day, 400 * day].map(startWith), [day, 3 * day, 31 * day]);
 });
