@@ -16,6 +16,12 @@ export async function dropFromPageCache(folder: string): Promise<void> {
   await runTool('sh', ['-c', script, 'sh', ...filesIn(folder)]);
 }
 
+/** Reads all files once. Some virtual machines evict idle pages within a minute, although memory is free. */
+export async function readIntoPageCache(folder: string): Promise<void> {
+  const script = 'for file; do dd if="$file" of=/dev/null bs=1M status=none || [ ! -e "$file" ] || exit; done';
+  await runTool('sh', ['-c', script, 'sh', ...filesIn(folder)]);
+}
+
 function filesIn(folder: string): string[] {
   try {
     return fs.readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
