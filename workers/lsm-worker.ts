@@ -26,14 +26,26 @@ if (process.platform === 'linux' && niceness > getPriority()) setPriority(nicene
 
 const collectGarbage = garbageCollector();
 
+/** A worker that has written no table for this long is idle. */
+const IDLE_MS = 1000;
+const MAX_UNCOLLECTED_JOBS = 16;
+let uncollectedJobs = 0;
+let idleTimer: NodeJS.Timeout | undefined;
+
 /**
- * V8 does not count the blocks that LZ4 allocates, because they lie outside of its heap. So it sees
- * no reason to collect the small objects that hold them. Measured after 5 to 6 million writes: 620
- * MB resident with a collection after each job, 790 MB without.
+ * V8 does not count the blocks that LZ4 allocates, because they lie outside of its heap. So it sees no reason to
+ * collect the small objects that hold them, and the worker has to. A full collection between two jobs also discards
+ * their optimized code, so a busy worker collects rarely.
  */
 function collected(answer: JobAnswer): JobAnswer {
-  collectGarbage();
+  if (++uncollectedJobs >= MAX_UNCOLLECTED_JOBS) collectAll();
+  else idleTimer = setTimeout(collectAll, IDLE_MS).unref();
   return answer;
+}
+
+function collectAll(): void {
+  uncollectedJobs = 0;
+  collectGarbage();
 }
 
 /**
@@ -41,6 +53,7 @@ function collected(answer: JobAnswer): JobAnswer {
  * only there.
  */
 async function answerOfSteps(steps: Generator<void, unknown>): Promise<JobAnswer> {
+  clearTimeout(idleTimer);
   for (;;) {
     const step = answerOf(() => steps.next());
     if (!step.ok) return collected(step);

@@ -9,17 +9,19 @@ import { mergeInto } from '../../lsm/compaction/merge.js';
 import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.js';
 import { LATEST } from '../../lsm/row-key.js';
 import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
+import type { TableReader } from '../../lsm/table/table-reader.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Random } from '../../../ports/random.js';
 import { STEP_BYTES } from './steps.js';
-import { SyncBlockSource } from './sync-block-source.js';
+import { SyncBlockSource, type SharedTable } from './sync-block-source.js';
 import { TableWriter } from './table-writer.js';
 
-export interface InputTable {
-  readonly fileNumber: number;
-  readonly path: string;
-}
+/**
+ * A table of the tree comes with its decoded index. If each slice decoded the indexes of all inputs, the time of a
+ * compaction would be quadratic in its size. A table that no thread has opened comes with only its name.
+ */
+export type InputTable = SharedTable | { readonly fileNumber: number; readonly path: string };
 
 export interface CompactionSliceInput {
   /** Tables that overlap each other, newest first: level 0. */
@@ -100,12 +102,12 @@ export function* compactionSliceSteps(
 }
 
 function openInputs(source: SyncBlockSource, input: CompactionSliceInput): Cursor {
-  const cursors: Cursor[] = [];
-  for (const { path, fileNumber } of input.overlapping) cursors.push(new TableCursor(source.open(path, fileNumber)));
-  for (const level of input.sorted) {
-    cursors.push(new LevelCursor(level.map(({ path, fileNumber }) => source.open(path, fileNumber))));
-  }
-  return new MergingCursor(cursors);
+  const open = (table: InputTable): TableReader =>
+    'index' in table ? source.attach(table) : source.open(table.path, table.fileNumber);
+  return new MergingCursor([
+    ...input.overlapping.map((table) => new TableCursor(open(table))),
+    ...input.sorted.map((level) => new LevelCursor(level.map(open))),
+  ]);
 }
 
 /** The smallest row key above `row`. */

@@ -3,14 +3,15 @@ import { copyBytes } from '../../../base/bytes.js';
 import { CorruptionError } from '../../../base/errors.js';
 import type { KeyId } from '../../../base/key-id.js';
 import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import { tableIdentity } from '../../lsm/table/block-codec.js';
+import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
+import { decodeBlock, tableIdentity } from '../../lsm/table/block-codec.js';
 import type { TableProperties } from '../../lsm/table/properties.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import { LATEST } from '../../lsm/row-key.js';
 import { Block, type ReadKind } from '../../lsm/table/block.js';
 import { TableIndex, type IndexArrays } from '../../lsm/table/table-index.js';
 import { parseTableMeta } from '../../lsm/table/table-meta.js';
-import { readBlock, TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
+import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
 
@@ -25,8 +26,11 @@ export interface SharedTable {
 
 /** Larger blocks get memory of their own. */
 const SCRATCH_BYTES = 64 * 1024;
-
+const SLAB_BYTES = 64 * 1024;
 const ATTEMPTS = 5;
+
+/** All sources of a thread share one decoder. */
+let decoder: Lz4Decoder | undefined;
 
 /** Reports an unreadable sector as corruption. As a fatal disk error, it would crash the process on every start. */
 function read(file: SyncFile, target: Uint8Array, offset: number): void {
@@ -52,6 +56,8 @@ export class SyncBlockSource implements BlockSource {
   readonly #paths = new Map<number, string>();
   /** The buffer for stored blocks. A new array for each block left megabytes of garbage. */
   readonly #scratch = new Uint8Array(SCRATCH_BYTES);
+  #slab = new ArrayBuffer(0);
+  #slabUsed = SLAB_BYTES;
   readonly #room: Uint8Array;
   #roomUsed = 0;
   /** The stored blocks that were read ahead, as views of `#room`, by table and index. */
@@ -111,17 +117,29 @@ export class SyncBlockSource implements BlockSource {
   }
 
   getCached({ fileNumber, meta }: TableReader, index: number): Block {
-    const handle = meta.index.handle(index);
-    const ahead = this.#ahead.get(fileNumber)?.get(index);
-    if (ahead !== undefined) return readBlock(meta, handle, ahead);
+    const { offset, sizeBytes } = meta.index.handle(index);
     const file = this.#files.get(fileNumber) ?? this.#openFile(fileNumber);
-    const { sizeBytes } = handle;
-    const bytes = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
-    read(file, bytes, handle.offset);
-    const block = readBlock(meta, handle, bytes);
-    // A block that was stored plain and uncompressed is a view of `#scratch`, and cursors keep
-    // views of blocks.
-    return block.bytes.buffer === this.#scratch.buffer ? new Block(copyBytes(block.bytes), block.where) : block;
+    let stored = this.#ahead.get(fileNumber)?.get(index);
+    if (stored === undefined) {
+      stored = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
+      read(file, stored, offset);
+    }
+    const contents = decodeBlock(meta, offset, stored, (decoder ??= new Lz4Decoder(SCRATCH_BYTES)));
+    // Cursors keep views of blocks, but the next read overwrites `#scratch` and the decoder's buffer.
+    return new Block(contents.length <= SCRATCH_BYTES ? this.#copyToSlab(contents) : contents, file.path);
+  }
+
+  /** An ArrayBuffer costs more than decoding a block, so consecutive blocks share a slab. Slabs are never reused. */
+  #copyToSlab(bytes: Uint8Array): Uint8Array {
+    if (bytes.length > SLAB_BYTES / 2) return copyBytes(bytes);
+    if (this.#slabUsed + bytes.length > SLAB_BYTES) {
+      this.#slab = new ArrayBuffer(SLAB_BYTES);
+      this.#slabUsed = 0;
+    }
+    const copy = new Uint8Array(this.#slab, this.#slabUsed, bytes.length);
+    copy.set(bytes);
+    this.#slabUsed += bytes.length;
+    return copy;
   }
 
   #openFile(fileNumber: number): SyncFile {

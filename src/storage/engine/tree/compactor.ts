@@ -16,6 +16,7 @@ import type { Executor } from '../../../ports/executor.js';
 import type { CompactionSliceInput, CompactionSliceOutput, InputTable } from '../jobs/compaction-slice.js';
 import type { EngineJobs } from '../jobs/jobs.js';
 import { EngineClosing, isMoreSpace, type Retry } from '../retry.js';
+import { shareTable } from '../shared-scan.js';
 import { makeTablesDurable } from './durable-tables.js';
 import type { History } from './history.js';
 import type { OpenTable, TableStore } from './table-store.js';
@@ -440,15 +441,17 @@ export class Compactor {
     const inputs = [...compaction.inputs, ...compaction.outputInputs];
     const smallest = inputs.map((table) => table.smallestRow).reduce((a, b) => (compareBytes(a, b) <= 0 ? a : b));
     const largest = inputs.map((table) => table.largestRow).reduce((a, b) => (compareBytes(a, b) >= 0 ? a : b));
-    const name = ({ fileNumber }: TableFile): InputTable => ({ fileNumber, path: store.path(fileNumber) });
+    const openTables = new Map(view.levels.flat().map((open) => [open.file.fileNumber, open]));
+    const share = ({ fileNumber }: TableFile): InputTable =>
+      shareTable(openTables.get(fileNumber)!, store.path(fileNumber));
     const levels = compaction.level === 0 ? [compaction.outputInputs] : [compaction.inputs, compaction.outputInputs];
     const olderRows = [];
     for (let level = compaction.outputLevel + 1; level < MAX_LEVELS; level++) {
       olderRows.push(rangesOf(overlapping(version.levels[level]!, smallest, largest)));
     }
     return {
-      overlapping: compaction.level === 0 ? compaction.inputs.map(name) : [],
-      sorted: levels.filter((tables) => tables.length > 0).map((tables) => tables.map(name)),
+      overlapping: compaction.level === 0 ? compaction.inputs.map(share) : [],
+      sorted: levels.filter((tables) => tables.length > 0).map((tables) => tables.map(share)),
       lastRow: compaction.lastRow,
       targetBytes: compaction.targetBytes ?? targetTableBytes,
       table,
