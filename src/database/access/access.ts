@@ -91,13 +91,16 @@ export class Access {
       clock: { wallMs: () => host.clusterClocks.wallMs, monotonicMs: () => clock.monotonicMs() },
     });
     const marker = new UsersMark(disk.blocking, dataDir, logger);
+    let access: Access | null = null;
     const setting = await settings.open(AUTH_CONFIG, (config) => {
       if (config.users.length > 0) marker.set();
       known.changed(config);
+      if (access !== null) access.#freshness.settingChanged();
     });
     // If a table or the end of the log is lost, the node must not conclude that there are no users.
     if (marker.isSet && !known.hasUsers) known.forgot(setting.isUnreadable);
-    return new Access(options, setting, known);
+    access = new Access(options, setting, known);
+    return access;
   }
 
   start(): void {
@@ -169,6 +172,8 @@ export class Access {
     const { pending } = await barrier(clock, [nodeId, ...others()], timeoutMs, async (node, leftMs) => {
       const known = await this.#endpoint.call(node, { kind: 'known' }, leftMs);
       if (known.epoch < epoch) throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} yet`);
+      // Until its first confirmation, the node would reject the caller's next request.
+      if (known.ageMs === null) throw new CairnError('not_ready', `node "${node}" has not confirmed its copy yet`);
     });
     return pending;
   }

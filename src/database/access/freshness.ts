@@ -52,6 +52,16 @@ export class Freshness {
     this.#timer?.cancel();
   }
 
+  /**
+   * Starts a round at once if the node rejects requests. A new node may learn of the first user while its first round,
+   * which began before there was a leader, still waits for its timeout.
+   */
+  settingChanged(): void {
+    if (this.#timer === null || this.#options.known.problem === null) return;
+    this.#isConfirming = false;
+    this.#tickIn(0);
+  }
+
   #tick(): void {
     if (this.#isClosed) return;
     const { known } = this.#options;

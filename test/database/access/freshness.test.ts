@@ -3,6 +3,7 @@ import test from 'node:test';
 import { Freshness, type FreshnessOptions } from '../../../src/database/access/freshness.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { Prng } from '../../../sim/prng.js';
 import { peopledAccess } from './memory-access.js';
 
@@ -80,4 +81,17 @@ test('with a short --auth-max-age, a single lost response does not make a node r
   }
   freshness.close();
   assert.ok(rounds > 3);
+});
+
+test('once a new cluster has confirmed its first user, no node rejects requests', async () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const world = new StagedCluster(seed, { nodes: 3, groups: 1 });
+    await world.start();
+    const all = world.cluster.hosts.map(({ running }) => running!.node.access);
+    const root = { name: 'root', password: 'hash', isReset: false, key: all[0]!.newKey() };
+    const { pending } = await world.run(all[0]!.change('', { what: 'administrator', ...root }));
+    assert.deepEqual(pending, [], `seed ${seed}`);
+    for (const { known } of all) assert.equal(known.problem, null, `seed ${seed}`);
+    world.cluster.stopAll();
+  }
 });
