@@ -1,5 +1,6 @@
 import { assert, AssertionFailure } from '../../../base/assert.js';
 import { failpoint } from '../../../base/failpoints.js';
+import { Semaphore } from '../../../base/semaphore.js';
 import { applyEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
 import type { Manifest } from '../manifest/manifest.js';
@@ -36,6 +37,8 @@ export class VersionSet {
   readonly #holders = new Map<number, number>();
   #nextFileNumber: number;
   #commits: Promise<void> = Promise.resolve();
+  /** Removing a large file takes long. Concurrent removals would occupy libuv's pool, which reads need too. */
+  readonly #removalPermit = new Semaphore(1);
   readonly #removals = new Set<Promise<void>>();
 
   /** `tables`: the open tables of `version`. */
@@ -148,7 +151,7 @@ export class VersionSet {
   #removeTable(fileNumber: number): void {
     const removal = this.#store
       .close(fileNumber)
-      .then(() => this.#store.remove(fileNumber))
+      .then(() => this.#removalPermit.run(() => this.#store.remove(fileNumber)))
       .catch((error: unknown) => this.#onError(error))
       .finally(() => void this.#removals.delete(removal));
     this.#removals.add(removal);
