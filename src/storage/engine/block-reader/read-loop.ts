@@ -40,6 +40,7 @@ import {
   WORD_NOTIFIED,
 } from './shared-slots.js';
 
+/** Covers about 8 GB of tables. In a larger store, some reads also pay for opening a file. */
 const MAX_OPEN_FILES = 256;
 /** Weight of the newest read in the moving average. */
 const NEWEST_WEIGHT = 1 / 16;

@@ -118,7 +118,8 @@ export class KeyOrders {
       filters: new WeakMap(),
       newest: view.levels.flat().reduce((newest, { file }) => Math.max(newest, file.largestRevision), -1),
       cache: new SpanCache(
-        () => Math.min(blockCache.capacityBytes * SPAN_SHARE, blockCache.lendableBytes),
+        // Blocks that are too large for the arena need the other half.
+        () => Math.min(blockCache.capacityBytes * SPAN_SHARE, blockCache.lendableBytes / 2),
         (bytes) => blockCache.lend(bytes),
       ),
     });
