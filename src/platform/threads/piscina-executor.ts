@@ -20,7 +20,7 @@ export interface PiscinaExecutorOptions {
   readonly scanThreads?: number;
   /**
    * For a node that must be small: a pool starts with its first job, and ends when it has had none
-   * for this long. That job waits for the start of a thread. Default: the pools stay.
+   * for this long. That job waits for the start of a thread. Default: only the scan pool ends.
    */
   readonly idleMs?: number;
 }
@@ -48,12 +48,14 @@ const BACKGROUND_NICENESS = 10;
  */
 const SCAN_NICENESS_STEP = 6;
 const MAX_NICENESS = 19;
+/** Threads keep the buffers and the garbage of their last scan, so they end after this long without a scan. */
+const SCAN_IDLE_MS = 60_000;
 /** How long `loaded` waits for the threads. */
 const MAX_LOADING_MS = 10_000;
 
 /**
  * Runs jobs on Piscina pools, one for each priority. Their threads live until `close`, unless
- * `idleMs` is given. Those for scans start with the first long scan, as many nodes never get one.
+ * `idleMs` is given. The threads for scans start on demand, as many nodes never get a long scan.
  */
 export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
   /**
@@ -102,7 +104,7 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
   }
 
   async #runOn(priority: JobPriority, name: string, input: unknown): Promise<JobAnswer> {
-    const { idleMs } = this.#options;
+    const idleMs = this.#options.idleMs ?? (priority === 'scan' ? SCAN_IDLE_MS : undefined);
     const pool = this.#pools.get(priority) ?? this.#start(priority);
     clearTimeout(pool.idleTimer);
     pool.jobs++;
