@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterStatus } from '../../../src/base/cluster-json.js';
-import { binaryLoad } from '../../runner/binary-load.js';
+import { binaryLoad, type BinaryLoadResult } from '../../runner/binary-load.js';
 import { compiled } from '../../runner/c-program.js';
 import {
   metric,
@@ -25,6 +25,7 @@ import { CACHE_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.js';
 const PREFIX = 'key:';
 const BYTES_PER_MB = 1 << 20;
 const POLL_MS = 250;
+const WARM_UP_SECONDS = 5;
 const LATENCY_SECONDS = 30;
 const REQUESTS_PER_SECOND = 2000;
 /** This many keys fill half a memtable. */
@@ -67,7 +68,28 @@ async function footprint(run: CapacityRun, node: CairnNode): Promise<void> {
 }
 
 /** Sends at a fixed rate, so a stall counts for each request that it delays. */
+function getsAndPuts(
+  run: CapacityRun,
+  node: CairnNode,
+  seconds: number,
+): Promise<[BinaryLoadResult, BinaryLoadResult]> {
+  const common = {
+    port: node.clientPort,
+    connections: 16,
+    pipeline: 64,
+    keys: run.keys,
+    seconds,
+    ratePerSecond: REQUESTS_PER_SECOND,
+  };
+  return Promise.all([
+    binaryLoad({ ...common, op: 'get' }),
+    binaryLoad({ ...common, op: 'put', valueBytes: VALUE_BYTES, randomValues: true }),
+  ]);
+}
+
 async function latencies(run: CapacityRun, node: CairnNode): Promise<void> {
+  // The load has used only HTTP batches, so V8 has not compiled the code of these requests yet.
+  if (!run.bench.quick) await getsAndPuts(run, node, WARM_UP_SECONDS);
   const isCompacting = async (): Promise<boolean> => (await metric(node, 'cairn_compaction_running')) > 0;
   // Overwrites start the compactions. A manual compaction would leave the later phases an unusually tidy tree.
   const ids = shuffledIds(run.keys).subarray(0, MAX_OVERWRITES);
@@ -81,18 +103,7 @@ async function latencies(run: CapacityRun, node: CairnNode): Promise<void> {
       samples.push(await isCompacting());
     return samples.filter(Boolean).length / samples.length;
   };
-  const common = { port: node.clientPort, connections: 16, pipeline: 64, keys: run.keys, seconds };
-  const [get, put, share] = await Promise.all([
-    binaryLoad({ ...common, op: 'get', ratePerSecond: REQUESTS_PER_SECOND }),
-    binaryLoad({
-      ...common,
-      op: 'put',
-      ratePerSecond: REQUESTS_PER_SECOND,
-      valueBytes: VALUE_BYTES,
-      randomValues: true,
-    }),
-    compactingShare(),
-  ]);
+  const [[get, put], share] = await Promise.all([getsAndPuts(run, node, seconds), compactingShare()]);
   for (const [name, { p50Ms, p99Ms }] of Object.entries({ get, put })) {
     const title = `p99 of a ${name.toUpperCase()} at ${REQUESTS_PER_SECOND.toLocaleString('en')} /s`;
     const remark = `p50 ${p50Ms.toFixed(1)} ms; compactions ran ${Math.round(share * 100)} % of the time`;
