@@ -433,9 +433,9 @@ export class Engine {
     return this.#compactor.failure !== null;
   }
 
-  /** How far level 0 is beyond the size at which writes slow down, in tables. */
-  get level0Excess(): number {
-    return Math.max(0, this.#versions.current.version.levels[0]!.length - this.#level0.slowTables + 1);
+  /** How far the backlog of compactions is beyond the size at which writes slow down, in tables. */
+  get backlogExcess(): number {
+    return Math.max(0, this.#compactor.backlogTables - this.#level0.slowTables + 1);
   }
 
   /** True while a flush or compaction is short of disk space. Other components must not preallocate space then. */

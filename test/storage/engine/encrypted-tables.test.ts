@@ -165,3 +165,18 @@ test('Rule wrong-key-is-not-damage: an engine that lacks the key of a table does
   await expectNames(engine, replicaId);
   await engine.close();
 });
+
+test('a full compaction skips the tables that a key rotation replaces meanwhile', async () => {
+  const disk = newDisk();
+  const before = await open(disk, directoryKeys(OLD), { targetTableSizeBytes: 400 });
+  const replicaId = await before.engine.createReplica(1);
+  await flushNames(before.engine, replicaId, NAMES);
+  await before.engine.compact();
+  await before.engine.close();
+
+  const { engine, errors } = await open(disk, directoryKeys(NEW, OLD));
+  await Promise.all([engine.compact(), engine.keyRewrite.run()]);
+  assert.deepEqual(errors, []);
+  await expectNames(engine, replicaId);
+  await engine.close();
+});

@@ -14,7 +14,7 @@ export interface ProposingOptions extends Pick<TurnLoopOptions, 'engine' | 'log'
 
 const RECENT_MS = 1_000;
 /**
- * The delay for each byte of a write, while level 0 has one table too many. Four times as long with
+ * The delay for each byte of a write, while the backlog of compactions has one table too many. Four times as long with
  * each further table.
  */
 const DELAY_MS_PER_BYTE = 0.000_05;
@@ -76,7 +76,7 @@ export class Proposing {
     this.#proposedBytes += length;
     turns.schedule(group);
     if (bugPlanted('cluster-answer-before-commit')) this.#options.clock.defer(done.bind(null, answer));
-    const slowed = mayWait && engine.level0Excess > 0 ? this.#slowedDown(done, length) : done;
+    const slowed = mayWait && engine.backlogExcess > 0 ? this.#slowedDown(done, length) : done;
     group.appended({ entry, keyHash, rowCount, appendedAtMs: turns.startedMs, answer, done: slowed, rows: null });
     bounds.gave(revision);
     return null;
@@ -96,7 +96,7 @@ export class Proposing {
    */
   #slowedDown<Answer>(done: EntryDone<Answer>, bytes: number): EntryDone<Answer> {
     const { engine, clock } = this.#options;
-    const delayMs = Math.min(MAX_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (engine.level0Excess - 1));
+    const delayMs = Math.min(MAX_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (engine.backlogExcess - 1));
     if (delayMs < 1) return done;
     return (outcome) => {
       if (outcome instanceof CairnError || this.#closed) {

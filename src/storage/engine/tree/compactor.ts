@@ -2,7 +2,7 @@ import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { TableOptions } from '../../lsm/table/table-builder.js';
 import type { Compaction, CompactionLimits } from '../../lsm/compaction/picker.js';
 import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
-import { deadTables, pickCompaction, pickFromLevel, planRewrite } from '../../lsm/compaction/picker.js';
+import { backlogTables, deadTables, pickCompaction, pickFromLevel, planRewrite } from '../../lsm/compaction/picker.js';
 import { rangesOf } from '../../lsm/compaction/older-rows.js';
 import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.js';
 import { compareBytes } from '../../../base/bytes.js';
@@ -10,7 +10,7 @@ import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
-import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
+import { MAX_LEVELS, overlapping, type Version } from '../../lsm/version/version.js';
 import { isOutOfSpace, type Disk } from '../../../ports/disk.js';
 import type { Executor } from '../../../ports/executor.js';
 import type { CompactionSliceInput, CompactionSliceOutput, InputTable } from '../jobs/compaction-slice.js';
@@ -55,7 +55,7 @@ export interface TreeContext {
 }
 
 export interface CompactorContext extends TreeContext {
-  /** With this many tables in level 0 writes are slowed down, and compaction is urgent. */
+  /** With a backlog of this many tables, writes are slowed down, and compaction is urgent. */
   readonly urgentLevel0Tables: number;
   /**
    * Disk space that compactions leave to flushes, so that they never make the node refuse writes.
@@ -104,6 +104,7 @@ export class Compactor {
   #hasUrgentSlice = false;
   /** Never cleared: there are no compactions after a failure. */
   #failure: Error | null = null;
+  #backlog: { readonly version: Version; readonly tables: number } | null = null;
   compactions = 0;
   readBytes = 0;
   writtenBytes = 0;
@@ -125,6 +126,18 @@ export class Compactor {
   /** The compaction whose tables are being written. It does not change during `pause`. */
   get merging(): Compaction | null {
     return this.#merging;
+  }
+
+  /** See `backlogTables` in picker.ts. Every write asks, so the result is kept until the tree changes. */
+  get backlogTables(): number {
+    const { version } = this.#context.versions.current;
+    if (this.#backlog?.version !== version)
+      this.#backlog = { version, tables: backlogTables(version, this.#context.limits) };
+    return this.#backlog.tables;
+  }
+
+  get #isUrgent(): boolean {
+    return this.backlogTables >= this.#context.urgentLevel0Tables;
   }
 
   get running(): boolean {
@@ -338,11 +351,17 @@ export class Compactor {
         const step = pickFromLevel(versions.current.version, level);
         if (step === null) break;
         await this.#compact(step);
+        await versions.whenRemoved();
       }
     }
     for (const table of versions.current.version.levels[bottom]!) {
       await this.#letOthers();
-      if (untouched.has(table.fileNumber)) await this.#compact(planRewrite(bottom, table));
+      // A key rotation may have replaced the table meanwhile.
+      const isCurrent = versions.current.version.levels[bottom]!.some(
+        ({ fileNumber }) => fileNumber === table.fileNumber,
+      );
+      if (isCurrent && untouched.has(table.fileNumber)) await this.#compact(planRewrite(bottom, table));
+      await versions.whenRemoved();
     }
   }
 
@@ -408,17 +427,18 @@ export class Compactor {
         resumeAfter = output.resumeAfter;
       } while (resumeAfter !== null && failures.length === 0);
     };
-    const parts = splitCompaction(compaction, this.#context.threads);
+    // Throttled writes leave the main thread's core idle, so the worker of urgent jobs takes an additional part.
+    const parts = splitCompaction(compaction, this.#context.threads + (this.#isUrgent ? 1 : 0));
     await Promise.all(parts.map((part) => mergePart(part).catch((error: unknown) => void failures.push(error))));
     if (failures.length > 0) throw failures[0];
     written.sort((a, b) => compareBytes(a.smallestRow, b.smallestRow));
   }
 
   #runSlice(base: SliceBase, resumeAfter: Uint8Array | null): Promise<CompactionSliceOutput> {
-    const { executor, retry, store, versions, urgentLevel0Tables, flushesWaiting, closing } = this.#context;
+    const { executor, retry, store, versions, flushesWaiting, closing } = this.#context;
     const slice = async (): Promise<CompactionSliceOutput> => {
       const fileNumber = await versions.allocateFileNumber();
-      const urgent = !this.#hasUrgentSlice && versions.current.version.levels[0]!.length >= urgentLevel0Tables;
+      const urgent = !this.#hasUrgentSlice && this.#isUrgent;
       if (urgent) this.#hasUrgentSlice = true;
       const stopFlags = urgent ? [closing, flushesWaiting] : [closing];
       const input = { ...base, resumeAfter, fileNumber, path: store.path(fileNumber), stopFlags };

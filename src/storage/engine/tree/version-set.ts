@@ -105,6 +105,11 @@ export class VersionSet {
   /** Resolves when all running commits and removals have ended. */
   async idle(): Promise<void> {
     await this.#commits;
+    await this.whenRemoved();
+  }
+
+  /** Resolves when the tables that no reader pins have released their disk space. */
+  async whenRemoved(): Promise<void> {
     while (this.#removals.size > 0) await Promise.all(this.#removals);
   }
 

@@ -3,6 +3,19 @@ import { SPACE_BYTES, readReplicaId } from '../row-key.js';
 import { tablesOverlap, totalBytes, type TableFile } from '../version/table-file.js';
 import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';
 
+/** A higher weight keeps level 0 further from its limit, but its smaller compactions raise write amplification. */
+const OVERFLOW_WEIGHT = 1 / 2;
+/** In multiples of the size limit of level 1. An overflow alone, as after a full compaction, slows no write down. */
+const MAX_COUNTED_OVERFLOW = 4;
+/**
+ * From this score on, a level moves several adjacent tables down at once. The tables below their common borders are
+ * then rewritten only once, and the compaction is large enough for several workers.
+ */
+const BATCH_SCORE = 2;
+const BATCH_TABLES = 4;
+/** Limits the time for which a batch keeps level 0 waiting, in tables of the output level. */
+const MAX_BATCH_OVERLAP = 48;
+
 export interface CompactionLimits {
   /** Level 0 is compacted from this many tables on. */
   readonly level0Tables: number;
@@ -37,7 +50,7 @@ export function pickCompaction(version: Version, limits: CompactionLimits, space
   for (let level = 0; level < MAX_LEVELS - 1; level++) {
     const score = levelScore(version, level, limits);
     if (score < 1 || score <= best) continue;
-    const plan = level === 0 ? planOldest(version, spaceBytes) : planLevel(version, level, [nextTable(version, level)]);
+    const plan = level === 0 ? planOldest(version, spaceBytes) : planNext(version, level, score, spaceBytes);
     if (plan === null || mostOutputBytes(plan) > spaceBytes) continue;
     picked = plan;
     best = score;
@@ -69,6 +82,16 @@ export function levelScore(version: Version, level: number, limits: CompactionLi
   const tables = version.levels[level]!;
   if (level === 0) return tables.length / limits.level0Tables;
   return totalBytes(tables) / (limits.levelBaseBytes * limits.levelFactor ** (level - 1));
+}
+
+/**
+ * How far compactions are behind, in tables of level 0. Level 0 has to wait while level 1 has the higher score, so the
+ * overflow of level 1 counts too. Otherwise writes would refill level 0 at full speed after each of its compactions,
+ * and reach its limit long before the next compaction.
+ */
+export function backlogTables(version: Version, limits: CompactionLimits): number {
+  const overflow = Math.max(0, Math.min(MAX_COUNTED_OVERFLOW, levelScore(version, 1, limits) - 1));
+  return version.levels[0]!.length + OVERFLOW_WEIGHT * overflow * limits.level0Tables;
 }
 
 /**
@@ -160,9 +183,13 @@ function disjoint(tables: readonly TableFile[]): boolean {
 }
 
 /** Round robin over the rows of a level, so that every part of the key space moves down in turn. */
-function nextTable(version: Version, level: number): TableFile {
+function planNext(version: Version, level: number, score: number, spaceBytes: number): Compaction {
   const tables = version.levels[level]!;
   const pointer = version.pointers[level];
-  if (pointer === undefined) return tables[0]!;
-  return tables.find((table) => compareBytes(table.smallestRow, pointer) > 0) ?? tables[0]!;
+  const isNext = (table: TableFile): boolean => pointer === undefined || compareBytes(table.smallestRow, pointer) > 0;
+  const first = Math.max(0, tables.findIndex(isNext));
+  const single = planLevel(version, level, [tables[first]!]);
+  if (score < BATCH_SCORE || single.trivialMove) return single;
+  const batch = planLevel(version, level, tables.slice(first, first + BATCH_TABLES));
+  return batch.outputInputs.length <= MAX_BATCH_OVERLAP && mostOutputBytes(batch) <= spaceBytes ? batch : single;
 }

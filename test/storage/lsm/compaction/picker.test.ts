@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import {
+  backlogTables,
   deadTables,
   levelScore,
   pickCompaction,
@@ -181,4 +182,21 @@ test('tables that hold only rows of dropped replicas are dead, others are not', 
 test('overlap is judged by bytes with both ends inclusive', () => {
   assert.ok(tablesOverlap(tableOf(1, 0, 5), tableOf(2, 5, 9)));
   assert.ok(!tablesOverlap(tableOf(1, 0, 5), tableOf(2, 6, 9)));
+});
+
+function adjacentTables(firstFile: number, count: number): TableFile[] {
+  return Array.from({ length: count }, (_, i) => tableOf(firstFile + i, 10 * i, 10 * i + 9, 250));
+}
+
+test('the overflow of level 1 counts as a backlog, up to a limit', () => {
+  const backlog = (count: number): number =>
+    backlogTables(versionOf([[tableOf(9000, 0, 9)], adjacentTables(1000, count)]), LIMITS);
+  assert.deepEqual([0, 4, 8, 20, 40].map(backlog), [1, 1, 3, 9, 9]);
+});
+
+test('a level at twice its limit moves several tables down at once, if there is space', () => {
+  const inputs = (count: number, spaceBytes = Infinity): number | undefined =>
+    pickCompaction(versionOf([[], adjacentTables(1000, count), adjacentTables(2000, 8)]), LIMITS, spaceBytes)?.inputs
+      .length;
+  assert.deepEqual([inputs(7), inputs(8), inputs(8, 1999)], [1, 4, 1]);
 });
