@@ -112,7 +112,7 @@ export class IndexChanges implements IndexUpkeep {
 
   build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean {
     this.#after.clear();
-    this.#readStored([index], key, revision, null);
+    if (!this.#readFromMemory([index], key, revision, 'build')) this.#readFetched([index], key, revision, null);
     const { rows: stored, expiresAt } = this.#before;
     if (rows.count > 0 && rows.length + sizeOf(stored, key).bytes > maxBytes) return false;
     for (let row = 0; row < stored.count; row++) this.#put(rows, stored, row, key, expiresAt, 0);
@@ -154,7 +154,12 @@ export class IndexChanges implements IndexUpkeep {
    * `#after` must have the rows of `successor`. Returns false if the value has to be read first.
    */
   #readStored(indexes: readonly Index[], key: Key, revision: Revision, successor: Uint8Array | null): boolean {
-    if (this.#readFromMemory(indexes, key, revision)) return true;
+    return (
+      this.#readFromMemory(indexes, key, revision, 'write') || this.#readFetched(indexes, key, revision, successor)
+    );
+  }
+
+  #readFetched(indexes: readonly Index[], key: Key, revision: Revision, successor: Uint8Array | null): boolean {
     const fetched = this.#fromDisk(indexes, key, revision, successor);
     if (fetched === null || hasExpired(fetched.expiresAt, revision)) this.#before.clear();
     else fetched.restore(this.#after, this.#before);
@@ -162,13 +167,13 @@ export class IndexChanges implements IndexUpkeep {
   }
 
   #storedSize(indexes: readonly Index[], key: Key, revision: Revision): IndexRowsSize {
-    if (this.#readFromMemory(indexes, key, revision)) return sizeOf(this.#before.rows, key);
+    if (this.#readFromMemory(indexes, key, revision, 'write')) return sizeOf(this.#before.rows, key);
     const fetched = this.#fromDisk(indexes, key, revision, 'size-only');
     return fetched === null || hasExpired(fetched.expiresAt, revision) ? NO_SIZE : fetched.size;
   }
 
   /** Returns false if the value is on disk. */
-  #readFromMemory(indexes: readonly Index[], key: Key, revision: Revision): boolean {
+  #readFromMemory(indexes: readonly Index[], key: Key, revision: Revision, purpose: 'write' | 'build'): boolean {
     const group = this.#group!;
     if (group.findUnapplied(USER_DATA, key)) {
       this.#before.read(indexes, key, group.foundBytes, group.foundStart, group.foundLength, revision);
@@ -177,9 +182,9 @@ export class IndexChanges implements IndexUpkeep {
     const engine = this.#engine;
     const { bytes, hash } = key;
     const space = spaceOf(group.replicaId, USER_DATA);
-    const code = engine.lookupRecent(space, bytes, hash)
-      ? FOUND
-      : engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
+    // `lookupRecent` makes the engine retain a third memtable, which is of no use for the old values of a build.
+    const isRecent = purpose === 'write' && engine.lookupRecent(space, bytes, hash);
+    const code = isRecent ? FOUND : engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
     if (code === BLOCKED) return false;
     if (code === ABSENT) this.#before.clear();
     else this.#before.read(indexes, key, engine.hit.bytes, engine.hit.start, engine.hit.length, revision);

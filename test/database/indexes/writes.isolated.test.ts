@@ -278,3 +278,13 @@ test('a page of a range deletion is split until its index rows fit', async () =>
   assert.deepEqual(await world.rows(), []);
   world.cluster.stopAll();
 });
+
+test('a build does not make the engine retain a flushed memtable', async () => {
+  const world = await IndexWorld.started(1);
+  await world.store('k', { n: 1 });
+  const lookup = mock.method(world.node.engine, 'lookupRecent');
+  await world.build('n', 'n');
+  assert.equal(world.node.indexes.stats.rowsWritten, 1);
+  assert.equal(lookup.mock.callCount(), 0);
+  world.cluster.stopAll();
+});
