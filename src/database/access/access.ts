@@ -145,7 +145,8 @@ export class Access {
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const request = { kind: 'change', by: userField(by)!, roles: rolesField(by), change } as const;
     const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => ({ ...request, epoch }));
-    return { epoch, pending: await this.#pendingNodes(epoch) };
+    // A node that knows a user rejects requests until it has confirmed its copy once (freshness.ts).
+    return { epoch, pending: await this.#pendingNodes(epoch, change.what === 'administrator') };
   }
 
   /**
@@ -165,15 +166,15 @@ export class Access {
     throw new CairnError('access_refused', `${text}; ${advice}`);
   }
 
-  /** The nodes that do not know these rights after `KNOWN_MS`. */
-  async #pendingNodes(epoch: number): Promise<readonly string[]> {
+  /** The nodes that do not know these rights after `KNOWN_MS`, or that lack a required first confirmation. */
+  async #pendingNodes(epoch: number, needsConfirmation = false): Promise<readonly string[]> {
     const { nodeId, others, clock, roundTrips } = this.#options;
     const timeoutMs = KNOWN_MS + 2 * roundTrips.longestMs;
     const { pending } = await barrier(clock, [nodeId, ...others()], timeoutMs, async (node, leftMs) => {
       const known = await this.#endpoint.call(node, { kind: 'known' }, leftMs);
       if (known.epoch < epoch) throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} yet`);
-      // Until its first confirmation, the node would reject the caller's next request.
-      if (known.ageMs === null) throw new CairnError('not_ready', `node "${node}" has not confirmed its copy yet`);
+      if (needsConfirmation && known.ageMs === null)
+        throw new CairnError('not_ready', `node "${node}" has not confirmed its copy yet`);
     });
     return pending;
   }

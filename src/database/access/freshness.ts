@@ -54,7 +54,7 @@ export class Freshness {
 
   /**
    * Starts a round at once if the node rejects requests. A new node may learn of the first user while its first round,
-   * which began before there was a leader, still waits for its timeout.
+   * which began before there was a leader, still waits for its timeout. Overlapping rounds are harmless.
    */
   settingChanged(): void {
     if (this.#timer === null || this.#options.known.problem === null) return;
