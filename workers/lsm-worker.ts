@@ -26,7 +26,7 @@ if (process.platform === 'linux' && niceness > getPriority()) setPriority(nicene
 
 const collectGarbage = garbageCollector();
 
-/** A worker that has written no table for this long is idle. */
+/** A worker that has written no table and no part of a backup for this long is idle. */
 const IDLE_MS = 1000;
 const MAX_UNCOLLECTED_JOBS = 16;
 let uncollectedJobs = 0;
@@ -39,8 +39,13 @@ let idleTimer: NodeJS.Timeout | undefined;
  */
 function collected(answer: JobAnswer): JobAnswer {
   if (++uncollectedJobs >= MAX_UNCOLLECTED_JOBS) collectAll();
-  else idleTimer = setTimeout(collectAll, IDLE_MS).unref();
+  else collectWhenIdle();
   return answer;
+}
+
+function collectWhenIdle(): void {
+  clearTimeout(idleTimer);
+  idleTimer = setTimeout(collectAll, IDLE_MS).unref();
 }
 
 function collectAll(): void {
@@ -87,18 +92,24 @@ function answerOfPart(work: () => unknown): JobAnswer {
   return answer;
 }
 
+function answerOfBackupPart(work: () => unknown): JobAnswer {
+  const answer = answerOfPart(work);
+  collectWhenIdle();
+  return answer;
+}
+
 type BackupTask<Name extends keyof BackupJobs> = { readonly input: BackupJobs[Name]['input'] };
 
 export function copyKeys({ input }: BackupTask<'copyKeys'>): JobAnswer {
-  return answerOfPart(() => backupJobs.copyKeys(input));
+  return answerOfBackupPart(() => backupJobs.copyKeys(input));
 }
 
 export function readRun({ input }: BackupTask<'readRun'>): JobAnswer {
-  return answerOfPart(() => backupJobs.readRun(input));
+  return answerOfBackupPart(() => backupJobs.readRun(input));
 }
 
 export function joinRuns({ input }: BackupTask<'joinRuns'>): JobAnswer {
-  return answerOfPart(() => backupJobs.joinRuns(input));
+  return answerOfBackupPart(() => backupJobs.joinRuns(input));
 }
 
 export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobAnswer {
