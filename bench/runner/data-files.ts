@@ -1,7 +1,8 @@
 // Looks at the files of running servers. A server may delete a file or a folder at any time.
 import fs from 'node:fs';
 import path from 'node:path';
-import { runTool } from './child.js';
+import { Child, runTool } from './child.js';
+import type { Bench } from './row.js';
 
 const BYTES_PER_BLOCK = 512;
 
@@ -16,8 +17,24 @@ export async function dropFromPageCache(folder: string): Promise<void> {
   await runTool('sh', ['-c', script, 'sh', ...filesIn(folder)]);
 }
 
-/** Reads all files once. Some virtual machines evict idle pages within a minute, although memory is free. */
-export async function readIntoPageCache(folder: string): Promise<void> {
+/**
+ * Runs `work` with all files of the benchmark in the page cache. Some virtual machines evict idle pages within seconds,
+ * although memory is free, so vmtouch locks the pages if it is installed and permitted to.
+ */
+export async function withFilesCached<T>({ folder, say }: Bench, work: () => Promise<T>): Promise<T> {
+  const lock = new Child('vmtouch', 'stdbuf', ['-oL', 'vmtouch', '-l', '-m', '100G', folder]);
+  try {
+    await readIntoPageCache(folder);
+    await lock
+      .line((line) => (line.startsWith('LOCKED') ? line : null))
+      .catch(() => say(`the system may evict files, because vmtouch has not locked them: ${lock.lastLines()}`));
+    return await work();
+  } finally {
+    await lock.stop();
+  }
+}
+
+async function readIntoPageCache(folder: string): Promise<void> {
   const script = 'for file; do dd if="$file" of=/dev/null bs=1M status=none || [ ! -e "$file" ] || exit; done';
   await runTool('sh', ['-c', script, 'sh', ...filesIn(folder)]);
 }

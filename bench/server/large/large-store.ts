@@ -1,6 +1,6 @@
 // The rows `large-*`: one node whose data is six times its cache, beside etcd and MongoDB.
 import { Prng } from '../../../sim/prng.js';
-import { dropFromPageCache, readIntoPageCache } from '../../runner/data-files.js';
+import { dropFromPageCache, withFilesCached } from '../../runner/data-files.js';
 import { RequestSequence, type Replayed } from '../../runner/replay.js';
 import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../../runner/row.js';
 import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.js';
@@ -31,12 +31,13 @@ async function cpuTimes(bench: Bench): Promise<Figure[]> {
   for (const [workload, bar] of CPU_BARS) {
     const name = `large-cpu-${workload.name}`;
     const sequences = stores.map((store) => sequenceOf(name, workload, store));
-    await readIntoPageCache(bench.folder);
     const rounds: Replayed[][] = [];
-    for (let round = bench.quick ? 0 : -WARM_UP_ROUNDS; round < bench.rounds; round++) {
-      const results = await Promise.all(sequences.map((sequence) => sequence.round(bench.seconds)));
-      if (round >= 0) rounds.push(results);
-    }
+    await withFilesCached(bench, async () => {
+      for (let round = bench.quick ? 0 : -WARM_UP_ROUNDS; round < bench.rounds; round++) {
+        const results = await Promise.all(sequences.map((sequence) => sequence.round(bench.seconds)));
+        if (round >= 0) rounds.push(results);
+      }
+    });
     const [large, small] = stores.map((store, i) => ({
       name: sizeOf(store),
       unit: 'µs',
@@ -77,8 +78,7 @@ async function rates(
     };
     return { name: store.name, run, cores };
   });
-  await readIntoPageCache(bench.folder);
-  const results = await interleave(bench.rounds, bench.seconds, contestants, bench.say);
+  const results = await withFilesCached(bench, () => interleave(bench.rounds, bench.seconds, contestants, bench.say));
   const [ours, ...others] = contestants.map((contestant, i): Series => ({
     name: contestant.name,
     unit: '/s',
