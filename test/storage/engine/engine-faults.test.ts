@@ -256,6 +256,7 @@ test('Rule install-by-manifest: a table is synced, then its directory, then the 
     'syncDirectory directory',
     ...toManifest,
     'remove table',
+    'remove table',
   ]);
   await engine.close();
 });
