@@ -96,6 +96,11 @@ export class Metrics {
     );
     engineCounter('cairn_compactions_total', 'Compactions finished', 'compactions');
     engineGauge('cairn_compaction_running', '1 while a compaction runs', 'compactionRunning');
+    engineGauge(
+      'cairn_compaction_backlog_tables',
+      'Tables in level 0, plus the overflow of level 1. Large writes are throttled from 12 on',
+      'compactionBacklogTables',
+    );
     engineCounter('cairn_compaction_read_bytes_total', 'Bytes read by compactions', 'compactionReadBytes');
     engineCounter('cairn_compaction_written_bytes_total', 'Bytes written by compactions', 'compactionWrittenBytes');
     engineGauge(

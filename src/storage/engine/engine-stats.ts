@@ -18,6 +18,7 @@ export interface EngineStats {
   readonly flushedBytes: number;
   readonly compactions: number;
   readonly compactionRunning: boolean;
+  readonly compactionBacklogTables: number;
   readonly compactionReadBytes: number;
   readonly compactionWrittenBytes: number;
   readonly blockCacheBytes: number;
@@ -44,6 +45,7 @@ export function collectStats(
     flushedBytes: flushes.flushedBytes,
     compactions: compactor.compactions,
     compactionRunning: compactor.running,
+    compactionBacklogTables: compactor.backlogTables,
     compactionReadBytes: compactor.readBytes,
     compactionWrittenBytes: compactor.writtenBytes,
     blockCacheBytes: cache.bytes,
