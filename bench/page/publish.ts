@@ -32,7 +32,12 @@ export function publish(files: readonly string[]): string[] {
 }
 
 function readRun(file: string): SavedRun {
-  const run = JSON.parse(fs.readFileSync(file, 'utf8')) as SavedRun | null;
+  let run: SavedRun | null = null;
+  try {
+    run = JSON.parse(fs.readFileSync(file, 'utf8')) as SavedRun | null;
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+  }
   if (run?.seconds === undefined) throw new Error(`${file}: expected a file that --json has written`);
   return run;
 }
