@@ -50,7 +50,7 @@ export class Child {
   }
 
   /** Resolves with the first result of `find` that is not null, over past and future lines. */
-  async line<T>(find: (line: string) => T | null): Promise<T> {
+  async line<T>(find: (line: string) => T | null, timeoutMs: number = READY_TIMEOUT_MS): Promise<T> {
     for (const line of this.#lines) {
       const found = find(line);
       if (found !== null) return found;
@@ -71,7 +71,7 @@ export class Child {
         done();
         resolve(found);
       };
-      const timer = setTimeout(() => fail(`was not ready within ${READY_TIMEOUT_MS / 1000} s`), READY_TIMEOUT_MS);
+      const timer = setTimeout(() => fail(`was not ready within ${timeoutMs / 1000} s`), timeoutMs);
       if (this.#exited) fail('ended before it was ready');
       else this.#waiting.add(hear);
     });

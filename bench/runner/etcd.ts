@@ -12,16 +12,31 @@ const PUTS_PER_TRANSACTION = 100;
 const FILL_CONNECTIONS = 8;
 /** The default of 2 GiB is too small for the large store. */
 const QUOTA_BYTES = 8 * 2 ** 30;
+/** A large store rebuilds its index at a restart. */
+const READY_TIMEOUT_MS = 300_000;
+
+interface Member {
+  readonly name: string;
+  readonly client: string;
+  readonly peer: string;
+}
 
 /** A cluster of etcd. Its leader gets all requests, over gRPC. */
 export class Etcd {
-  readonly leader: Target;
-  readonly #children: readonly Child[];
+  readonly #folder: string;
+  readonly #members: readonly Member[];
   readonly #seeds = new Prng(1);
+  #children: readonly Child[] = [];
+  #leaderPort = 0;
 
-  private constructor(children: readonly Child[], port: number) {
-    this.#children = children;
-    this.leader = { protocol: 'grpc', port, cpuMs: () => children.reduce((sum, child) => sum + child.cpuMs(), 0) };
+  private constructor(folder: string, members: readonly Member[]) {
+    this.#folder = folder;
+    this.#members = members;
+  }
+
+  get leader(): Target {
+    const cpuMs = (): number => this.#children.reduce((sum, child) => sum + child.cpuMs(), 0);
+    return { protocol: 'grpc', port: this.#leaderPort, cpuMs };
   }
 
   /** Throws Unavailable when a tool is not installed. */
@@ -36,20 +51,36 @@ export class Etcd {
       client: `127.0.0.1:${firstPort + 2 * i}`,
       peer: `http://127.0.0.1:${firstPort + 2 * i + 1}`,
     }));
+    const etcd = new Etcd(folder, members);
+    await etcd.#launch();
+    return etcd;
+  }
+
+  /**
+   * Call this after a bulk load. etcd 3.4 copies a buffer for each read (etcd-io/etcd#12933), and the buffer keeps the
+   * size that the load has given it. Reads are then far slower than after a restart. The leader may change.
+   */
+  async restart(): Promise<void> {
+    // After SIGKILL, replaying the last writes would enlarge the buffer again.
+    for (const child of this.#children) await child.stop();
+    await this.#launch();
+  }
+
+  async #launch(): Promise<void> {
+    const members = this.#members;
     const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join(',');
-    const children = members.map(({ name, client, peer }) => {
+    this.#children = members.map(({ name, client, peer }) => {
       return new Child(`etcd ${name}`, 'etcd', [
-        ...['--name', name, '--data-dir', path.join(folder, `etcd-${name}`)],
+        ...['--name', name, '--data-dir', path.join(this.#folder, `etcd-${name}`)],
         ...['--listen-client-urls', `http://${client}`, '--advertise-client-urls', `http://${client}`],
         ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
         ...['--initial-cluster', cluster, '--initial-cluster-state', 'new'],
         ...['--quota-backend-bytes', String(QUOTA_BYTES)],
       ]);
     });
-    await Promise.all(
-      children.map((child) => child.line((line) => (/ready to serve client requests/.test(line) ? true : null))),
-    );
-    return new Etcd(children, await leaderPort(members.map(({ client }) => client)));
+    const findReady = (line: string): true | null => (line.includes('ready to serve client requests') ? true : null);
+    await Promise.all(this.#children.map((child) => child.line(findReady, READY_TIMEOUT_MS)));
+    this.#leaderPort = await leaderPort(members.map(({ client }) => client));
   }
 
   /** Random requests over `clients` connections, with `streams` requests in flight on each. */
@@ -63,6 +94,7 @@ export class Etcd {
       etcdTxn(items.slice(i * PUTS_PER_TRANSACTION, (i + 1) * PUTS_PER_TRANSACTION)),
     );
     await replayAll(this.leader, requests, FILL_CONNECTIONS);
+    await this.restart();
   }
 
   async stop(): Promise<void> {

@@ -1,4 +1,5 @@
 // The rows `large-*`: one node whose data is six times its cache, beside etcd and MongoDB.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Prng } from '../../../sim/prng.js';
 import { dropFromPageCache, withFilesCached } from '../../runner/data-files.js';
 import { RequestSequence, type Replayed } from '../../runner/replay.js';
@@ -9,6 +10,9 @@ import { GET, RANGE, YCSB, type Workload } from './workloads.js';
 
 /** V8 compiles the hot code in these rounds, and the cache fills. */
 const WARM_UP_ROUNDS = 5;
+const IDLE_CORES = 0.2;
+const IDLE_POLL_MS = 250;
+const MAX_IDLE_WAIT_MS = 30_000;
 const CPU_BARS = new Map<Workload, Bar>([
   [GET, { reach: 2, aim: 1.5, better: 'lower' }],
   [RANGE, { reach: 10, aim: 4, better: 'lower' }],
@@ -59,6 +63,18 @@ async function loadRate(bench: Bench): Promise<Figure[]> {
   return [ratioFigure('large-load-etcd', `loading ${sizeOf(cairn)}`, bar, seriesOf(cairn), seriesOf(etcd))];
 }
 
+/** A store's garbage collection or compaction may outlast its round, and would slow down the next store. */
+async function untilIdle(stores: readonly LoadedStore[]): Promise<void> {
+  const cpuMs = (): number => stores.reduce((sum, { target }) => sum + target.cpuMs(), 0);
+  for (let waitedMs = 0; waitedMs < MAX_IDLE_WAIT_MS; waitedMs += IDLE_POLL_MS) {
+    const before = cpuMs();
+    await sleep(IDLE_POLL_MS);
+    // Without /proc, CPU times are NaN.
+    const isBusy = cpuMs() - before > IDLE_CORES * IDLE_POLL_MS;
+    if (!isBusy) return;
+  }
+}
+
 /** One figure for each peer. */
 async function rates(
   bench: Bench,
@@ -68,11 +84,12 @@ async function rates(
 ): Promise<Figure[]> {
   const cairn = await largeCairn(bench);
   const name = `large-${workload.name}`;
-  const contestants = [cairn, ...peers].map((store) => {
+  const stores = [cairn, ...peers];
+  const contestants = stores.map((store) => {
     const sequence = sequenceOf(name, workload, store);
     const cores: number[] = [];
     const run = async (seconds: number): Promise<number> => {
-      const { perSecond, generatorCores } = await sequence.round(seconds);
+      const { perSecond, generatorCores } = await sequence.round(seconds, () => untilIdle(stores));
       cores.push(generatorCores);
       return perSecond;
     };

@@ -28,9 +28,12 @@ export const largeCairn = shared((bench) => loadCairn(bench, 'large', largeKeys(
 /** The same kind of data, but little enough to stay in memory. */
 export const smallCairn = shared((bench) => loadCairn(bench, 'small', bench.quick ? 2000 : 100_000));
 
-export const largeEtcd = shared(async (bench) =>
-  fill(bench, etcdStore(await Etcd.start(bench.folder, 1)), largeKeys(bench), COMPARED_BATCHES),
-);
+export const largeEtcd = shared(async (bench): Promise<LoadedStore> => {
+  const etcd = await Etcd.start(bench.folder, 1);
+  const loaded = await fill(bench, etcdStore(etcd), largeKeys(bench), COMPARED_BATCHES);
+  await etcd.restart();
+  return loaded;
+});
 
 /** To save time, MongoDB is loaded with its default cache. Its rate of loading is therefore not comparable. */
 export const largeMongo = shared(async (bench): Promise<LoadedStore> => {
