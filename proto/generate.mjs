@@ -1,14 +1,14 @@
 // `node proto/generate.mjs [OUTPUT_DIR...]` generates src/encoding/codec/generated/ from the .proto files in
 // this folder, and copies the result to each OUTPUT_DIR (for example dist), as tsc does not.
-import { cpSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const { pbjs, pbts } = createRequire(import.meta.url)('protobufjs-cli');
 const proto = dirname(fileURLToPath(import.meta.url));
 const generated = join(proto, '../src/encoding/codec/generated');
-const flags = ['--wrap', 'esm', '--dependency', 'protobufjs/minimal.js', '--force-number'];
+const flags = ['--dependency', 'protobufjs/minimal.js', '--force-number'];
 const leftOut = ['create', 'verify', 'convert', 'delimited', 'typeurl', 'service'].map((part) => `--no-${part}`);
 
 function run(tool, args) {
@@ -25,14 +25,26 @@ function edit(path, pattern, replacement) {
   writeFileSync(path, after);
 }
 
-mkdirSync(generated, { recursive: true });
-for (const file of readdirSync(proto).filter((entry) => entry.endsWith('.proto'))) {
-  const name = basename(file, '.proto');
+function compile(name, script, more) {
+  // A separate root keeps these messages apart from other protobufjs messages of an application.
+  const options = ['--target', 'static-module', ...flags, '--root', `cairn-${name}`, ...leftOut, ...more];
+  return run(pbjs, [...options, '--out', script, join(proto, `${name}.proto`)]);
+}
+
+/** CommonJS, which etcd-protocol.ts can load on demand. There an `int64` is a number, and a `uint64` is a bigint. */
+async function generateEtcd() {
+  const script = join(generated, 'etcd.cjs');
+  await compile('etcd', script, ['--wrap', 'commonjs', '--no-comments']);
+  edit(script, '$util.Long ? $util.Long.fromBits(0,0,false) : 0', '0');
+  edit(script, '$util.Long ? $util.Long.fromBits(0,0,true) : 0', '0n');
+  const halves = '{ low: Number($2 & 0xffffffffn), high: Number($2 >> 32n) }';
+  edit(script, /!== 0(\)\)\s+writer[^;]+)\.uint64\((message\.\w+)\)/g, `!== 0n$1.uint64(${halves})`);
+}
+
+async function generateOwn(name) {
   const script = join(generated, `${name}.js`);
   const types = join(generated, `${name}.d.ts`);
-  // A separate root keeps these messages apart from other protobufjs messages of an application.
-  const root = ['--root', `cairn-${name}`];
-  await run(pbjs, ['--target', 'static-module', ...flags, ...root, ...leftOut, '--out', script, join(proto, file)]);
+  await compile(name, script, ['--wrap', 'esm']);
   await run(pbts, ['--out', types, script]);
   // 64-bit fields are always numbers (see Uint53Reader), also when the library `long` is installed.
   edit(script, '$util.Long ? $util.Long.fromBits(0,0,true) : 0', '0');
@@ -42,6 +54,11 @@ for (const file of readdirSync(proto).filter((entry) => entry.endsWith('.proto')
   edit(script, /message\.\w+ = "\w+";/g, 'if (hasMember) $& hasMember = true;');
   edit(types, 'import Long = require("long");\n', '');
 }
+
+mkdirSync(generated, { recursive: true });
+await generateOwn('client');
+await generateOwn('peer');
+await generateEtcd();
 for (const outputDir of process.argv.slice(2)) {
   cpSync(generated, join(outputDir, 'src/encoding/codec/generated'), { recursive: true });
 }

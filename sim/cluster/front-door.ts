@@ -155,6 +155,8 @@ function needsOf(command: Command): readonly Need[] {
   switch (command.kind) {
     case 'batch':
       return command.operations.map(({ key }) => needOf('write', key));
+    case 'etcd':
+      throw new Error('the clients of the etcd keyspace do not use this service');
     case 'deleteUnchanged':
       return command.keys.map((key) => needOf('write', key));
     case 'txn':

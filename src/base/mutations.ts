@@ -92,6 +92,7 @@ export const MUTATIONS = {
   'membership-any-directory': 'a member gets messages although its node has a new data directory',
   'replica-serves-before-own-entry': 'a new leader evaluates before its first entry is applied',
   'store-fetched-outlives-write': 'a write is evaluated over a row from disk that another write has changed since',
+  'store-range-misses-applied': 'a write over a range misses the rows that were applied while the range was scanned',
   'replica-overlay-kept': 'conditions are evaluated over replaced writes of an earlier term',
   'replica-overlay-ignored': "conditions are evaluated without the leader's unapplied writes",
   'replica-replaced-answered': 'a write whose log entry was replaced is answered with success',

@@ -143,6 +143,13 @@ const VERSIONS = {
     /** `appends` and `append_replies` of a PeerFrame. An earlier release would skip them, and replicate nothing. */
     'packed-appends',
   ],
+  14: [
+    /**
+     * The etcd keyspace: records with etcd's fields, the namespace ATTACHMENTS, the command `etcd` and the RPCs about
+     * the keyspace. An earlier release would reject such a record as damaged.
+     */
+    'etcd',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

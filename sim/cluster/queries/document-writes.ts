@@ -147,6 +147,7 @@ function changesOf(command: Command | TxnOperation, answer: Answer): Change[] {
     }
     case 'get':
     case 'deleteUnchanged':
+    case 'etcd':
       return [];
   }
 }

@@ -31,7 +31,7 @@ export interface FollowedWatch {
 export interface UserRights {
   readonly principal: Principal;
   keyRefusal(right: 'read' | 'write', bytes: Uint8Array, start?: number, length?: number): CairnError | null;
-  rangeRefusal(right: 'read', range: KeyRange): CairnError | null;
+  rangeRefusal(right: 'read' | 'write', range: KeyRange): CairnError | null;
   maySeeIndex(prefix: Uint8Array): boolean;
   follow(watch: FollowedWatch): void;
 }

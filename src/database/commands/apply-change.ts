@@ -2,7 +2,8 @@
 // do. They must change in the same log entry, or a crash would leave them inconsistent. So every
 // write of a user's key goes through `applyChange`, which writes the row, adds the rows derived
 // from the new value and deletes those derived from the old one. The derived rows are those of the
-// expiry index (expiry-rows.ts) and of the indexes that users define (index-rows.ts).
+// expiry index (expiry-rows.ts) and of the indexes that users define (index-rows.ts). The keys of the
+// etcd keyspace take `applyEtcdChange` instead (etcd/change.ts).
 
 import type { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
@@ -11,13 +12,18 @@ import { recordExpiresAt } from '../../storage/lsm/record.js';
 import { EXPIRIES, USER_DATA } from '../../storage/lsm/row-key.js';
 import { EXPIRY_KEY_BYTES, writeExpiryKey } from './expiry-rows.js';
 import type { Key } from './key.js';
-import { NOT_HERE, type IndexUpkeep, type ValueToStore, type Version } from './state.js';
+import { NOT_HERE, type EtcdUpkeep, type IndexUpkeep, type ValueToStore, type Version } from './state.js';
 import { entryProblem } from './write-limits.js';
 
 /**
  * The derived rows of a version that a write replaces: the key of its expiry row, if it has one.
  */
 export type StaleRows = Uint8Array | null;
+
+interface Upkeep {
+  readonly indexes: Pick<IndexUpkeep, 'change'>;
+  readonly etcd: EtcdUpkeep | null;
+}
 
 const EXPIRY_ROW_BYTES = ROW_OVERHEAD_BYTES + EXPIRY_KEY_BYTES;
 const scratch = new Uint8Array(EXPIRY_KEY_BYTES);
@@ -29,7 +35,7 @@ const scratch = new Uint8Array(EXPIRY_KEY_BYTES);
  */
 export function applyChange(
   rows: RowWriter,
-  indexes: Pick<IndexUpkeep, 'change'>,
+  { indexes, etcd }: Upkeep,
   key: Key,
   value: ValueToStore | null,
   expiresAt: Revision,
@@ -37,6 +43,7 @@ export function applyChange(
   revision: Revision,
   own: Revision = 0,
 ): void {
+  if (etcd !== null && own === 0 && etcd.change(rows, key, value, expiresAt, revision)) return;
   if (value === null) rows.delete(USER_DATA, key, own);
   else rows.put(USER_DATA, key, value.value, expiresAt, value.contentType, own);
   // Nobody ever sees a value that expires at its own revision. Derived rows need no hash, because

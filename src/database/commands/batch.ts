@@ -76,7 +76,7 @@ export const BATCH: CommandSpec<Batch> = {
       if (violation !== null) return violation;
       const put = operation.kind === 'put' ? operation : null;
       const expiresAt = put === null ? 0 : endOf(put.expiry, revision, state.clockLag);
-      if (writes[i]!) applyChange(rows, state.indexes, operation.key, put, expiresAt, stale[i] ?? null, revision);
+      if (writes[i]!) applyChange(rows, state, operation.key, put, expiresAt, stale[i] ?? null, revision);
       return put === null ? { revision: answered, deleted: writes[i]! } : { revision: answered };
     });
     return dropIfTooLarge(rows, state.indexes, limits.maxEntryBytes) ?? { revision: answered, results };
@@ -117,7 +117,7 @@ function evaluateBlindPuts(
   for (let i = 0; i < puts.length; i++) {
     const put = puts[i]!;
     const violation = state.violation(put.key, put);
-    if (violation === null) applyChange(rows, state.indexes, put.key, put, 0, null, revision);
+    if (violation === null) applyChange(rows, state, put.key, put, 0, null, revision);
     else results[i] = violation;
     isChange ||= violation === null;
   }

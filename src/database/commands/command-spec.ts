@@ -1,4 +1,5 @@
 import type { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Feature } from '../../base/versions.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
@@ -57,6 +58,7 @@ export interface CommandSpec<C extends Command, Fields = RequestFields> extends 
 /** The rights of a user (access/identity.ts). */
 export interface KeyRights {
   keyRefusal(right: 'read' | 'write', key: Uint8Array): CairnError | null;
+  rangeRefusal(right: 'read' | 'write', range: KeyRange): CairnError | null;
 }
 
 /** Where commands go once they are split. */

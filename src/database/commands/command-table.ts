@@ -13,6 +13,7 @@ import type { CommandSpec } from './command-spec.js';
 import type { Command } from './command.js';
 import { DELETE } from './delete.js';
 import { DELETE_UNCHANGED } from './delete-unchanged.js';
+import { ETCD } from './etcd/spec.js';
 import { PATCH } from './patch.js';
 import { PUT } from './put.js';
 import { TXN } from './txn.js';
@@ -25,6 +26,7 @@ export const COMMANDS: { readonly [C in Command as C['kind']]: CommandSpec<C> } 
   batch: BATCH,
   txn: TXN,
   deleteUnchanged: DELETE_UNCHANGED,
+  etcd: ETCD,
 };
 
 /** A put skips the lookup by name, which V8 makes megamorphic once it has seen several kinds. */

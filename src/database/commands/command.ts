@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
+import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { Condition } from './condition.js';
 import type { Key } from './key.js';
@@ -11,7 +12,7 @@ import type { Key } from './key.js';
  * The bytes of a command are views, valid until the call that it is passed to returns. `ownCommand`
  * copies them.
  */
-export type Command = Put | Delete | Patch | Batch | Txn | DeleteUnchanged;
+export type Command = Put | Delete | Patch | Batch | Txn | DeleteUnchanged | EtcdCommand;
 
 export interface Put extends Idempotent {
   readonly kind: 'put';
@@ -84,6 +85,14 @@ export interface Txn extends Idempotent {
   readonly failure: readonly TxnOperation[];
   /** The transaction already owns its bytes, so they need no copy. */
   readonly isOwn?: true;
+}
+
+/** A write of the etcd API. Unlike other commands, it always owns its bytes. */
+export interface EtcdCommand extends Idempotent {
+  readonly kind: 'etcd';
+  /** The partition of the etcd keyspace. */
+  readonly partition: number;
+  readonly write: EtcdWrite;
 }
 
 export type TxnOperation = ((Put | Delete | Patch) & { readonly condition: null }) | Get | Increment;
@@ -182,7 +191,7 @@ export const MIN_TTL_SECONDS = 0.001;
 export const MAX_TTL_SECONDS = 1_000_000_000;
 
 /** The result of a command that was executed. */
-export interface Answer {
+export interface Answer extends EtcdResult {
   /** The revision of the write. If nothing was written, the revision of the state that was read. */
   readonly revision: Revision;
   /** Whether a delete found a value. */

@@ -30,10 +30,11 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
     let deletedCount = 0;
     // It looks at all keys, so that the caller reads all missing ones from disk at once.
     for (const key of keys) {
+      if (state.etcd?.kindOf(key) === 'reserved') continue;
       const version = state.read(key);
       if (version === NOT_HERE) isKnown = false;
       if (!isKnown || version === null || version.revision > upTo) continue;
-      applyChange(rows, state.indexes, key, null, 0, staleRowsOf(key, version), revision);
+      applyChange(rows, state, key, null, 0, staleRowsOf(key, version), revision);
       deletedCount++;
     }
     if (!isKnown) return 'needs-fetch';

@@ -22,7 +22,7 @@ export const DELETE: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
     const failure = condition === null ? null : failureOf(condition, version, state);
     if (failure !== null) return failure;
     if (version === null) return { revision: state.revision, deleted: false };
-    applyChange(rows, state.indexes, key, null, 0, staleRowsOf(key, version), revision);
+    applyChange(rows, state, key, null, 0, staleRowsOf(key, version), revision);
     return { revision, deleted: true };
   },
 

@@ -32,7 +32,7 @@ export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
       const violation = after.value === before?.value ? null : state.violation(key, after);
       if (violation !== null) return violation;
       const expiresAt = expiryOf(after, revision, state.clockLag);
-      applyChange(rows, state.indexes, key, after, expiresAt, staleRowsOf(key, version), revision);
+      applyChange(rows, state, key, after, expiresAt, staleRowsOf(key, version), revision);
       return { revision };
     } catch (error) {
       return errorOrThrow(error);

@@ -1,7 +1,9 @@
 import type { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { recordPayloadStart } from '../../storage/lsm/record.js';
+import type { Expiry } from './command.js';
 import type { Index } from './index-rows.js';
 import type { Key } from './key.js';
 
@@ -17,6 +19,10 @@ export interface State {
    * first. The version is valid until the next call. The default `namespace` is USER_DATA.
    */
   read(key: Key, namespace?: number): Version | null;
+  /** Returns all rows of a range. The rows are valid for the whole evaluation. */
+  readRange(range: WantedRange): RangeRows | NeedsFetch;
+  /** The revision of the partition's last entry. After this call, an answer waits until that entry is applied. */
+  logRevision(): Revision;
   /** The revision of the newest version or tombstone that the last `read` met, or 0. */
   readonly lastChange: Revision;
   /** Returns the error for a value that violates the schema of its key's prefix, or null. */
@@ -28,6 +34,33 @@ export interface State {
   /** The time from which the retention of a retry's record counts (rule retries-meet-their-record). */
   retentionStart(revision: Revision): Revision;
   readonly indexes: IndexUpkeep;
+  /** Null except in the partition of the etcd keyspace. */
+  readonly etcd: EtcdUpkeep | null;
+}
+
+export interface WantedRange extends KeyRange {
+  readonly namespace: number;
+  /** If false, each record has only its header. */
+  readonly withValues: boolean;
+}
+
+export interface RangeRow extends Version {
+  readonly key: Uint8Array;
+}
+
+export interface RangeRows {
+  /** In the order of their keys. */
+  readonly rows: readonly RangeRow[];
+  /** False if the range exceeds the limits of a write. `rows` then has only some of its rows. */
+  readonly isWhole: boolean;
+}
+
+/** Applies the rules of the etcd keyspace to Cairn's own commands (etcd/native-writes.ts). */
+export interface EtcdUpkeep {
+  /** As `etcdKindOf`, but null for every key until the keyspace is enabled. */
+  kindOf(key: Key): 'key' | 'reserved' | null;
+  /** Writes the change, or has the evaluation repeated or rejected. Returns false for a key outside the keyspace. */
+  change(rows: RowWriter, key: Key, value: ValueToStore | null, expiresAt: Revision, revision: Revision): boolean;
 }
 
 export interface IndexRowsSize {
@@ -75,6 +108,8 @@ export interface IndexUpkeep {
 export interface ValueToStore {
   readonly value: Uint8Array;
   readonly contentType: string;
+  /** Null if the write keeps the key's expiry. */
+  readonly expiry?: Expiry | null;
 }
 
 export interface Version {

@@ -188,7 +188,7 @@ export function writeChanges(
   for (const { key, content } of changes) {
     const expiresAt = content === null ? 0 : expiryOf(content, revision, state.clockLag);
     const stale = content === null || expiresAt !== 0 ? staleRowsOf(key, state.read(key)) : null;
-    applyChange(rows, state.indexes, key, content, expiresAt, stale, revision, own);
+    applyChange(rows, state, key, content, expiresAt, stale, revision, own);
   }
   const problem = dropIfTooLarge(rows, state.indexes, maxEntryBytes);
   if (problem !== null) throw problem;

@@ -14,6 +14,10 @@ export const MAX_BATCH_KEYS = 10_000;
 /** The limit for one write in one partition. It counts new rows and deleted ones. */
 export const MAX_INDEX_ROWS = 20_000;
 
+/** The limits for all ranges that one write reads. They bound its memory, and how long it holds the event loop. */
+export const MAX_RANGE_ROWS = 100_000;
+export const MAX_RANGE_BYTES = 32 << 20;
+
 /** HTTP clients know the limit as `limitBytes`, and clients of the binary protocol as `maxValueBytes`. */
 export function valueProblem(length: number, maxValueBytes: number, what = 'value'): CairnError | null {
   if (length <= maxValueBytes) return null;

@@ -108,6 +108,13 @@ export class LeaderLocks implements LockTable {
     return this.isUsed && this.#holderOf(group, key) !== null;
   }
 
+  /** The keys of all intents in the partition that have no resolve in the log yet. */
+  lockedKeys(group: Group): Uint8Array[] {
+    const applied = [...this.#options.records.of(group.partition).intents.values].flatMap(({ keys }) => keys);
+    const appended = this.#partitions[group.partition]?.appended.values.flatMap(({ keys }) => keys) ?? [];
+    return [...applied, ...appended.map(({ bytes }) => bytes)].filter((key) => this.isKeyLocked(group, key));
+  }
+
   /** Since when writes wait in the partition; Infinity if none does. */
   oldestWaitMs(partition: number): number {
     return this.#partitions[partition]?.waiting[0]?.sinceMs ?? Infinity;

@@ -1,11 +1,13 @@
 import type { CairnError } from '../../base/errors.js';
+import { etcdPartition } from '../../base/etcd-keys.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
 import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { ValueToStore } from '../commands/state.js';
+import { NativeWrites } from '../commands/etcd/native-writes.js';
+import type { NeedsFetch, RangeRows, ValueToStore, WantedRange } from '../commands/state.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
 import type { Fetched } from './fetched.js';
@@ -26,6 +28,9 @@ const MAX_RETENTION_DELAY = 30 * 86_400_000 * REVISIONS_PER_MS;
  */
 export class EvaluationState implements State {
   readonly indexes: IndexChanges;
+  etcd: NativeWrites | null = null;
+  readonly #nativeWrites = new NativeWrites(this);
+  readonly #etcdPartition: number;
   readonly #engine: Engine;
   readonly #host: Pick<GroupHost, 'clockLag' | 'clusterClocks'>;
   readonly #validator: ValueValidator;
@@ -39,8 +44,14 @@ export class EvaluationState implements State {
   lastChange: Revision = 0;
   /** Keys that must be read from disk first. */
   #missing: MissingKey[] = [];
+  #missingRanges: WantedRange[] = [];
 
-  constructor(engine: Engine, validator: ValueValidator, host: Pick<GroupHost, 'clockLag' | 'clusterClocks'>) {
+  constructor(
+    engine: Engine,
+    validator: ValueValidator,
+    host: Pick<GroupHost, 'clockLag' | 'clusterClocks' | 'groups'>,
+  ) {
+    this.#etcdPartition = etcdPartition(host.groups.length);
     this.indexes = new IndexChanges(engine);
     this.#engine = engine;
     this.#host = host;
@@ -58,6 +69,8 @@ export class EvaluationState implements State {
     this.isUnapplied = false;
     this.#hasExpired = false;
     if (this.#missing.length > 0) this.#missing = [];
+    if (this.#missingRanges.length > 0) this.#missingRanges = [];
+    this.etcd = group.partition === this.#etcdPartition ? this.#nativeWrites.open() : null;
     this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
     this.indexes.open(group, this.#validator.indexes, fetched?.indexRows ?? null);
     return this;
@@ -66,6 +79,10 @@ export class EvaluationState implements State {
   /** The keys that the last evaluation missed. Later evaluations do not add to the list. */
   takeMissing(): readonly MissingKey[] {
     return this.#missing.splice(0);
+  }
+
+  takeMissingRanges(): readonly WantedRange[] {
+    return this.#missingRanges.splice(0);
   }
 
   get schemaEpoch(): number {
@@ -92,6 +109,18 @@ export class EvaluationState implements State {
    */
   get revision(): Revision {
     return this.#hasExpired ? this.#timestamp : Math.max(this.#group!.lastRevision, 1);
+  }
+
+  logRevision(): Revision {
+    this.isUnapplied = true;
+    return this.#group!.raft.lastRevision;
+  }
+
+  readRange(range: WantedRange): RangeRows | NeedsFetch {
+    this.isUnapplied = true;
+    const found = this.#fetched?.ranges?.find(range, this.#timestamp) ?? null;
+    if (found === null) this.#missingRanges.push(range);
+    return found ?? 'needs-fetch';
   }
 
   read(key: Key, namespace: number = USER_DATA): Version | null {

@@ -5,6 +5,7 @@ import { recordPayloadStart } from '../../storage/lsm/record.js';
 import { USER_DATA } from '../../storage/lsm/row-key.js';
 import { keyName, type Key } from '../commands/key.js';
 import type { TrackedRead, TrackedReads } from '../../replication/groups/tracked-reads.js';
+import type { FetchedRanges } from './fetched-ranges.js';
 import type { FetchedRows } from './fetched-rows.js';
 import { workSpecOf, type Work } from './step.js';
 
@@ -14,6 +15,7 @@ export class Fetched {
   checked: unknown = null;
   /** The index rows of the values that the write replaces. */
   indexRows: FetchedRows | null = null;
+  ranges: FetchedRanges | null = null;
   /** The results of reads from disk. Null means that the row is absent. */
   readonly versions = new WeakMap<TrackedRead, FoundRecord | null>();
   readonly #ofGroup: TrackedReads;
@@ -24,9 +26,9 @@ export class Fetched {
     this.#ofGroup = ofGroup;
   }
 
-  /** How many distinct rows the write has asked the disk for. */
+  /** How many distinct rows and ranges the write has asked the disk for. */
   get rowCount(): number {
-    return this.#reads.size;
+    return this.#reads.size + (this.ranges?.count ?? 0);
   }
 
   /** Call it before the row is read. */
@@ -46,6 +48,7 @@ export class Fetched {
 
   close(): void {
     for (const read of this.#reads.values()) this.#ofGroup.end(read);
+    this.ranges?.close();
   }
 }
 

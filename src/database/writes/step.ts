@@ -47,6 +47,8 @@ export abstract class Step {
    * transaction has a key. Without an age, the step always waits.
    */
   readonly age: Age | null = null;
+  /** It changes users' keys although it has no `txn`, so a mirror rejects it. */
+  readonly changesUserKeys: boolean = false;
   /** Its entry locks its keys. */
   readonly locksKeys: boolean = false;
   /** How long it may wait for locked keys. */

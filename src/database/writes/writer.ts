@@ -12,6 +12,7 @@ import { AssertionFailure } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { bugPlanted } from '../../base/mutations.js';
+import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import type { Features } from '../../base/versions.js';
 import { specOf } from '../commands/command-table.js';
@@ -26,6 +27,7 @@ import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import { CheckLatches, type WriteLatches } from './check-latches.js';
 import { EvaluationState } from './evaluation-state.js';
+import { FetchedRanges } from './fetched-ranges.js';
 import { FetchedRows } from './fetched-rows.js';
 import { Fetched, neededRecord } from './fetched.js';
 import { Idempotency } from './idempotency/idempotency.js';
@@ -39,11 +41,13 @@ import type { ValueValidator } from './value-validator.js';
  * not loop for ever.
  */
 const MAX_REPEATS = 16;
+/** This many writes may scan their ranges at the same time, which bounds the memory for their rows. */
+const MAX_RANGE_SCANS = 4;
 
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;
   readonly engine: Engine;
-  readonly clock: Pick<Clock, 'monotonicMs' | 'defer' | 'setTimer'>;
+  readonly clock: Clock;
   readonly features: Features;
   readonly locks: LockTable;
   readonly validator: ValueValidator;
@@ -60,6 +64,8 @@ export class Writer {
   readOnly: CairnError | null = null;
   readonly #host: GroupHost;
   readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #rangeScans = new Semaphore(MAX_RANGE_SCANS);
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
   readonly #checkLatches: CheckLatches;
@@ -71,6 +77,7 @@ export class Writer {
     this.limits = { maxValueBytes, maxEntryBytes };
     this.#host = host;
     this.#engine = engine;
+    this.#clock = clock;
     this.#state = new EvaluationState(engine, validator, host);
     this.#patches = new PatchAdmission(clock);
     this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs);
@@ -148,10 +155,14 @@ export class Writer {
     const state = this.#state.open(group, revision, fetched, checkStepsOf(work));
     const unknown = this.#validator.refusal(group, state);
     if (unknown !== null) return unknown;
+    const isTwoPhase = state.etcd !== null && work.kind === 'step' && work.txn !== null;
+    const forbidden = isTwoPhase ? state.etcd!.twoPhaseProblem(work.keys) : null;
+    if (forbidden !== null) return forbidden;
     const rows = this.#host.proposing.rowsOf(group);
     const outcome = this.#evaluate(group, work, revision, rows);
     if (outcome === 'needs-fetch' || this.#validator.uncheckedKeys.length > 0) return 'needs-fetch';
     if (state.indexes.isIncomplete) return 'needs-fetch';
+    if (state.etcd !== null && state.etcd.problem !== null) return state.etcd.problem;
     const adopts = this.#validator.adopt(group, rows, work.kind === 'step' && work.adoptsSchemas);
     if (rows.length > this.limits.maxEntryBytes) return tooLarge(rows.length, this.limits.maxEntryBytes);
     if (rows.count === 0) {
@@ -181,7 +192,8 @@ export class Writer {
 
   /** Returns the revision of the entry, if the work may be evaluated now. */
   #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
-    if (this.readOnly !== null && (work.kind !== 'step' || work.txn !== null)) return this.readOnly;
+    if (this.readOnly !== null && (work.kind !== 'step' || work.txn !== null || work.changesUserKeys))
+      return this.readOnly;
     const locks = this.#locks;
     const unread = locks.refusal(group);
     if (unread !== null) return unread;
@@ -264,6 +276,7 @@ export class Writer {
   /** Reads the keys that the last evaluation missed, and has a worker check the values that it left unchecked. */
   async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
     const missing = this.#state.takeMissing();
+    const ranges = this.#state.takeMissingRanges();
     const replaced = this.#state.indexes.takeMissing();
     if (this.#validator.uncheckedKeys.length > 0)
       fetched.checked = await this.#validator.checkInWorker(fetched.checked);
@@ -278,6 +291,10 @@ export class Writer {
         fetched.versions.set(read, neededRecord(work, key, namespace, found));
       }),
     );
+    for (const range of ranges) {
+      const ofWrite = (fetched.ranges ??= new FetchedRanges(group));
+      await this.#rangeScans.run(() => ofWrite.fetch(range, this.#engine, this.#clock));
+    }
     failpoint('store-condition-read');
   }
 
@@ -295,13 +312,13 @@ export class Writer {
     const answer = (late: CairnError | null): void => done(late ?? outcome);
     const failed = (error: unknown): void => done(asCairnError(error));
     if (!host.leadsAlone(group) && !bugPlanted('server-refusal-without-round')) {
-      const { term } = group.raft;
+      const { term, lastIndex } = group.raft;
       const settled = async (): Promise<CairnError | null> => {
         await bound;
         while ((await host.linearize(group)) < timestamp && group.raft.term === term) {
           await host.whenNotFenced(group, timestamp);
         }
-        if (isUnapplied && !bugPlanted('server-refusal-before-commit')) await host.whenApplied(group);
+        if (isUnapplied && !bugPlanted('server-refusal-before-commit')) await host.whenReached(group, lastIndex);
         return group.raft.term === term ? null : host.notServing(group);
       };
       settled().then(answer, failed);

@@ -13,7 +13,7 @@ import type { PartitionMap } from './partition-map.js';
 /** These errors guarantee that the request was not executed, so it can be retried on another leader. */
 const REFUSALS: ReadonlySet<string> = new Set(['not_leader', 'not_ready', 'shutting_down', 'unavailable']);
 /** An idempotent request is also repeated if it may have been executed. */
-const RETRYABLE: ReadonlySet<string> = new Set([...REFUSALS, 'overloaded', 'deadline_exceeded']);
+export const RETRYABLE: ReadonlySet<string> = new Set([...REFUSALS, 'overloaded', 'deadline_exceeded']);
 /** The first and the longest pause between two attempts. */
 const GROUP_PAUSES_MS = [20, 500] as const;
 const PARTITION_PAUSES_MS = [2, 50] as const;

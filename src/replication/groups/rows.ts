@@ -1,7 +1,14 @@
 import { copyInto, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../storage/lsm/record.js';
+import {
+  etcdRecordHeaderBytes,
+  recordHeaderBytes,
+  TOMBSTONE_RECORD,
+  writeEtcdRecordHeader,
+  writeRecordHeader,
+  type EtcdFields,
+} from '../../storage/lsm/record.js';
 import { MAX_USER_KEY_BYTES, USER_DATA } from '../../storage/lsm/row-key.js';
 import { PayloadSlabs } from '../../base/payload-slabs.js';
 
@@ -143,6 +150,15 @@ export class RowWriter {
   delete(namespace: number, key: RowKey, revision: Revision = 0): void {
     const recordStart = this.#headAndKey(namespace, key, TOMBSTONE_RECORD.length, revision);
     this.#bytes.set(TOMBSTONE_RECORD, recordStart);
+  }
+
+  /** Writes a user's row with etcd's fields. `value` null writes a tombstone, which needs only the position. */
+  putEtcd(key: RowKey, value: Uint8Array | null, contentType: string, fields: EtcdFields, revision: Revision): void {
+    if (value === null && fields.position === 0) return this.delete(USER_DATA, key, revision);
+    const recordLength = etcdRecordHeaderBytes(contentType.length) + (value?.length ?? 0);
+    const recordStart = this.#headAndKey(USER_DATA, key, recordLength, revision);
+    const payloadStart = writeEtcdRecordHeader(this.#bytes, recordStart, value === null ? null : contentType, fields);
+    if (value !== null) copyInto(this.#bytes, payloadStart, value);
   }
 
   /**

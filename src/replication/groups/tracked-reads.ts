@@ -14,13 +14,21 @@ export interface TrackedRead extends RowKey {
   isCurrent: boolean;
 }
 
+/** A range that a waiting write has read. It stays current, because it receives every applied row. */
+export interface TrackedRange {
+  /** False once a snapshot has replaced the data. */
+  isCurrent: boolean;
+  rowApplied(row: RowReader): void;
+}
+
 const rows = new RowReader();
 
 export class TrackedReads {
+  readonly ranges = new Set<TrackedRange>();
   readonly #byHash = new Map<number, Set<TrackedRead>>();
 
   get isEmpty(): boolean {
-    return this.#byHash.size === 0;
+    return this.#byHash.size === 0 && this.ranges.size === 0;
   }
 
   /** Call it before the read begins, and `end` when the row is no longer needed. */
@@ -39,10 +47,13 @@ export class TrackedReads {
 
   endAll(): void {
     for (const reads of this.#byHash.values()) for (const read of reads) this.end(read);
+    for (const range of this.ranges) range.isCurrent = false;
+    this.ranges.clear();
   }
 
   endChangedBy({ data, revision }: Entry): void {
     for (rows.open(data, 0, data.length, revision); rows.next();) {
+      for (const range of this.ranges) range.rowApplied(rows);
       const { namespace, keyStart, keyLength } = rows;
       const reads = this.#byHash.get(xxHash32(data, keyStart, keyLength));
       if (reads === undefined) continue;

@@ -17,6 +17,7 @@ import { partitionMap, type PartitionMap } from '../../replication/cluster/parti
 import { Settings } from '../../replication/cluster/settings.js';
 import { Timelines } from '../../replication/cluster/timelines.js';
 import type { IndexSet } from '../../database/commands/index-set.js';
+import { Etcd } from '../../database/etcd/etcd.js';
 import { Feeds } from '../../streams/feeds/feeds.js';
 import { Indexes } from '../../database/indexes/indexes.js';
 import type { MirrorService } from '../../streams/mirror/mirror-service.js';
@@ -74,6 +75,7 @@ export interface Node extends LocalNode, Reads {
   readonly schemas: Schemas;
   readonly indexes: Indexes;
   readonly access: Access;
+  readonly etcd: Etcd;
   readonly backups: Backups | null;
   readonly feeds: Feeds | null;
 }
@@ -241,6 +243,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     watches,
   });
   const { service } = mirror;
+  const etcd = new Etcd({ ...context, ...reads, writer, locks, service });
   // Backups use the local service, because `service` ends streams without a user when authentication is turned on.
   const backups =
     options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));
@@ -275,6 +278,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     timelines,
     schemas,
     indexes,
+    etcd,
     backups: backups ?? null,
     feeds: feeds ?? null,
     async close() {

@@ -1,4 +1,4 @@
-import { readUint53, writeUint53 } from '../../base/bytes.js';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { assert } from '../../base/assert.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
@@ -8,10 +8,11 @@ import type { Revision } from '../../base/times.js';
  * bytes.
  *
  *   flags         u8    bit 0: tombstone; bit 1: expiry follows; bit 2: content type follows;
- *                       bits 3-7: 0
+ *                       bit 3: etcd's fields follow; bits 4-7: 0
  *   expiresAt     u64   little endian, in revision units; only with bit 1
  *   contentType   u8 length, then that many bytes of ASCII; only with bit 2; without it the payload
  *                       is JSON text
+ *   etcd's fields       only with bit 3, little endian: createRevision u64, version u64, lease u64, position u16
  *   payload       the rest
  *
  * A reader refuses unknown flag bits, so that it never misreads the fields of a later version.
@@ -19,7 +20,9 @@ import type { Revision } from '../../base/times.js';
 export const FLAG_TOMBSTONE = 1;
 export const FLAG_EXPIRY = 2;
 export const FLAG_CONTENT_TYPE = 4;
-const KNOWN_FLAGS = FLAG_TOMBSTONE | FLAG_EXPIRY | FLAG_CONTENT_TYPE;
+const FLAG_ETCD = 8;
+const KNOWN_FLAGS = FLAG_TOMBSTONE | FLAG_EXPIRY | FLAG_CONTENT_TYPE | FLAG_ETCD;
+const ETCD_FIELDS_BYTES = 26;
 export const MAX_CONTENT_TYPE_BYTES = 255;
 
 export function recordHeaderBytes(hasExpiry: boolean, contentTypeBytes: number): number {
@@ -93,8 +96,61 @@ export function recordPayloadStart(bytes: Uint8Array, start: number, length: num
   let at = start + 1;
   if ((flags & FLAG_EXPIRY) !== 0) at += 8;
   if ((flags & FLAG_CONTENT_TYPE) !== 0) at += 1 + (at < start + length ? bytes[at]! : length);
+  if ((flags & FLAG_ETCD) !== 0) at += ETCD_FIELDS_BYTES;
   if (at > start + length) throw new CorruptionError('record', `a header within ${length} bytes`, `${at - start}`);
   return at;
 }
 
 export const TOMBSTONE_RECORD: Uint8Array = Uint8Array.of(FLAG_TOMBSTONE);
+
+/** What a version in the etcd keyspace has beside its value. Such a version never has an expiry. */
+export interface EtcdFields {
+  readonly createRevision: Revision;
+  /** The number of puts since the key was created. */
+  readonly version: number;
+  /** 0n for none. */
+  readonly lease: bigint;
+  /** Which write of its transaction made the change. Watches order the changes of a revision by position, then by key. */
+  readonly position: number;
+}
+
+export const NO_ETCD_FIELDS: EtcdFields = { createRevision: 0, version: 0, lease: 0n, position: 0 };
+
+export function etcdRecordHeaderBytes(contentTypeBytes: number): number {
+  return recordHeaderBytes(false, contentTypeBytes) + ETCD_FIELDS_BYTES;
+}
+
+/** Returns the offset of the payload. `contentType` null writes a tombstone. */
+export function writeEtcdRecordHeader(
+  target: Uint8Array,
+  offset: number,
+  contentType: string | null,
+  { createRevision, version, lease, position }: EtcdFields,
+): number {
+  const at = writeRecordHeader(target, offset, 0, contentType ?? '');
+  target[offset]! |= contentType === null ? FLAG_ETCD | FLAG_TOMBSTONE : FLAG_ETCD;
+  writeUint53(target, at, createRevision);
+  writeUint53(target, at + 8, version);
+  writeUint32(target, at + 16, Number(lease & 0xffff_ffffn));
+  writeUint32(target, at + 20, Number(lease >> 32n));
+  target[at + 24] = position;
+  target[at + 25] = position >>> 8;
+  return at + ETCD_FIELDS_BYTES;
+}
+
+export function hasEtcdFields(bytes: Uint8Array, start: number): boolean {
+  return (bytes[start]! & FLAG_ETCD) !== 0;
+}
+
+/** Returns NO_ETCD_FIELDS for a record without these fields. */
+export function recordEtcdFields(bytes: Uint8Array, start: number): EtcdFields {
+  if (!hasEtcdFields(bytes, start)) return NO_ETCD_FIELDS;
+  const at = recordPayloadStart(bytes, start, bytes.length - start) - ETCD_FIELDS_BYTES;
+  const [low, high] = [readUint32(bytes, at + 16), readUint32(bytes, at + 20)];
+  return {
+    createRevision: readUint53(bytes, at),
+    version: readUint53(bytes, at + 8),
+    lease: low === 0 && high === 0 ? 0n : (BigInt(high) << 32n) | BigInt(low),
+    position: bytes[at + 24]! | (bytes[at + 25]! << 8),
+  };
+}

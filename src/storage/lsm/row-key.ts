@@ -32,6 +32,8 @@ export const RETRIES = 3;
 export const EXPIRIES = 4;
 /** The rows of secondary indexes, and the progress of their builds. */
 export const INDEXES = 5;
+/** The keys of each lease of the etcd keyspace (database/commands/etcd/layout.ts). */
+export const ATTACHMENTS = 6;
 export const MAX_INTERNAL_KEY_BYTES = MAX_ROW_KEY_BYTES + REVISION_TRAILER_BYTES;
 /** A read at this revision finds the newest version. */
 export const LATEST: Revision = Number.MAX_SAFE_INTEGER;

@@ -204,7 +204,7 @@ export class ApplyStep extends Step {
         if (hasExpiry === 'needs-fetch' || (mayBeOld && version === NOT_HERE)) isWhole = false;
         else if (!mayBeOld || state.lastChange < revision) {
           if (hasExpiry) putWithoutExpiryRow(rows, state, change);
-          else applyChange(rows, state.indexes, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
+          else applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
           this.highest = Math.max(this.highest, revision);
         }
       }

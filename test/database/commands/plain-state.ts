@@ -12,14 +12,14 @@ const NO_INDEXES: IndexUpkeep = {
 };
 
 /** What a `State` knows where a test has no schemas or indexes, and all clocks are right. */
-export const PLAIN_STATE: Pick<
-  State,
-  'violation' | 'schemaEpoch' | 'clockLag' | 'retentionStart' | 'lastChange' | 'indexes'
-> = {
+export const PLAIN_STATE: Omit<State, 'revision' | 'read'> = {
   lastChange: 0,
   violation: () => null,
   schemaEpoch: 0,
   clockLag: 0,
   retentionStart: (revision) => revision,
   indexes: NO_INDEXES,
+  etcd: null,
+  readRange: () => 'needs-fetch',
+  logRevision: () => 1,
 };

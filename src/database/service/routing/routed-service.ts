@@ -1,4 +1,5 @@
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { etcdKindOf, etcdPartition } from '../../../base/etcd-keys.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { partitionOf } from '../../../base/placement.js';
 import { featureMissing, type Feature, type Features } from '../../../base/versions.js';
@@ -64,6 +65,7 @@ export class RoutedService implements Service {
   readonly #options: RoutedServiceOptions;
   readonly #local: LocalService;
   readonly #map: PartitionMap;
+  readonly #etcdPartition: number;
   readonly #router: Router;
   readonly #sharedEntries: SharedEntries;
   readonly #batchForwarding: BatchForwarding;
@@ -81,6 +83,7 @@ export class RoutedService implements Service {
     this.#options = options;
     this.#local = options.local;
     this.#map = options.map;
+    this.#etcdPartition = etcdPartition(options.local.partitionCount);
     this.#router = new Router(options);
     this.#batchForwarding = new BatchForwarding({ ...options, router: this.#router, route: this.#route });
     this.#sharedEntries = new SharedEntries({
@@ -147,6 +150,9 @@ export class RoutedService implements Service {
   }
 
   #append(partition: number, batch: Batch, done: Done): boolean {
+    // In the etcd keyspace, each request has a revision of its own.
+    const mayHaveEtcdKeys = partition === this.#etcdPartition;
+    if (mayHaveEtcdKeys && batch.operations.some(({ key }) => etcdKindOf(key.bytes) !== null)) return false;
     const { isAlone } = this.#map;
     if (!isAlone && this.#map.leaderOf(partition)?.isLocal !== true) return false;
     if (this.#local.writeNow(partition, batch, done) !== null) return false;

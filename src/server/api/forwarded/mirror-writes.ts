@@ -28,6 +28,7 @@ import { UnaryRequests, type AnswerSink, type CallKind } from '../binary/unary-r
 import { BATCH } from '../operations/batch.js';
 import type { BinaryRequest, Session } from '../operations/binary-request.js';
 import { DELETE } from '../operations/delete.js';
+import { ETCD_WRITE } from '../operations/etcd-write.js';
 import { PATCH } from '../operations/patch.js';
 import { PUT } from '../operations/put.js';
 import { DELETE_UNCHANGED } from '../operations/range-delete.js';
@@ -42,6 +43,7 @@ const WRITES: Readonly<Record<Command['kind'], BinaryRequest<Body>>> = {
   batch: BATCH.request,
   txn: TXN.request,
   deleteUnchanged: DELETE_UNCHANGED.request,
+  etcd: ETCD_WRITE.request,
 };
 
 /** The name of a user and its roles are the key of a cache. */

@@ -12,6 +12,7 @@ import type { Body } from '../binary/requests.js';
 import { BATCH, BATCH_DELETE } from './batch.js';
 import { CLUSTER_MAP, HELLO, PING, RIGHTS } from './connection.js';
 import { DELETE } from './delete.js';
+import { ETCD_WRITE } from './etcd-write.js';
 import { GET } from './get.js';
 import { INDEXES } from './indexes.js';
 import { LOGIN } from './login.js';
@@ -60,6 +61,7 @@ const OPERATIONS = {
   rangeStop: RANGE_STOP,
   rangeDelete: RANGE_DELETE,
   deleteUnchanged: DELETE_UNCHANGED,
+  etcd: ETCD_WRITE,
   query: QUERY,
   aggregate: AGGREGATE,
   indexes: INDEXES,

@@ -16,7 +16,7 @@ import type { ExpirySorter } from './expiry-sorter.js';
 import type { SegmentWriter } from './segment-writer.js';
 
 /** Format 1 had no indexes. */
-const NO_INDEXES = { change: (): void => undefined };
+const NO_UPKEEP = { indexes: { change: (): void => undefined }, etcd: null };
 
 const LOG_FORMAT = 1;
 /** Key length u16 and record length u32, little endian. Key and record follow. */
@@ -108,7 +108,7 @@ function writeRows(
     const contentType = recordContentType(record, 0);
     const expiresAt = recordExpiresAt(record, 0);
     if (isTombstone(record, 0)) rows.delete(namespace, key);
-    else if (withExpiryRows) applyChange(rows, NO_INDEXES, key, { value, contentType }, expiresAt, null, revision);
+    else if (withExpiryRows) applyChange(rows, NO_UPKEEP, key, { value, contentType }, expiresAt, null, revision);
     else rows.put(namespace, key, value, expiresAt, contentType);
   }
 }

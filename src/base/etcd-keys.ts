@@ -1,0 +1,26 @@
+// Where the etcd keyspace lies among the user keys. All its keys have the placement key `etcd`, so they share one
+// partition, and one Raft group orders their changes.
+
+import { compareBytes, startsWith } from './bytes.js';
+import { prefixRange, type KeyRange } from './key-ranges.js';
+import { partitionOfRange } from './placement.js';
+
+/** The etcd key K is the user key `{etcd}K`. */
+export const ETCD_KEYS: KeyRange = prefixRange('{etcd}');
+/** A lease is the key `leases{etcd}` followed by its id in 16 hexadecimal digits. Its value is `{"ttl":SECONDS}`. */
+export const ETCD_LEASES: KeyRange = prefixRange('leases{etcd}');
+/** This key exists once the keyspace is enabled. Its value is `{"compactRevision":REVISION}`. */
+export const ETCD_STATE: Uint8Array = Buffer.from('state{etcd}');
+
+export function etcdPartition(partitionCount: number): number {
+  return partitionOfRange(ETCD_KEYS.startKey, ETCD_KEYS.endKey, partitionCount);
+}
+
+/**
+ * What a user key is in an enabled keyspace: an etcd key, a key that only Cairn writes, or null for any other key. The
+ * bare prefix is reserved, because etcd has no empty key.
+ */
+export function etcdKindOf(key: Uint8Array): 'key' | 'reserved' | null {
+  if (startsWith(key, ETCD_KEYS.startKey)) return key.length > ETCD_KEYS.startKey.length ? 'key' : 'reserved';
+  return startsWith(key, ETCD_LEASES.startKey) || compareBytes(key, ETCD_STATE) === 0 ? 'reserved' : null;
+}

@@ -1,0 +1,50 @@
+import type { Revision } from '../../../base/times.js';
+import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
+import type { RowWriter } from '../../../replication/groups/rows.js';
+import { NO_ETCD_FIELDS, type EtcdFields } from '../../../storage/lsm/record.js';
+import { ATTACHMENTS } from '../../../storage/lsm/row-key.js';
+import type { Key } from '../key.js';
+import type { IndexUpkeep, ValueToStore } from '../state.js';
+import { attachmentKeyOf, NO_LEASE } from './layout.js';
+
+/** A change of one user key in the etcd keyspace. */
+export interface EtcdChange {
+  readonly key: Key;
+  /** Null deletes the key. */
+  readonly value: ValueToStore | null;
+  readonly fields: EtcdFields;
+  readonly previousLease: LeaseId;
+}
+
+/** The fields of a put at `revision`. `previous` is null if the put creates the key. */
+export function fieldsOfPut(
+  previous: Pick<EtcdFields, 'createRevision' | 'version'> | null,
+  revision: Revision,
+  lease: LeaseId,
+  position = 0,
+): EtcdFields {
+  const createRevision = previous?.createRevision ?? revision;
+  return { createRevision, version: (previous?.version ?? 0) + 1, lease, position };
+}
+
+/** A change of a lease or of the keyspace's state. Its empty fields mark the key as written by Cairn. */
+export function reservedChange(key: Key, value: ValueToStore | null): EtcdChange {
+  return { key, value, fields: NO_ETCD_FIELDS, previousLease: NO_LEASE };
+}
+
+/** The counterpart of `applyChange` for the etcd keyspace, whose keys have attachments instead of expiry rows. */
+export function applyEtcdChange(
+  rows: RowWriter,
+  indexes: Pick<IndexUpkeep, 'change'>,
+  { key, value, fields, previousLease }: EtcdChange,
+  revision: Revision,
+  own: Revision = 0,
+): void {
+  rows.putEtcd(key, value?.value ?? null, value?.contentType ?? '', fields, own);
+  const { lease } = fields;
+  if (lease !== previousLease) {
+    if (previousLease !== NO_LEASE) rows.delete(ATTACHMENTS, attachmentKeyOf(previousLease, key.bytes), own);
+    if (lease !== NO_LEASE) rows.put(ATTACHMENTS, attachmentKeyOf(lease, key.bytes), key.bytes, 0, '', own);
+  }
+  indexes.change(rows, key, value, 0, revision, own);
+}

@@ -1,0 +1,32 @@
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../../base/errors.js';
+
+/** Clients of etcd recognize an error by its text, so each text that begins with `etcdserver:` is fixed. */
+const ERRORS = {
+  not_enabled: ['invalid_request', 'the etcd keyspace of this cluster is not enabled; run `cairn etcd enable`'],
+  empty_key: ['invalid_key', 'etcdserver: key is not provided'],
+  key_not_found: ['invalid_request', 'etcdserver: key not found'],
+  value_provided: ['invalid_request', 'etcdserver: value is provided'],
+  lease_provided: ['invalid_request', 'etcdserver: lease is provided'],
+  too_many_operations: ['too_large', 'etcdserver: too many operations in txn request'],
+  duplicate_key: ['invalid_request', 'etcdserver: duplicate key given in txn request'],
+  invalid_sort: ['invalid_request', 'etcdserver: invalid sort option'],
+  request_too_large: ['too_large', 'etcdserver: request is too large'],
+  compacted: ['history_gone', 'etcdserver: mvcc: required revision has been compacted'],
+  future_revision: ['invalid_request', 'etcdserver: mvcc: required revision is a future revision'],
+  lease_not_found: ['key_not_found', 'etcdserver: requested lease not found'],
+  lease_exists: ['precondition_failed', 'etcdserver: lease already exists'],
+  ttl_too_large: ['invalid_request', 'etcdserver: too large lease TTL'],
+} as const satisfies Readonly<Record<string, readonly [ErrorCode, string]>>;
+
+export type EtcdReason = keyof typeof ERRORS;
+
+export function etcdError(reason: EtcdReason, extra?: ErrorExtra): CairnError {
+  const [code, text] = ERRORS[reason];
+  return new CairnError(code, text, { extra: { ...extra, etcd: reason } });
+}
+
+/** Returns null for an error that `etcdError` has not made. The reason survives forwarding. */
+export function etcdReasonOf({ extra }: CairnError): EtcdReason | null {
+  const reason = extra?.['etcd'];
+  return typeof reason === 'string' && Object.hasOwn(ERRORS, reason) ? (reason as EtcdReason) : null;
+}

@@ -1,0 +1,134 @@
+// Translates between etcd's keys, values and leases, and the rows that store them.
+
+import { createHash } from 'node:crypto';
+import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.js';
+import { keyBehind, successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
+import type { Revision } from '../../../base/times.js';
+import type { KeySpan, KeyValue, LeaseId } from '../../../encoding/codec/etcd-messages.js';
+import { jsonProblem } from '../../../encoding/codec/json-scan.js';
+import { hasEtcdFields, recordEtcdFields } from '../../../storage/lsm/record.js';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
+import { systemKey, type Key } from '../key.js';
+import { payloadOf, type ValueToStore, type Version } from '../state.js';
+
+const PREFIX = ETCD_KEYS.startKey;
+const LEASE_ID_BYTES = 8;
+
+const [LINE_FEED, CARRIAGE_RETURN] = [0x0a, 0x0d];
+/** The first and the last character of JSON text. This test is far cheaper than the error of a failed validation. */
+const JSON_ENDS = /^(?:\{\}|\[\]|""|[-\d]\d|[tf]e|nl)$/;
+
+export const MAX_ETCD_KEY_BYTES: number = MAX_USER_KEY_BYTES - PREFIX.length;
+export const ATTACHMENT_KEY_BYTES = 24;
+export const NO_VALUE: Uint8Array = new Uint8Array(0);
+export const NO_LEASE: LeaseId = 0n;
+export const ALL_ETCD_KEYS: KeySpan = { key: NO_VALUE, rangeEnd: Uint8Array.of(0) };
+export const STATE_KEY: Key = systemKey(ETCD_STATE);
+
+export function userKeyOf(etcdKey: Uint8Array): Uint8Array {
+  const userKey = Buffer.allocUnsafe(PREFIX.length + etcdKey.length);
+  userKey.set(PREFIX);
+  userKey.set(etcdKey, PREFIX.length);
+  return userKey;
+}
+
+/** Returns a view. */
+export function etcdKeyOf(userKey: Uint8Array): Uint8Array {
+  return userKey.subarray(PREFIX.length);
+}
+
+export function isOneKey({ rangeEnd }: KeySpan): boolean {
+  return rangeEnd.length === 0;
+}
+
+export function isOpenEnded({ rangeEnd }: KeySpan): boolean {
+  return rangeEnd.length === 1 && rangeEnd[0] === 0;
+}
+
+/** The user keys of a span. A bound that is longer than any key is cut, which selects the same keys. */
+export function userRangeOf(span: KeySpan): KeyRange {
+  const bound = (key: Uint8Array): Uint8Array => userKeyOf(key.subarray(0, MAX_ETCD_KEY_BYTES + 1));
+  const end = isOneKey(span) ? keyBehind(span.key) : span.rangeEnd;
+  return { startKey: bound(span.key), endKey: isOpenEnded(span) ? ETCD_KEYS.endKey : bound(end) };
+}
+
+/** JSON lines and backups do not preserve outer space or line breaks, so only other JSON text is stored as JSON. */
+export function valueToStore(value: Uint8Array): ValueToStore {
+  const isJsonLine =
+    value.length > 0 &&
+    JSON_ENDS.test(String.fromCharCode(value[0]!, value.at(-1)!)) &&
+    !value.includes(LINE_FEED) &&
+    !value.includes(CARRIAGE_RETURN) &&
+    jsonProblem(value, 0, value.length) === null;
+  return { value, contentType: isJsonLine ? '' : 'application/octet-stream' };
+}
+
+/** The value is a view of the version. */
+export function keyValueOf(etcdKey: Uint8Array, stored: Version): KeyValue {
+  const { createRevision, version, lease } = recordEtcdFields(stored.bytes, stored.recordStart);
+  return { key: etcdKey, createRevision, modRevision: stored.revision, version, value: payloadOf(stored), lease };
+}
+
+/** Returns a copy that owns its bytes. */
+export function copyKeyValue(found: KeyValue, withValue: boolean): KeyValue {
+  const { createRevision, modRevision, version, lease } = found;
+  const value = withValue ? Buffer.from(found.value) : NO_VALUE;
+  return { key: Buffer.from(found.key), createRevision, modRevision, version, value, lease };
+}
+
+/** Takes the version of STATE_KEY. A user may have written that key too, but only without etcd's fields. */
+export function isEnabledBy(state: Version | null): state is Version {
+  return state !== null && hasEtcdFields(state.bytes, state.recordStart);
+}
+
+export function stateValue(compactRevision: Revision): ValueToStore {
+  return jsonValue({ compactRevision });
+}
+
+export function compactRevisionOf(state: Version): Revision {
+  return parsedValue(state)['compactRevision']!;
+}
+
+export function leaseKeyOf(id: LeaseId): Key {
+  return systemKey(Buffer.concat([ETCD_LEASES.startKey, Buffer.from(id.toString(16).padStart(16, '0'))]));
+}
+
+export function leaseIdOf(leaseKey: Uint8Array): LeaseId {
+  return BigInt(`0x${Buffer.from(leaseKey.subarray(ETCD_LEASES.startKey.length)).toString()}`);
+}
+
+export function leaseValue(ttlSeconds: number): ValueToStore {
+  return jsonValue({ ttl: ttlSeconds });
+}
+
+export function ttlSecondsOf(lease: Version): number {
+  return parsedValue(lease)['ttl']!;
+}
+
+/**
+ * An *attachment* is a row in the namespace ATTACHMENTS, which records that a key belongs to a lease. Its payload is the
+ * user key. Its own key is the lease's id and a digest of the user key, because the longest user key would not fit.
+ */
+export function attachmentKeyOf(id: LeaseId, userKey: Uint8Array): Key {
+  const digest = createHash('sha256').update(userKey).digest();
+  return systemKey(Buffer.concat([idBytes(id), digest], ATTACHMENT_KEY_BYTES));
+}
+
+export function attachmentsOf(id: LeaseId): KeyRange {
+  const startKey = idBytes(id);
+  return { startKey, endKey: successorOfPrefix(startKey) };
+}
+
+function idBytes(id: LeaseId): Uint8Array {
+  const bytes = Buffer.allocUnsafe(LEASE_ID_BYTES);
+  bytes.writeBigUInt64BE(id);
+  return bytes;
+}
+
+function jsonValue(members: object): ValueToStore {
+  return { value: Buffer.from(JSON.stringify(members)), contentType: '' };
+}
+
+function parsedValue(version: Version): Readonly<Record<string, number>> {
+  return JSON.parse(Buffer.from(payloadOf(version)).toString()) as Record<string, number>;
+}

@@ -1,0 +1,108 @@
+// The command that carries all writes of the etcd API. Each request becomes at most one entry, with its own revision.
+
+import { errorOrThrow, invalidRequest, type CairnError } from '../../../base/errors.js';
+import { ETCD_KEYS } from '../../../base/etcd-keys.js';
+import type { Revision } from '../../../base/times.js';
+import type { EtcdWrite, KeySpan, TxnRequest } from '../../../encoding/codec/etcd-messages.js';
+import { decodeEtcd, encodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
+import type { CommandSpec, KeyRights } from '../command-spec.js';
+import type { EtcdCommand, Outcome } from '../command.js';
+import { systemKey } from '../key.js';
+import { NOT_HERE, type NeedsFetch } from '../state.js';
+import { firstProblem } from '../write-limits.js';
+import { reservedChange } from './change.js';
+import { etcdError } from './errors.js';
+import { compactRevisionOf, isEnabledBy, isOneKey, STATE_KEY, stateValue, userKeyOf, userRangeOf } from './layout.js';
+import { grantLease, grantProblem, revokeLease } from './leases.js';
+import { TxnRun } from './txn-run.js';
+import { accessesOf, txnProblem, type Access } from './validate.js';
+import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
+
+/** The default of etcd. `--max-value-mb` does not apply, because a Secret of Kubernetes can exceed 1 MiB. */
+export const MAX_ETCD_REQUEST_BYTES = 1.5 * 2 ** 20;
+
+export const ETCD: CommandSpec<EtcdCommand> = {
+  feature: 'etcd',
+  isLong: false,
+  partition: ({ partition }) => partition,
+  submit: (command, route, done) => route.write(command.partition, command, done),
+  keys: ({ write }) => accessesIn(write).flatMap((span) => (isOneKey(span) ? [systemKey(userKeyOf(span.key))] : [])),
+  bytes: ({ write }) => bytesOf(write),
+  own: (command) => command,
+  readsValue: () => true,
+
+  rights({ write: { txn, compact, writable = [] } }, user) {
+    if (txn) return firstProblem(accessesOf(txn), (access) => accessRefusal(access, user));
+    // A user who may write no key at all has no use for a lease, and gets the refusal for the whole keyspace.
+    if (compact || writable.length === 0) return user.rangeRefusal('write', ETCD_KEYS);
+    return firstProblem(writable, (span) => spanRefusal('write', span, user));
+  },
+
+  validate({ write }) {
+    const { txn, grant, revoke, compact } = write;
+    if (txn)
+      return txnProblem(txn) ?? (bytesOf(write) > MAX_ETCD_REQUEST_BYTES ? etcdError('request_too_large') : null);
+    if (grant) return grantProblem(grant);
+    return revoke || compact
+      ? null
+      : invalidRequest('etcd: expected txn, grant, revoke or compact, found none of them');
+  },
+
+  evaluate({ write: { txn, grant, revoke, compact, writable = [] } }, state, limits, revision, rows) {
+    const stored = state.read(STATE_KEY);
+    if (stored === NOT_HERE) return 'needs-fetch';
+    if (!isEnabledBy(stored)) return etcdError('not_enabled');
+    const evaluation = { state, limits, revision, rows };
+    if (txn) return evaluateTxn(txn, evaluation);
+    if (grant) return grantLease(grant, evaluation);
+    if (revoke) return revokeLease(revoke.ID, writable, evaluation);
+    return evaluateCompact(compact!.revision, compactRevisionOf(stored), evaluation);
+  },
+
+  encode: ({ write }) => ({ etcd: { message: encodeEtcd('EtcdWrite', write) } }),
+  encodeAnswer: (answer, id) => ({ id, etcd: { message: encodeEtcd('EtcdResult', answer) } }),
+  decodeAnswer: (_, { etcd }) => (etcd?.message ? decodeEtcd('EtcdResult', Buffer.from(etcd.message)) : null),
+  plainAnswer: (_, revision) => ({ revision }),
+  isPlainAnswer: ({ txn, isPartial }) => !txn && isPartial !== true,
+};
+
+export function spanRefusal(right: 'read' | 'write', span: KeySpan, user: KeyRights): CairnError | null {
+  return isOneKey(span) ? user.keyRefusal(right, userKeyOf(span.key)) : user.rangeRefusal(right, userRangeOf(span));
+}
+
+function accessRefusal(access: Access, user: KeyRights): CairnError | null {
+  const refusal = access.isRevealing ? spanRefusal('read', access, user) : null;
+  return refusal ?? (access.kind === 'read' ? null : spanRefusal('write', access, user));
+}
+
+function accessesIn({ txn }: EtcdWrite): readonly Access[] {
+  return txn ? accessesOf(txn) : [];
+}
+
+function bytesOf(write: EtcdWrite): number {
+  let bytes = 0;
+  for (const { key, rangeEnd, valueBytes } of accessesIn(write)) bytes += key.length + rangeEnd.length + valueBytes;
+  return bytes;
+}
+
+function evaluateTxn(request: TxnRequest, evaluation: EtcdEvaluation): Outcome | NeedsFetch {
+  const { state, revision } = evaluation;
+  const run = new TxnRun(state, revision);
+  try {
+    const txn = run.txn(request);
+    if (!run.isComplete) return 'needs-fetch';
+    const violation = firstProblem(run.changes, ({ key, value }) => value && state.violation(key, value));
+    return violation ?? writeEtcdChanges(run.changes, evaluation) ?? { revision: txn.header.revision, txn };
+  } catch (error) {
+    const problem = errorOrThrow(error);
+    return run.isComplete ? problem : 'needs-fetch';
+  }
+}
+
+/** Compact only stores its revision. The versions below that revision leave with the history window. */
+function evaluateCompact(wanted: Revision, compacted: Revision, evaluation: EtcdEvaluation): Outcome {
+  const { state, revision } = evaluation;
+  if (wanted <= compacted) return etcdError('compacted', { minRevision: compacted });
+  if (wanted > state.logRevision()) return etcdError('future_revision');
+  return writeEtcdChanges([reservedChange(STATE_KEY, stateValue(wanted))], evaluation) ?? { revision };
+}

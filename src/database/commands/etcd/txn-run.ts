@@ -1,0 +1,216 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { SmallMap } from '../../../base/small-map.js';
+import type { Revision } from '../../../base/times.js';
+import {
+  COMPARE_RESULT,
+  COMPARE_TARGET,
+  type Compare,
+  type DeleteRangeRequest,
+  type DeleteRangeResponse,
+  type KeySpan,
+  type KeyValue,
+  type PutRequest,
+  type PutResponse,
+  type RangeRequest,
+  type RangeResponse,
+  type RequestOp,
+  type ResponseHeader,
+  type ResponseOp,
+  type TxnRequest,
+  type TxnResponse,
+} from '../../../encoding/codec/etcd-messages.js';
+import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.js';
+import { USER_DATA } from '../../../storage/lsm/row-key.js';
+import { KEY_BYTES, systemKey } from '../key.js';
+import { NOT_HERE, type State } from '../state.js';
+import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../write-limits.js';
+import { fieldsOfPut, type EtcdChange } from './change.js';
+import { etcdError } from './errors.js';
+import {
+  copyKeyValue,
+  etcdKeyOf,
+  isOneKey,
+  keyValueOf,
+  leaseKeyOf,
+  MAX_ETCD_KEY_BYTES,
+  NO_LEASE,
+  NO_VALUE,
+  userKeyOf,
+  userRangeOf,
+  valueToStore,
+} from './layout.js';
+import { keyValueBytes, needsValues, Selection } from './selection.js';
+import { spanHas } from './validate.js';
+
+/** The response must fit into one frame between nodes. */
+export const MAX_TXN_RESPONSE_BYTES = 16 << 20;
+
+const ABSENT: KeyValue = { key: NO_VALUE, createRevision: 0, modRevision: 0, version: 0, value: NO_VALUE, lease: 0n };
+
+/**
+ * One evaluation of a Txn. Each operation sees the changes of the earlier operations. All comparisons, nested ones
+ * included, see the state before the Txn.
+ */
+export class TxnRun {
+  readonly changes: EtcdChange[] = [];
+  /**
+   * False if the run has missed rows that are on disk. The run treats those rows as absent and continues, so that one
+   * fetch reads many rows. Its response, changes and errors are then meaningless.
+   */
+  isComplete = true;
+  readonly #state: State;
+  readonly #revision: Revision;
+  /** What the puts have stored, by etcd key. */
+  readonly #written = new SmallMap<Uint8Array, KeyValue>(KEY_BYTES);
+  readonly #deleted: KeySpan[] = [];
+  #position = 0;
+  #rangeRows = 0;
+  #responseBytes = 0;
+
+  constructor(state: State, revision: Revision) {
+    this.#state = state;
+    this.#revision = revision;
+  }
+
+  /** Throws the error that rejects the whole Txn. */
+  txn({ compare, success, failure }: TxnRequest): TxnResponse {
+    let succeeded = true;
+    for (const each of compare) if (!this.#holds(each)) succeeded = false;
+    const branch = succeeded ? success : failure;
+    const responses = this.isComplete ? branch.map((operation) => this.#operation(operation)) : [];
+    return { header: this.#header(), succeeded, responses };
+  }
+
+  #header(): ResponseHeader {
+    return { revision: this.changes.length > 0 ? this.#revision : this.#state.logRevision() };
+  }
+
+  #operation({ requestRange, requestPut, requestDeleteRange, requestTxn }: RequestOp): ResponseOp {
+    if (requestRange) return { responseRange: this.#range(requestRange) };
+    if (requestPut) return { responsePut: this.#put(requestPut) };
+    if (requestDeleteRange) return { responseDeleteRange: this.#deleteRange(requestDeleteRange) };
+    return { responseTxn: this.txn(requestTxn!) };
+  }
+
+  #holds(compare: Compare): boolean {
+    const comparesValues = compare.target === COMPARE_TARGET.value;
+    const found = this.#stored(compare, comparesValues);
+    return found.length === 0 ? !comparesValues && holds(compare, ABSENT) : found.every((each) => holds(compare, each));
+  }
+
+  #range(request: RangeRequest): RangeResponse {
+    const selection = new Selection(request);
+    for (const found of this.#current(request, needsValues(request))) selection.add(found);
+    const { kvs, more } = selection.finish();
+    this.#respondWith(selection.bytes);
+    return { header: this.#header(), kvs, more, count: selection.count };
+  }
+
+  /** No earlier operation has changed the key, because validation rejects such a Txn. */
+  #put(request: PutRequest): PutResponse {
+    const key = systemKey(userKeyOf(request.key));
+    const stored = this.#known(this.#state.read(key));
+    const previous = stored === null ? null : keyValueOf(request.key, stored);
+    if (previous === null && (request.ignoreValue || request.ignoreLease)) this.#reject(etcdError('key_not_found'));
+    if (request.lease !== NO_LEASE && this.#known(this.#state.read(leaseKeyOf(request.lease))) === null) {
+      this.#reject(etcdError('lease_not_found'));
+    }
+    const { value } = request.ignoreValue ? (previous ?? ABSENT) : request;
+    const { lease } = request.ignoreLease ? (previous ?? ABSENT) : request;
+    const fields = fieldsOfPut(previous, this.#revision, lease, this.#position++);
+    const { createRevision, version } = fields;
+    const written = { key: request.key, createRevision, modRevision: this.#revision, version, value, lease };
+    this.#written.set(request.key, written);
+    this.changes.push({ key, value: valueToStore(value), fields, previousLease: previous?.lease ?? NO_LEASE });
+    return { header: this.#header(), prevKv: request.prevKv && previous !== null ? this.#revealed(previous) : null };
+  }
+
+  #deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
+    const found = this.#current(request, request.prevKv);
+    const fields = { ...NO_ETCD_FIELDS, position: this.#position++ };
+    for (const { key, lease } of found) {
+      this.changes.push({ key: systemKey(userKeyOf(key)), value: null, fields, previousLease: lease });
+    }
+    this.#deleted.push(request);
+    const prevKvs = request.prevKv ? found.map((each) => this.#revealed(each)) : [];
+    return { header: this.#header(), deleted: found.length, prevKvs };
+  }
+
+  /** The keys of a span after the operations so far, in order. */
+  #current(span: KeySpan, withValues: boolean): readonly KeyValue[] {
+    const stored = this.#stored(span, withValues);
+    if (this.changes.length === 0) return stored;
+    const unchanged = stored.filter(
+      ({ key }) => !this.#written.has(key) && !this.#deleted.some((deletion) => spanHas(deletion, key)),
+    );
+    const written = this.#written.values.filter(({ key }) => spanHas(span, key));
+    return unchanged.concat(written).sort((a, b) => compareBytes(a.key, b.key));
+  }
+
+  /** The keys of a span before the Txn, in order. They are views that last for this evaluation. */
+  #stored(span: KeySpan, withValues: boolean): readonly KeyValue[] {
+    if (isOneKey(span)) {
+      if (span.key.length > MAX_ETCD_KEY_BYTES) return [];
+      const stored = this.#known(this.#state.read(systemKey(userKeyOf(span.key))));
+      return stored === null ? [] : [keyValueOf(span.key, stored)];
+    }
+    const range = this.#state.readRange({ namespace: USER_DATA, ...userRangeOf(span), withValues });
+    if (range === 'needs-fetch') {
+      this.isComplete = false;
+      return [];
+    }
+    this.#rangeRows += range.rows.length;
+    if (!range.isWhole || this.#rangeRows > MAX_RANGE_ROWS) throw rangesTooLarge();
+    return range.rows.map((row) => keyValueOf(etcdKeyOf(row.key), row));
+  }
+
+  #known<T>(version: T): T | null {
+    if (version !== NOT_HERE) return version;
+    this.isComplete = false;
+    return null;
+  }
+
+  #reject(error: CairnError): void {
+    if (this.isComplete) throw error;
+  }
+
+  #revealed(found: KeyValue): KeyValue {
+    this.#respondWith(keyValueBytes(found));
+    return copyKeyValue(found, true);
+  }
+
+  #respondWith(bytes: number): void {
+    this.#responseBytes += bytes;
+    if (this.#responseBytes <= MAX_TXN_RESPONSE_BYTES) return;
+    const expected = `expected a Txn or DeleteRange that returns at most ${MAX_TXN_RESPONSE_BYTES} bytes`;
+    throw new CairnError('too_large', `${expected}, found more; use smaller ranges`);
+  }
+}
+
+function rangesTooLarge(): CairnError {
+  const expected = `expected at most ${MAX_RANGE_ROWS} keys with ${MAX_RANGE_BYTES} bytes in a Txn or DeleteRange`;
+  return new CairnError('too_large', `${expected}, found more; use smaller ranges`);
+}
+
+function holds(compare: Compare, found: KeyValue): boolean {
+  const order = orderOf(found, compare);
+  if (compare.result === COMPARE_RESULT.equal) return order === 0;
+  if (compare.result === COMPARE_RESULT.notEqual) return order !== 0;
+  return compare.result === COMPARE_RESULT.greater ? order > 0 : order < 0;
+}
+
+function orderOf(found: KeyValue, compare: Compare): number {
+  switch (compare.target) {
+    case COMPARE_TARGET.version:
+      return found.version - compare.version;
+    case COMPARE_TARGET.create:
+      return found.createRevision - compare.createRevision;
+    case COMPARE_TARGET.mod:
+      return found.modRevision - compare.modRevision;
+    case COMPARE_TARGET.value:
+      return compareBytes(found.value, compare.value);
+    default:
+      return Number(BigInt.asIntN(64, found.lease) - BigInt.asIntN(64, compare.lease));
+  }
+}

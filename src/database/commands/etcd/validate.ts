@@ -1,0 +1,129 @@
+// The checks of etcd's requests that need no state. They run in etcd's order, so a request with several mistakes gets
+// the same error as there.
+
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError, invalidRequest } from '../../../base/errors.js';
+import {
+  COMPARE_RESULT,
+  COMPARE_TARGET,
+  type Compare,
+  type KeySpan,
+  type PutRequest,
+  type RangeRequest,
+  type RequestOp,
+  type TxnRequest,
+} from '../../../encoding/codec/etcd-messages.js';
+import { firstProblem } from '../write-limits.js';
+import { etcdError } from './errors.js';
+import { isOneKey, isOpenEnded, MAX_ETCD_KEY_BYTES, NO_LEASE, NO_VALUE } from './layout.js';
+import { isValidSort } from './selection.js';
+
+/** The limit for each list of a Txn. A nested Txn gets what the longest list of its parent leaves. */
+export const MAX_TXN_OPERATIONS = 128;
+/** The limit for all comparisons and operations of a Txn together, nested ones included. */
+export const MAX_TXN_ACCESSES = 1024;
+
+/** How a comparison or an operation uses a span of keys. */
+export interface Access extends KeySpan {
+  readonly kind: 'read' | 'put' | 'delete';
+  /** The response reveals what is stored. */
+  readonly isRevealing: boolean;
+  readonly valueBytes: number;
+}
+
+/** Lists what both branches access, with nested transactions. */
+export function accessesOf({ compare, success, failure }: TxnRequest, accesses: Access[] = []): Access[] {
+  for (const each of compare) accesses.push(access('read', each, true, each.value.length));
+  for (const operation of success) addAccesses(operation, accesses);
+  for (const operation of failure) addAccesses(operation, accesses);
+  return accesses;
+}
+
+function addAccesses(operation: RequestOp, accesses: Access[]): Access[] {
+  const { requestRange: range, requestPut: put, requestDeleteRange: deletion, requestTxn: txn } = operation;
+  if (range) accesses.push(access('read', range, true));
+  else if (put) accesses.push(access('put', { key: put.key, rangeEnd: NO_VALUE }, put.prevKv, put.value.length));
+  else if (deletion) accesses.push(access('delete', deletion, deletion.prevKv));
+  else if (txn) accessesOf(txn, accesses);
+  return accesses;
+}
+
+function access(kind: Access['kind'], { key, rangeEnd }: KeySpan, isRevealing: boolean, valueBytes = 0): Access {
+  return { kind, key, rangeEnd, isRevealing, valueBytes };
+}
+
+export function rangeProblem(request: RangeRequest): CairnError | null {
+  return emptyKeyProblem(request) ?? (isValidSort(request) ? null : etcdError('invalid_sort'));
+}
+
+export function txnProblem(txn: TxnRequest): CairnError | null {
+  const problem = listsProblem(txn, MAX_TXN_OPERATIONS);
+  if (problem !== null) return problem;
+  if (accessesOf(txn).length > MAX_TXN_ACCESSES) return etcdError('too_many_operations');
+  return changesKeyTwice(txn) ? etcdError('duplicate_key') : null;
+}
+
+function listsProblem({ compare, success, failure }: TxnRequest, maxLength: number): CairnError | null {
+  const left = maxLength - Math.max(compare.length, success.length, failure.length);
+  if (left < 0) return etcdError('too_many_operations');
+  const problemOf = (operation: RequestOp): CairnError | null => operationProblem(operation, left);
+  return firstProblem(compare, compareProblem) ?? firstProblem(success, problemOf) ?? firstProblem(failure, problemOf);
+}
+
+function compareProblem(compare: Compare): CairnError | null {
+  const { result, target } = compare;
+  const isKnown = result >= 0 && result <= COMPARE_RESULT.notEqual && target >= 0 && target <= COMPARE_TARGET.lease;
+  if (isKnown) return emptyKeyProblem(compare);
+  return invalidRequest(`expected a known comparison, found the result ${result} with the target ${target}`);
+}
+
+function operationProblem(operation: RequestOp, maxLength: number): CairnError | null {
+  const { requestRange: range, requestPut: put, requestDeleteRange: deletion, requestTxn: txn } = operation;
+  if (range && range.revision > 0) {
+    return new CairnError('not_implemented', 'a Range inside a Txn cannot name a revision; send the Range by itself');
+  }
+  if (range) return rangeProblem(range);
+  if (put) return putProblem(put);
+  if (deletion) return emptyKeyProblem(deletion);
+  // etcd reports an empty operation with this text.
+  return txn ? listsProblem(txn, maxLength) : etcdError('key_not_found');
+}
+
+function putProblem({ key, value, lease, ignoreValue, ignoreLease }: PutRequest): CairnError | null {
+  if (key.length === 0) return etcdError('empty_key');
+  if (ignoreValue && value.length > 0) return etcdError('value_provided');
+  if (ignoreLease && lease !== NO_LEASE) return etcdError('lease_provided');
+  if (key.length <= MAX_ETCD_KEY_BYTES) return null;
+  return new CairnError('invalid_key', `expected a key of at most ${MAX_ETCD_KEY_BYTES} bytes, found ${key.length}`);
+}
+
+function emptyKeyProblem({ key }: KeySpan): CairnError | null {
+  return key.length === 0 ? etcdError('empty_key') : null;
+}
+
+/** A key has one version for each revision. Deletions may overlap, because the later deletion finds nothing. */
+function changesKeyTwice({ success, failure }: TxnRequest): boolean {
+  return hasConflict(success) || hasConflict(failure);
+}
+
+function hasConflict(branch: readonly RequestOp[]): boolean {
+  if (branch.some(({ requestTxn }) => requestTxn && changesKeyTwice(requestTxn))) return true;
+  if (branch.length < 2) return false;
+  const earlier: Access[] = [];
+  for (const operation of branch) {
+    const writes = addAccesses(operation, []).filter(({ kind }) => kind !== 'read');
+    if (writes.some((a) => earlier.some((b) => isPutWithin(a, b) || isPutWithin(b, a)))) return true;
+    earlier.push(...writes);
+  }
+  return false;
+}
+
+function isPutWithin({ kind, key }: Access, span: KeySpan): boolean {
+  return kind === 'put' && spanHas(span, key);
+}
+
+export function spanHas(span: KeySpan, key: Uint8Array): boolean {
+  const order = compareBytes(key, span.key);
+  if (isOneKey(span)) return order === 0;
+  return order >= 0 && (isOpenEnded(span) || compareBytes(key, span.rangeEnd) < 0);
+}

@@ -1,0 +1,174 @@
+// The etcd keyspace is one partition, and its *revision* is the revision of that partition's last applied entry. Every
+// change of the keyspace is an entry, so a replica that has applied an entry has all changes up to its revision. A read
+// therefore needs no closed timestamp: it needs only a *position*, which one ReadIndex round provides.
+
+import { CairnError } from '../../base/errors.js';
+import { etcdPartition } from '../../base/etcd-keys.js';
+import type { Revision } from '../../base/times.js';
+import { requireFeature } from '../../base/versions.js';
+import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import { Backoff } from '../../ports/backoff.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import { jsonRpc, retry, RETRYABLE, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
+import type { Settings } from '../../replication/cluster/settings.js';
+import type { Group } from '../../replication/groups/group.js';
+import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
+import { isAbsentAt } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import { etcdError } from '../commands/etcd/errors.js';
+import { compactRevisionOf, isEnabledBy, STATE_KEY } from '../commands/etcd/layout.js';
+import type { Key } from '../commands/key.js';
+import type { Version } from '../commands/state.js';
+import type { LeaderLocks } from '../transactions/leader-locks.js';
+import type { Step } from '../writes/step.js';
+import type { Writer } from '../writes/writer.js';
+import { EnableStep, HeartbeatStep } from './steps.js';
+
+/** An applied entry of the keyspace's partition. */
+export interface Position {
+  readonly revision: Revision;
+  readonly index: number;
+  readonly term: number;
+  /** Reads below this revision are rejected. The history window may reject later revisions too. */
+  readonly compactRevision: Revision;
+}
+
+export interface EtcdKeyspaceOptions extends ClusterContext {
+  readonly settings: Pick<Settings, 'refuseOnMirror'>;
+  readonly calls: LeaderCalls;
+  readonly writer: Writer;
+  readonly locks: LeaderLocks;
+}
+
+/** The leader responds to each request with a position. It appends an entry first, except for `position`. */
+interface PositionRequest {
+  readonly kind: 'position' | 'enable' | 'heartbeat';
+}
+
+const ETCD_POSITION = jsonRpc<PositionRequest, Position>(peerWire.Rpc.ETCD_POSITION, 'the etcd keyspace', {
+  position: () => true,
+  enable: () => true,
+  heartbeat: () => true,
+});
+const ATTEMPT_MS = 1000;
+const PAUSES_MS = [2, 50] as const;
+
+export class EtcdKeyspace {
+  readonly group: Group;
+  readonly #options: EtcdKeyspaceOptions;
+  /** The state that was parsed last, and the revision of its row. */
+  #parsed = { revision: 0, compactRevision: 0 };
+
+  constructor(options: EtcdKeyspaceOptions) {
+    const { groups } = options.host;
+    this.group = groups[etcdPartition(groups.length)]!;
+    this.#options = options;
+    options.serve(ETCD_POSITION, this.#handle);
+  }
+
+  /** The node that leads the keyspace, as far as this node knows. */
+  get leader(): string | null {
+    return this.#options.host.leaderOf(this.group);
+  }
+
+  /** Throws if this cluster cannot serve the etcd API, whatever its keyspace contains. */
+  requireUsable(): void {
+    requireFeature(this.#options.features, 'etcd', 'the etcd API');
+    this.#options.settings.refuseOnMirror('the etcd API');
+  }
+
+  /** It is safe to repeat. Rejects with `precondition_failed` if a key is in the way. */
+  async enable(): Promise<Position> {
+    this.requireUsable();
+    return this.#retried(() => this.#askLeader('enable'));
+  }
+
+  /** Appends an entry that changes no key. */
+  heartbeat(): Promise<Position> {
+    return this.#retried(() => this.#askLeader('heartbeat'));
+  }
+
+  /**
+   * A position that includes every write which was acknowledged before this call. With `isStale`, the local replica
+   * responds even if it lags or has no leader. Rejects with `not_enabled`, or with `unavailable` at the request timeout.
+   */
+  async position(isStale = false): Promise<Position> {
+    this.requireUsable();
+    const { group } = this;
+    const local = isStale && group.isPresent ? await this.localPosition() : null;
+    return local ?? this.#retried(() => (group.isCurrent ? this.#confirmedPosition() : this.#askLeader('position')));
+  }
+
+  /** The position of the local replica, or null if the keyspace is not enabled there. */
+  async localPosition(): Promise<Position | null> {
+    const { group } = this;
+    const { replicaId } = group;
+    const reading = this.readLocal(STATE_KEY, LATEST);
+    const state = reading instanceof Promise ? await reading : reading;
+    if (group.replicaId !== replicaId) return this.localPosition();
+    if (!isEnabledBy(state)) return null;
+    if (state.revision !== this.#parsed.revision) {
+      this.#parsed = { revision: state.revision, compactRevision: compactRevisionOf(state) };
+    }
+    const { compactRevision } = this.#parsed;
+    return { revision: group.appliedRevision, index: group.appliedIndex, term: group.appliedTerm, compactRevision };
+  }
+
+  /** Reads a user key from the local replica. A version that needed no promise is valid only until the next `await`. */
+  readLocal({ bytes, hash }: Key, at: Revision): Version | null | Promise<Version | null> {
+    const { engine } = this.#options;
+    const space = spaceOf(this.group.replicaId, USER_DATA);
+    const code = engine.lookup(space, bytes, 0, bytes.length, hash, at);
+    if (code === ABSENT) return null;
+    const { hit } = engine;
+    if (code !== BLOCKED) return liveVersion(hit.bytes, hit.start, hit.length, hit.revision, at);
+    const reading = engine.read(space, bytes, hash, at);
+    return reading.then((found) => found && liveVersion(found.record, 0, found.record.length, found.revision, at));
+  }
+
+  async #confirmedPosition(): Promise<Position> {
+    const { host } = this.#options;
+    const { group } = this;
+    const { generation } = group;
+    await host.linearize(group);
+    const position = await this.localPosition();
+    if (group.generation !== generation) throw host.notServing(group);
+    if (position === null) throw etcdError('not_enabled');
+    return position;
+  }
+
+  #askLeader(kind: PositionRequest['kind']): Promise<Position> {
+    const { calls, clock } = this.#options;
+    return calls.ask(this.group.partition, ETCD_POSITION, { kind }, this.#handle, clock.monotonicMs() + ATTEMPT_MS);
+  }
+
+  readonly #handle = async ({ kind }: PositionRequest): Promise<Position> => {
+    if (!this.group.isServing) throw this.#options.host.notServing(this.group);
+    if (kind === 'enable') await this.#execute(new EnableStep(this.#options.locks));
+    if (kind === 'heartbeat') await this.#execute(new HeartbeatStep());
+    return this.#confirmedPosition();
+  };
+
+  async #execute(step: Step): Promise<void> {
+    const outcome = await this.#options.writer.execute(this.group.partition, step);
+    if (outcome instanceof CairnError) throw outcome;
+  }
+
+  async #retried(attempt: () => Promise<Position>): Promise<Position> {
+    const { clock, requestTimeoutMs } = this.#options;
+    const backoff = new Backoff(clock, requestTimeoutMs, ...PAUSES_MS);
+    const result = await retry(backoff, attempt, ({ code }) => RETRYABLE.has(code));
+    if (result instanceof CairnError) throw new CairnError('unavailable', result.message, { cause: result });
+    return result;
+  }
+}
+
+function liveVersion(
+  bytes: Uint8Array,
+  recordStart: number,
+  recordLength: number,
+  revision: Revision,
+  at: Revision,
+): Version | null {
+  return isAbsentAt(bytes, recordStart, at) ? null : { bytes, recordStart, recordLength, revision };
+}

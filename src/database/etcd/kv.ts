@@ -1,0 +1,79 @@
+import { CairnError } from '../../base/errors.js';
+import type {
+  CompactionRequest,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  EtcdResult,
+  EtcdWrite,
+  HasHeader,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  TxnRequest,
+  TxnResponse,
+} from '../../encoding/codec/etcd-messages.js';
+import type { UserRights } from '../access/guarded-service.js';
+import { spanRefusal } from '../commands/etcd/spec.js';
+import { rangeProblem } from '../commands/etcd/validate.js';
+import type { Caller } from '../reads/scan.js';
+import type { Service } from '../service/service.js';
+import type { EtcdKeyspace } from './keyspace.js';
+import type { RangeReads } from './range-reads.js';
+
+/**
+ * etcd's service KV for one user. The bytes of a request must not change until its call has settled. A call rejects with
+ * a CairnError, and the header of a response has only the revision.
+ */
+export class EtcdKv {
+  readonly #keyspace: EtcdKeyspace;
+  readonly #ranges: RangeReads;
+  readonly #service: Pick<Service, 'write'>;
+  readonly #user: UserRights | null;
+
+  /** `service` checks the rights of `user`. */
+  constructor(keyspace: EtcdKeyspace, ranges: RangeReads, service: Pick<Service, 'write'>, user: UserRights | null) {
+    this.#keyspace = keyspace;
+    this.#ranges = ranges;
+    this.#service = service;
+    this.#user = user;
+  }
+
+  range(request: RangeRequest, caller?: Caller): Promise<RangeResponse> {
+    const user = this.#user;
+    const problem = rangeProblem(request) ?? (user && spanRefusal('read', request, user));
+    return problem === null ? this.#ranges.read(request, { user: user?.principal, caller }) : Promise.reject(problem);
+  }
+
+  async put(requestPut: PutRequest): Promise<PutResponse> {
+    return (await this.write(unconditional({ requestPut }))).txn!.responses[0]!.responsePut!;
+  }
+
+  async deleteRange(requestDeleteRange: DeleteRangeRequest): Promise<DeleteRangeResponse> {
+    return (await this.write(unconditional({ requestDeleteRange }))).txn!.responses[0]!.responseDeleteRange!;
+  }
+
+  async txn(txn: TxnRequest): Promise<TxnResponse> {
+    return (await this.write({ txn })).txn!;
+  }
+
+  async compact(compact: CompactionRequest): Promise<HasHeader> {
+    const { revision } = await this.write({ compact });
+    return { header: { revision } };
+  }
+
+  write(write: EtcdWrite): Promise<EtcdResult> {
+    return new Promise((resolve, reject) => {
+      this.#keyspace.requireUsable();
+      this.#service.write({ kind: 'etcd', partition: this.#keyspace.group.partition, write }, (outcome) => {
+        if (outcome instanceof CairnError) reject(outcome);
+        else resolve(outcome);
+      });
+    });
+  }
+}
+
+function unconditional(operation: RequestOp): EtcdWrite {
+  return { txn: { compare: [], success: [operation], failure: [] } };
+}

@@ -1,0 +1,60 @@
+import { CairnError } from '../../base/errors.js';
+import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE, etcdKindOf } from '../../base/etcd-keys.js';
+import type { Group } from '../../replication/groups/group.js';
+import { CLUSTER_DATA, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Outcome } from '../commands/command.js';
+import { reservedChange } from '../commands/etcd/change.js';
+import { isEnabledBy, NO_VALUE, STATE_KEY, stateValue } from '../commands/etcd/layout.js';
+import { writeEtcdChanges } from '../commands/etcd/write-changes.js';
+import { systemKey } from '../commands/key.js';
+import { NOT_HERE, type NeedsFetch } from '../commands/state.js';
+import type { LeaderLocks } from '../transactions/leader-locks.js';
+import { Step, type Evaluation } from '../writes/step.js';
+
+/**
+ * Enables the keyspace, if it has no keys. The check and the change are one entry of the keyspace's own partition, so no
+ * key without etcd's fields can slip in. The keyspace begins compacted, which hides the history of earlier keys.
+ */
+export class EnableStep extends Step {
+  override readonly changesUserKeys = true;
+  readonly #locks: Pick<LeaderLocks, 'lockedKeys'>;
+
+  constructor(locks: Pick<LeaderLocks, 'lockedKeys'>) {
+    super();
+    this.#locks = locks;
+  }
+
+  override refusal(group: Group): CairnError | null {
+    const isLocked = this.#locks.lockedKeys(group).some((key) => etcdKindOf(key) !== null);
+    return isLocked ? new CairnError('not_ready', 'a transaction has locked a key of the etcd keyspace') : null;
+  }
+
+  evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
+    const { state, revision } = evaluation;
+    const stored = state.read(STATE_KEY);
+    if (stored === NOT_HERE) return 'needs-fetch';
+    if (stored !== null) return isEnabledBy(stored) ? { revision: state.revision } : notEmpty(ETCD_STATE);
+    for (const keys of [ETCD_KEYS, ETCD_LEASES]) {
+      const range = state.readRange({ namespace: USER_DATA, ...keys, withValues: false });
+      if (range === 'needs-fetch') return range;
+      if (range.rows.length > 0 || !range.isWhole) return notEmpty(range.rows[0]?.key ?? keys.startKey);
+    }
+    return writeEtcdChanges([reservedChange(STATE_KEY, stateValue(revision))], evaluation) ?? { revision };
+  }
+}
+
+function notEmpty(key: Uint8Array): CairnError {
+  const expected = 'expected no key "state{etcd}" and no keys under "{etcd}" or "leases{etcd}"';
+  const found = JSON.stringify(Buffer.from(key).toString().slice(0, 200));
+  return new CairnError('precondition_failed', `${expected}, found ${found}; move or delete these keys first`);
+}
+
+const HEARTBEAT_KEY = systemKey(Buffer.from('etcd-heartbeat'));
+
+/** Raises the revision of the keyspace without changing a key, so that this revision stays in the history window. */
+export class HeartbeatStep extends Step {
+  evaluate({ rows, revision }: Evaluation): Outcome {
+    rows.put(CLUSTER_DATA, HEARTBEAT_KEY, NO_VALUE, 0, '');
+    return { revision };
+  }
+}

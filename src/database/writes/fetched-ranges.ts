@@ -1,0 +1,145 @@
+// A write may depend on all rows of a range, as an atomic range deletion does. A scan takes many loop turns, while other
+// writes change the range. If each such change restarted the scan, the write would starve. So a range is scanned once.
+// The evaluation then adds the rows that were applied since the scan began, and the leader's unapplied rows (rule
+// fetched-ranges-are-current).
+
+import { compareBytes } from '../../base/bytes.js';
+import { covers, type KeyRange } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import type { Clock } from '../../ports/clock.js';
+import { Slice } from '../../ports/slice.js';
+import type { Group } from '../../replication/groups/group.js';
+import { RowReader } from '../../replication/groups/rows.js';
+import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf } from '../../storage/lsm/row-key.js';
+import { keyName } from '../commands/key.js';
+import type { RangeRow, RangeRows, WantedRange } from '../commands/state.js';
+import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../commands/write-limits.js';
+
+const reader = new RowReader();
+
+class FetchedRange implements TrackedRange {
+  readonly scanned: RangeRow[] = [];
+  isWhole = true;
+  isCurrent = true;
+  readonly #wanted: WantedRange;
+  readonly #bounds: readonly KeyRange[];
+  /** The newest row of each key that has changed since the scan began, tombstones included. */
+  readonly #applied = new Map<string, RangeRow>();
+
+  constructor(wanted: WantedRange) {
+    this.#wanted = wanted;
+    this.#bounds = [wanted];
+  }
+
+  rowApplied(row: RowReader): void {
+    if (!bugPlanted('store-range-misses-applied')) this.#record(row, this.#applied);
+  }
+
+  currentRows(group: Group, timestamp: Revision): RangeRow[] {
+    const changed = new Map(this.#applied);
+    for (let i = 0; i < group.pendingCount; i++) {
+      const { data, revision } = group.pendingAt(i).entry;
+      for (reader.open(data, 0, data.length, revision); reader.next();) this.#record(reader, changed);
+    }
+    const newer = [...changed.values()].sort((a, b) => compareBytes(a.key, b.key));
+    return mergeRows(this.scanned, newer).filter((row) => !isAbsentAt(row.bytes, row.recordStart, timestamp));
+  }
+
+  #record(row: RowReader, rows: Map<string, RangeRow>): void {
+    if (row.namespace !== this.#wanted.namespace) return;
+    const key = row.bytes.subarray(row.keyStart, row.recordStart);
+    if (!covers(this.#bounds, key)) return;
+    const record = row.bytes.subarray(row.recordStart, row.recordStart + row.recordLength);
+    rows.set(keyName(key), copyRow(key, record, row.revision, this.#wanted));
+  }
+}
+
+/** The ranges that one write has read. Their limits apply to all ranges together. Must be closed. */
+export class FetchedRanges {
+  readonly #group: Group;
+  readonly #byName = new Map<string, FetchedRange>();
+  #rowCount = 0;
+  #bytes = 0;
+
+  constructor(group: Group) {
+    this.#group = group;
+  }
+
+  get count(): number {
+    return this.#byName.size;
+  }
+
+  /** The rows that an entry with the revision `timestamp` finds, or null if the range must be fetched first. */
+  find(wanted: WantedRange, timestamp: Revision): RangeRows | null {
+    const range = this.#byName.get(nameOf(wanted));
+    if (range?.isCurrent !== true) return null;
+    return { rows: range.currentRows(this.#group, timestamp), isWhole: range.isWhole };
+  }
+
+  async fetch(wanted: WantedRange, engine: Pick<Engine, 'scan'>, clock: Clock): Promise<void> {
+    if (this.#byName.get(nameOf(wanted))?.isCurrent === true) return;
+    const { replicaId, appliedRevision, trackedReads } = this.#group;
+    const { namespace, startKey, endKey } = wanted;
+    const range = new FetchedRange(wanted);
+    this.#byName.set(nameOf(wanted), range);
+    if (endKey !== null && compareBytes(startKey, endKey) >= 0) return;
+    trackedReads.ranges.add(range);
+    const spaces = [spaceOf(replicaId, namespace)];
+    const cursor = engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt: appliedRevision });
+    const slice = new Slice(clock);
+    try {
+      while (range.isWhole) {
+        while (!(range.scanned.length === 0 ? cursor.seekToFirst() : cursor.next())) {
+          await cursor.load();
+          if (slice.isOver) await slice.turn();
+        }
+        if (!cursor.valid) return;
+        const key = cursor.key.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength);
+        const record = cursor.value.subarray(cursor.valueStart, cursor.valueStart + cursor.valueLength);
+        this.#add(range, copyRow(key, record, cursor.revision, wanted));
+        if (slice.step()) await slice.turn();
+      }
+    } finally {
+      cursor.close();
+    }
+  }
+
+  #add(range: FetchedRange, row: RangeRow): void {
+    this.#bytes += row.bytes.length;
+    if (++this.#rowCount > MAX_RANGE_ROWS || this.#bytes > MAX_RANGE_BYTES) range.isWhole = false;
+    else range.scanned.push(row);
+  }
+
+  close(): void {
+    for (const range of this.#byName.values()) this.#group.trackedReads.ranges.delete(range);
+  }
+}
+
+function nameOf({ namespace, startKey, endKey, withValues }: WantedRange): string {
+  return JSON.stringify([namespace, withValues, keyName(startKey), endKey && keyName(endKey)]);
+}
+
+function copyRow(key: Uint8Array, record: Uint8Array, revision: Revision, { withValues }: WantedRange): RangeRow {
+  const recordLength = withValues ? record.length : recordPayloadStart(record, 0, record.length);
+  const bytes = Buffer.concat([key, record], key.length + recordLength);
+  return { key: bytes.subarray(0, key.length), bytes, recordStart: key.length, recordLength, revision };
+}
+
+/** Both lists are sorted by key. A newer row replaces the older row of its key. */
+function mergeRows(older: readonly RangeRow[], newer: readonly RangeRow[]): RangeRow[] {
+  const merged: RangeRow[] = [];
+  let next = 0;
+  for (const row of newer) {
+    for (; next < older.length; next++) {
+      const order = compareBytes(older[next]!.key, row.key);
+      if (order > 0) break;
+      if (order < 0) merged.push(older[next]!);
+    }
+    merged.push(row);
+  }
+  return merged.concat(older.slice(next));
+}
