@@ -1,13 +1,20 @@
+import { Semaphore } from '../../base/semaphore.js';
+import type { WatchRequest, WatchResponse } from '../../encoding/codec/etcd-messages.js';
 import type { Identity } from '../access/identity.js';
 import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Service } from '../service/service.js';
+import type { Watches } from '../watch/watches.js';
 import { EtcdKeyspace, type EtcdKeyspaceOptions } from './keyspace.js';
 import { EtcdKv } from './kv.js';
 import { RangeReads } from './range-reads.js';
+import type { RequestHandler, ResponseStream } from './streams.js';
+import { MAX_LARGE_RESPONSES } from './watch/events.js';
+import { WatchStream, type WatchStreamOptions } from './watch/watch-stream.js';
 
 export interface EtcdOptions extends EtcdKeyspaceOptions {
   readonly parts: PartReads;
   readonly service: Service;
+  readonly watches: Watches;
 }
 
 /** A node's share of the etcd keyspace. Every node has it, because a node without an etcd port may lead the keyspace. */
@@ -15,15 +22,23 @@ export class Etcd {
   readonly keyspace: EtcdKeyspace;
   readonly #service: Service;
   readonly #ranges: RangeReads;
+  readonly #watching: Omit<WatchStreamOptions, 'service'>;
 
   constructor(options: EtcdOptions) {
     this.keyspace = new EtcdKeyspace(options);
     this.#service = options.service;
+    const { watches, engine } = options;
+    this.#watching = { keyspace: this.keyspace, watches, engine, largeResponses: new Semaphore(MAX_LARGE_RESPONSES) };
     this.#ranges = new RangeReads(this.keyspace, options.engine, options.parts);
   }
 
   /** The service KV with the rights of a user. `identity` is null while authentication is off. */
   kv(identity: Identity | null): EtcdKv {
     return new EtcdKv(this.keyspace, this.#ranges, identity?.over(this.#service) ?? this.#service, identity);
+  }
+
+  /** One call of the service Watch. The bytes of a request must not change until `receive` has handled it. */
+  watchStream(identity: Identity | null, stream: ResponseStream<WatchResponse>): RequestHandler<WatchRequest> {
+    return new WatchStream({ ...this.#watching, service: identity?.over(this.#service) ?? this.#service }, stream);
   }
 }

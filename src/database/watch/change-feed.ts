@@ -126,6 +126,10 @@ export class ChangeFeed {
     }
   }
 
+  follows(partition: number): boolean {
+    return this.#followed[partition] !== undefined;
+  }
+
   /** All changes of these partitions up to this revision can be read. 0: not known yet. */
   resolvedRevision(partitions: readonly number[]): Revision {
     let lowest = Infinity;

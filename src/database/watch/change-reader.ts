@@ -16,6 +16,8 @@ export interface ChangesRequest extends Omit<StoredRequest, 'maxChanges'> {
    * it.
    */
   readonly needsAllPrevious?: boolean;
+  /** The keys are in the etcd keyspace, so they never expire. The value of each `previous` is its whole record. */
+  readonly isEtcd?: boolean;
   /** If all changes are in memory here, the list has only a small part of them. */
   readonly inSlices?: boolean;
   /** If all replicas are here, a list from tables has no more changes than one from memory. */
@@ -103,8 +105,12 @@ export class ChangeReader {
 
   /** Reads partitions whose replica here has applied what the request needs. */
   async readHere(request: ChangesRequest): Promise<ChangeList> {
-    const { recent, stored, mayHaveExpired } = this.#options;
-    const { partitions, after, within, withPrevious, maxBytes } = request;
+    const { groups, recent, stored, mayHaveExpired } = this.#options;
+    const { partitions, after, within, withPrevious, maxBytes, isEtcd = false } = request;
+    // No etcd key has changed after the last entry, even if that entry is older than the history.
+    if (isEtcd && partitions.every((partition) => groups[partition]!.appliedRevision <= after)) {
+      return { changes: [], to: request.upTo, within: null };
+    }
     const checkReplicas = this.#replicaCheck(partitions);
     const inMemory = partitions.filter((partition) => recent.hasAllAfter(partition, after, request.recordedFrom));
     const others = without(partitions, inMemory);
@@ -121,10 +127,13 @@ export class ChangeReader {
       lists.push(await stored.versions(others, limited, lists[0]?.to));
     }
     const written = mergeLists(lists);
-    const expiring = partitions.filter((partition) => within !== null || mayHaveExpired(partition, after, written.to));
+    const expiring = isEtcd
+      ? []
+      : partitions.filter((partition) => within !== null || mayHaveExpired(partition, after, written.to));
     const expired = expiring.length === 0 ? [] : [await stored.expiries(expiring, { ...request, upTo: written.to })];
     const list = mergeLists([written, ...expired]);
-    const result = withPrevious ? await stored.withPrevious(list, maxBytes, request.needsAllPrevious !== true) : list;
+    const inParts = request.needsAllPrevious !== true;
+    const result = withPrevious ? await stored.withPrevious(list, maxBytes, inParts, isEtcd) : list;
     checkReplicas();
     return result;
   }
@@ -133,31 +142,41 @@ export class ChangeReader {
    * The change at `from` is one without `previous`. Returns it and perhaps some that follow, with
    * what their keys had before. Rejects as `read`.
    */
-  async previous(changes: readonly Change[], from: number, indexOf: IndexOf): Promise<readonly Change[]> {
+  async previous(
+    changes: readonly Change[],
+    from: number,
+    indexOf: IndexOf,
+    isEtcd = false,
+  ): Promise<readonly Change[]> {
     const { groups, stored } = this.#options;
     const { partition, revision } = changes[from]!;
     const isAlike = (change: Change): boolean =>
       change.partition === partition && change.revision === revision && change.previous === undefined;
     const wanted = takeWhile(changes.slice(from, from + MAX_PREVIOUS), isAlike);
-    if (groups[partition]!.appliedIndex < indexOf(partition)) return this.#previousElsewhere(wanted, indexOf);
+    if (groups[partition]!.appliedIndex < indexOf(partition)) return this.#previousElsewhere(wanted, indexOf, isEtcd);
     try {
       const checkReplicas = this.#replicaCheck([partition]);
-      const list = await stored.withPrevious({ changes: wanted, to: revision, within: null }, LIST_BYTES, true);
+      const list = await stored.withPrevious({ changes: wanted, to: revision, within: null }, LIST_BYTES, true, isEtcd);
       checkReplicas();
       return takeWhile(list.changes, ({ previous }) => previous !== undefined);
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      return this.#previousElsewhere(wanted, indexOf, error);
+      return this.#previousElsewhere(wanted, indexOf, isEtcd, error);
     }
   }
 
   /** The changes have the same partition and revision. */
-  async #previousElsewhere(wanted: readonly Change[], indexOf: IndexOf, here?: CairnError): Promise<readonly Change[]> {
+  async #previousElsewhere(
+    wanted: readonly Change[],
+    indexOf: IndexOf,
+    isEtcd: boolean,
+    here?: CairnError,
+  ): Promise<readonly Change[]> {
     const { partition, revision } = wanted[0]!;
     const ranges = disjoint(wanted.map(keyOf).map((key) => ({ startKey: key, endKey: keyAfter(key) })));
     const request = { partitions: [partition], ranges, after: revision - 1, within: null, upTo: revision };
     const list = await this.#options.elsewhere.read(
-      { ...request, withPrevious: true, maxBytes: LIST_BYTES },
+      { ...request, withPrevious: true, isEtcd, maxBytes: LIST_BYTES },
       indexOf,
       here,
     );
@@ -166,7 +185,7 @@ export class ChangeReader {
     const found = takeWhile(list.changes, isWanted);
     if (found.length > 0) return found;
     // The changes of a revision have another order in memory than in tables.
-    if (wanted.length > 1) return this.#previousElsewhere(wanted.slice(0, 1), indexOf, here);
+    if (wanted.length > 1) return this.#previousElsewhere(wanted.slice(0, 1), indexOf, isEtcd, here);
     throw new CairnError('protocol_error', `expected a change at revision ${revision} from another node, found none`);
   }
 

@@ -49,7 +49,7 @@ function decodeRequest(bytes: Uint8Array): ChangesPoll {
   const ranges = fields.ranges.map(({ startKey, endKey }): KeyRange => {
     return { startKey: startKey ?? NO_BYTES, endKey: endKey ?? null };
   });
-  const previous = { withPrevious, needsAllPrevious: !fields.previousInParts };
+  const previous = { withPrevious, needsAllPrevious: !fields.previousInParts, isEtcd: fields.isEtcd };
   return { partitions, indexes, ranges, after, within: orNull(fields.within), upTo, ...previous, keysOnly, maxBytes };
 }
 

@@ -17,8 +17,8 @@ export interface SharedReadsOptions {
 }
 
 /** The ranges of a pass are sorted in one step, and may be sent to another node. */
-const MAX_RANGES = 4096;
-const MAX_RANGE_BYTES = 256 << 10;
+export const MAX_RANGES = 4096;
+export const MAX_RANGE_BYTES = 256 << 10;
 /** A pass ends when it has found this much for all its topics together. */
 const PASS_BYTES = 8 << 20;
 /** About what a change takes in the list of a topic, besides its bytes. */

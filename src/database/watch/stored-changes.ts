@@ -240,9 +240,9 @@ export class StoredChanges {
   /**
    * Adds the previous version to as many changes as `maxBytes` allows. If the limit falls within a
    * revision, the remaining changes of that revision follow. With `inParts` they follow without previous
-   * versions.
+   * versions. With `asRecords`, the value of a previous version is its whole record.
    */
-  async withPrevious(list: ChangeList, maxBytes: number, inParts: boolean): Promise<ChangeList> {
+  async withPrevious(list: ChangeList, maxBytes: number, inParts: boolean, asRecords = false): Promise<ChangeList> {
     const [first] = list.changes;
     if (first === undefined) return list;
     const changes: Change[] = [];
@@ -253,7 +253,7 @@ export class StoredChanges {
         const last = changes.at(-1);
         if (bytes >= maxBytes && (change.revision > last!.revision || last!.position !== null)) return;
         const isLeftOut = inParts && bytes >= maxBytes && change.position === null;
-        changes.push(isLeftOut ? change : await this.#addPrevious(change));
+        changes.push(isLeftOut ? change : await this.#addPrevious(change, asRecords));
         bytes += bytesOf(changes.at(-1)!);
         if (slice.step()) await slice.turn();
       }
@@ -266,11 +266,12 @@ export class StoredChanges {
       : { changes, to: revision, within: position };
   }
 
-  async #addPrevious(change: Change): Promise<Change> {
+  async #addPrevious(change: Change, asRecord: boolean): Promise<Change> {
     const before = change.revision - 1;
     const found = await this.#read(change.partition, keyOf(change), before);
-    const isAbsent = found === null || isAbsentAt(found.record, 0, before);
-    return { ...change, previous: isAbsent ? null : storedVersion(found.record, found.revision) };
+    if (found === null || isAbsentAt(found.record, 0, before)) return { ...change, previous: null };
+    const previous = storedVersion(found.record, found.revision);
+    return { ...change, previous: asRecord ? { ...previous, value: found.record } : previous };
   }
 
   /** Whether the value that was written at `written` was there until it expired. */

@@ -17,6 +17,11 @@ export interface Waiting {
   tick(): boolean;
 }
 
+export interface TopicListener {
+  /** The keys may have changed after this revision, but have not changed between the registration and this revision. */
+  changedAfter(revision: Revision): void;
+}
+
 type TopicKeys = Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isConsumer'>;
 
 /**
@@ -36,6 +41,8 @@ export class Topic {
   consumedUpTo: Revision = 0;
   /** Only the topic of a prompt consumer has one. */
   demand: RoundDemand | null = null;
+  /** Only a topic of the etcd API has listeners. It publishes no lists, and notifies each listener once instead. */
+  listeners: Set<TopicListener> | null = null;
   /** The memory for packed lists, if its one watch takes them. */
   room: Uint8Array | null = null;
   /** Above this revision, `RecentChanges` has skipped no change of these keys. */

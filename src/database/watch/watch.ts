@@ -94,6 +94,8 @@ export class Watch implements Waiting {
    * else to deliver, and so each second costs them no promise.
    */
   onProgress: ((revision: Revision) => boolean) | null = null;
+  /** Called when `end` ends the watch. A caller of `next` does not need this. */
+  onRefused: ((refusal: CairnError) => void) | null = null;
   #isStalled = false;
   #isClosed = false;
   #refusal: CairnError | null = null;
@@ -212,6 +214,14 @@ export class Watch implements Waiting {
     return false;
   }
 
+  get topic(): Topic {
+    return this.#topic;
+  }
+
+  get refusal(): CairnError | null {
+    return this.#refusal;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }
@@ -221,6 +231,7 @@ export class Watch implements Waiting {
     this.#refusal ??= refusal;
     this.state?.end(refusal);
     this.close();
+    this.onRefused?.(refusal);
   }
 
   close(): void {

@@ -26,6 +26,7 @@ import { LIST_BYTES, type Change, type ChangeList } from './change.js';
 import { ChangeFeed } from './change-feed.js';
 import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
 import { ChangesElsewhere } from './changes-elsewhere.js';
+import { EtcdChanges } from './etcd-changes.js';
 import { RecentChanges } from './recent-changes.js';
 import { RoundDemand } from './round-demand.js';
 import { SharedReads } from './shared-reads.js';
@@ -63,6 +64,11 @@ export interface WatchOptions {
    * with its progress, and in larger batches while many are written.
    */
   readonly isPacked?: boolean;
+  /**
+   * The keys are in the etcd keyspace. The caller chooses the start, listens to the watch's topic, and reads through
+   * `Watches.etcd` instead of `next`.
+   */
+  readonly isEtcd?: boolean;
   /** The requesting user. If the call is forwarded, the other node checks the rights again. */
   readonly user?: string;
 }
@@ -99,6 +105,7 @@ export class Watches implements WatchHost {
   readonly recent: RecentChanges = new RecentChanges();
   readonly stored: StoredChanges;
   readonly elsewhere: ChangesElsewhere;
+  readonly etcd: EtcdChanges;
   readonly #options: WatchesOptions;
   readonly #pins: TimestampPins;
   readonly #indexOf: IndexOf = (partition) => this.feed.indexOf(partition);
@@ -171,6 +178,7 @@ export class Watches implements WatchHost {
       elsewhere,
       mayHaveExpired: (...range) => this.feed.mayHaveExpired(...range),
     });
+    this.etcd = new EtcdChanges({ ...reads, groups, feed: this.feed, reader: this.reader });
     elsewhere.serve(this.feed, this.reader);
   }
 
@@ -206,6 +214,7 @@ export class Watches implements WatchHost {
     try {
       // Changes are recorded from here on, so that nothing is missing behind the first state.
       topic = this.#join(own, withPrevious || filter !== null, options);
+      if (options.isEtcd === true) return new Watch(this, topic, since, null);
       const unread = options.withState ? rangesFrom(topic.ranges, options.stateFrom) : [];
       const { stored } = options;
       const openScan = (scan: ScanOptions): Promise<Scan> =>
@@ -238,12 +247,13 @@ export class Watches implements WatchHost {
   }
 
   #join(ranges: readonly KeyRange[], withPrevious: boolean, options: WatchOptions): Topic {
-    const { consumer = '', isPrompt, isPacked = false } = options;
-    const name = `${withPrevious} ${consumer} ${ranges.map(nameOf).join(' ')}`;
+    const { consumer = '', isPrompt, isPacked = false, isEtcd = false } = options;
+    const name = `${withPrevious} ${isEtcd} ${consumer} ${ranges.map(nameOf).join(' ')}`;
     let topic = this.#topics.get(name);
     if (topic === undefined) {
       const isConsumer = consumer !== '';
-      topic = new Topic(this.clock, name, { ranges, partitions: this.#partitionsOf(ranges), withPrevious, isConsumer });
+      const partitions = isEtcd ? this.etcd.partitions : this.#partitionsOf(ranges);
+      topic = new Topic(this.clock, name, { ranges, partitions, withPrevious, isConsumer });
       if (!this.#keys.add(topic)) {
         throw new CairnError(
           'overloaded',
@@ -253,13 +263,15 @@ export class Watches implements WatchHost {
       this.#topics.set(name, topic);
       if (isConsumer) this.#consumerTopics.add(topic);
       if (isConsumer && isPrompt === true) topic.demand = new RoundDemand(this.feed, this.clock, isPacked);
+      if (isEtcd) topic.listeners = new Set();
       if (isPacked) topic.room = Buffer.allocUnsafeSlow(LIST_BYTES);
       topic.recordedFrom = this.recent.newestSkipped;
     }
     if (topic.watches++ === 0) {
       this.feed.follow(topic.partitions);
       // Changes that are already applied but not yet resolved have not marked this new topic.
-      if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
+      if (isEtcd) topic.newest = this.etcd.resolve();
+      else if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
     }
     this.#count++;
     this.#timer ??= this.clock.setTimer(SWEEP_MS, () => this.#sweep());
@@ -294,6 +306,7 @@ export class Watches implements WatchHost {
   // --- For the watches.
 
   resolvedRevision(topic: Topic): Revision {
+    if (topic.listeners !== null) return this.etcd.resolve();
     return topic.isMarked ? topic.after : this.feed.resolvedRevision(topic.partitions);
   }
 
@@ -354,6 +367,7 @@ export class Watches implements WatchHost {
   // --- Publishing.
 
   #mark(topic: Topic, revision: Revision): void {
+    if (topic.listeners !== null) return this.etcd.changed(topic, revision);
     if (!topic.isMarked) {
       const upTo = this.feed.resolvedRevision(topic.partitions);
       if (revision <= upTo) return;
@@ -372,6 +386,8 @@ export class Watches implements WatchHost {
   }
 
   #advanced(): void {
+    // An idle watch of the etcd API continues from this revision, which must stay within the history.
+    this.etcd.resolve();
     if (this.#visit === 'none') this.#publishSome([...this.#marked], 0);
     else this.#visit = 'again';
     for (const isReached of this.#beginning) isReached();

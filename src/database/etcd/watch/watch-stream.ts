@@ -1,0 +1,274 @@
+// One call of etcd's service Watch: it creates and cancels watchers, and reports their progress.
+//
+// etcd's Go client matches `created` responses to its requests by their order. It joins fragments in one buffer for the
+// whole stream, so no other response may come between them. After a reconnect, it resumes each watcher from the last
+// event or progress response. So progress must be below no event that was sent, and below every event still to come.
+
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { keyBehind, type KeyRange } from '../../../base/key-ranges.js';
+import { Semaphore } from '../../../base/semaphore.js';
+import type { Revision } from '../../../base/times.js';
+import type {
+  KeySpan,
+  WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+} from '../../../encoding/codec/etcd-messages.js';
+import type { Fields } from '../../../encoding/codec/etcd-protocol.js';
+import type { Timer } from '../../../ports/clock.js';
+import { Slice } from '../../../ports/slice.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import { isOneKey, isOpenEnded, userRangeOf } from '../../commands/etcd/layout.js';
+import type { Service } from '../../service/service.js';
+import type { Change } from '../../watch/change.js';
+import type { Watch } from '../../watch/watch.js';
+import type { EtcdKeyspace, Position } from '../keyspace.js';
+import type { RequestHandler, ResponseStream } from '../streams.js';
+import { EventSender, pauseAfter, type EventSenderOptions } from './events.js';
+import { Passes } from './passes.js';
+import { Watcher } from './watcher.js';
+
+export interface WatchStreamOptions extends EventSenderOptions {
+  readonly keyspace: EtcdKeyspace;
+  readonly engine: Pick<Engine, 'historyFloor'>;
+  /** Checks the user's rights. */
+  readonly service: Pick<Service, 'openWatch'>;
+}
+
+const PROGRESS_NOTIFY_MS = 5000;
+/** The id in the response to a rejected create request, and in progress for all watchers. */
+const NO_WATCH_ID = -1;
+const SMALLEST_KEY = Uint8Array.of(0);
+
+// Clients compare these texts.
+const EMPTY_RANGE = 'mvcc: watcher range is empty';
+const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream';
+const PERMISSION_DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
+
+export class WatchStream implements RequestHandler<WatchRequest> {
+  readonly #options: WatchStreamOptions;
+  readonly #stream: ResponseStream<WatchResponse>;
+  readonly #events: EventSender;
+  readonly #passes: Passes;
+  /** Requests and periodic progress are handled one at a time. */
+  readonly #handling = new Semaphore(1);
+  /** Only the holder sends responses. */
+  readonly #sending = new Semaphore(1);
+  #timer: Timer;
+  #nextId = 0;
+  #positionRevision: Revision = 0;
+  #owesProgress = false;
+  #isClosed = false;
+
+  constructor(options: WatchStreamOptions, stream: ResponseStream<WatchResponse>) {
+    this.#options = options;
+    this.#stream = stream;
+    this.#events = new EventSender(options, stream);
+    this.#passes = new Passes(options.watches, {
+      deliver: (watcher, changes) => this.#sending.run(() => this.#deliver(watcher, changes)),
+      cancel: (watcher, error) => this.#sending.run(() => this.#cancel(watcher, error)),
+      fail: this.#fail,
+    });
+    this.#timer = this.#scheduleNotify();
+  }
+
+  /** As in etcd, an unknown request and the cancellation of an unknown id have no response. */
+  receive({ createRequest, cancelRequest, progressRequest }: WatchRequest): Promise<void> | null {
+    if (createRequest) return this.#handle(() => this.#create(createRequest));
+    if (progressRequest) return this.#handle(() => this.#reportProgress());
+    const watcher = cancelRequest && this.#passes.watchers.get(cancelRequest.watchId);
+    return watcher ? this.#cancelInTurn(watcher, null) : null;
+  }
+
+  requestsEnded(): void {
+    // The watchers continue until the client ends the call.
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer.cancel();
+    this.#passes.close();
+  }
+
+  #handle(task: () => Promise<void>): Promise<void> {
+    return this.#handling.run(task).catch(this.#fail);
+  }
+
+  readonly #fail = (error: unknown): void => {
+    const failure = errorOrThrow(error);
+    if (this.#isClosed) return;
+    this.close();
+    this.#stream.end(failure);
+  };
+
+  /** The highest revision of the keyspace that this stream has seen. */
+  get #revision(): Revision {
+    return Math.max(this.#positionRevision, this.#events.revision);
+  }
+
+  async #send(response: Fields<WatchResponse>): Promise<void> {
+    if (this.#isClosed) return;
+    this.#stream.send({ header: { revision: this.#revision }, ...response });
+    await this.#stream.whenWritable();
+  }
+
+  /** Waits for a leader. The protocol ends the stream earlier if the client requires a leader. */
+  async #position(kind: 'latest' | 'stale' | 'heartbeat'): Promise<Position> {
+    const { keyspace, watches } = this.#options;
+    for (;;) {
+      try {
+        if (kind === 'heartbeat') return await keyspace.heartbeat();
+        return await keyspace.position(kind === 'stale' && keyspace.group.isCurrent);
+      } catch (error) {
+        const failure = errorOrThrow(error);
+        if (failure.code !== 'unavailable' || this.#isClosed) throw failure;
+        await pauseAfter(failure, watches.clock);
+      }
+    }
+  }
+
+  #observe({ revision }: Position): void {
+    this.#positionRevision = Math.max(this.#positionRevision, revision);
+  }
+
+  // --- Creating and cancelling watchers.
+
+  async #create(request: WatchCreateRequest): Promise<void> {
+    const { keyspace, engine } = this.#options;
+    keyspace.requireUsable();
+    // The watch opens first, so that a local replica keeps all changes after the position in memory.
+    const opened = await this.#open(request);
+    try {
+      let position = await this.#position('latest');
+      const startsNow = typeof opened !== 'string' && request.startRevision === 0;
+      if (startsNow && position.revision < engine.historyFloor) position = await this.#position('heartbeat');
+      this.#observe(position);
+      await this.#sending.run(() =>
+        typeof opened === 'string'
+          ? this.#send({ watchId: NO_WATCH_ID, created: true, canceled: true, cancelReason: opened })
+          : this.#start(opened, request, position),
+      );
+    } catch (error) {
+      if (typeof opened !== 'string') opened.close();
+      throw error;
+    }
+  }
+
+  /** Resolves with a cancel reason if the request is rejected. */
+  async #open({ key, rangeEnd, watchId, prevKv }: WatchCreateRequest): Promise<Watch | string> {
+    const span = { key: key.length === 0 ? SMALLEST_KEY : key, rangeEnd };
+    if (!isOneKey(span) && !isOpenEnded(span) && compareBytes(span.key, rangeEnd) >= 0) return EMPTY_RANGE;
+    if (watchId !== 0 && this.#passes.watchers.has(watchId)) return DUPLICATE_ID;
+    if (watchId === NO_WATCH_ID || Math.abs(watchId) >= Number.MAX_SAFE_INTEGER) {
+      return `expected a watch ID other than -1, with a magnitude below ${Number.MAX_SAFE_INTEGER}`;
+    }
+    const options = { ranges: [watchedRangeOf(span)], since: 0, withState: false, withPrevious: prevKv, isEtcd: true };
+    return this.#options.service.openWatch(options).catch(cancelReasonOf);
+  }
+
+  async #start(watch: Watch, request: WatchCreateRequest, { compactRevision }: Position): Promise<void> {
+    if (this.#isClosed) return watch.close();
+    const { startRevision } = request;
+    const watchId = request.watchId === 0 ? this.#unusedId() : request.watchId;
+    if (startRevision !== 0 && startRevision < compactRevision) {
+      watch.close();
+      await this.#send({ watchId, created: true });
+      return this.#send({ watchId, canceled: true, compactRevision });
+    }
+    const watcher = new Watcher(watchId, watch, startRevision === 0 ? this.#revision : startRevision - 1, request);
+    this.#passes.add(watcher, watcher.since < this.#revision);
+    watch.onRefused = (refusal) => void this.#cancelInTurn(watcher, refusal);
+    await this.#send({ watchId, created: true });
+    if (watch.refusal !== null) await this.#cancel(watcher, watch.refusal);
+  }
+
+  #unusedId(): number {
+    while (this.#passes.watchers.has(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
+  }
+
+  async #deliver(watcher: Watcher, changes: readonly Change[]): Promise<void> {
+    this.#options.keyspace.requireUsable();
+    const error = (await this.#events.send(watcher, changes).catch(errorOrThrow)) ?? watcher.watch.refusal;
+    // The cancellation must be the next response, because it makes the client discard incomplete fragments.
+    if (error instanceof CairnError) await this.#cancel(watcher, error);
+  }
+
+  #cancelInTurn(watcher: Watcher, error: CairnError | null): Promise<void> {
+    return this.#sending.run(() => this.#cancel(watcher, error)).catch(this.#fail);
+  }
+
+  /** Never rejects: a failure ends the stream before a progress response can pass the watcher's missing events. */
+  async #cancel(watcher: Watcher, error: CairnError | null): Promise<void> {
+    if (!this.#passes.remove(watcher)) return;
+    try {
+      await this.#send({ watchId: watcher.id, canceled: true, ...(error && (await this.#explain(error))) });
+    } catch (failure) {
+      this.#fail(failure);
+    }
+  }
+
+  /** A Range and a new watcher can both use the `compact_revision` that this reports. */
+  async #explain(error: CairnError): Promise<Fields<WatchResponse>> {
+    if (error.code !== 'history_gone') return { cancelReason: cancelReasonOf(error) };
+    const first = Number(error.extra?.['minRevision'] ?? this.#revision) + 1;
+    let position = await this.#position('stale');
+    if (position.revision < first) position = await this.#position('heartbeat');
+    const { revision } = position;
+    const compactRevision = Math.max(Math.min(first, revision), position.compactRevision);
+    return { header: { revision }, compactRevision, cancelReason: error.extra?.['isSkipped'] ? error.message : '' };
+  }
+
+  // --- Progress.
+
+  /** Runs `report` when all events up to `#revision` have been sent. */
+  async #whileLevel(kind: 'latest' | 'stale', report: () => Promise<void>): Promise<void> {
+    this.#observe(await this.#position(kind));
+    await this.#passes.whileLevel(this.#revision, () => this.#sending.run(report));
+  }
+
+  /** The response is postponed while a watcher starts in the future, because that watcher would resume too early. */
+  #reportProgress(): Promise<void> {
+    return this.#whileLevel('latest', async () => {
+      this.#owesProgress = [...this.#passes.watchers.values()].some(({ since }) => since > this.#revision);
+      if (!this.#owesProgress) await this.#send({ watchId: NO_WATCH_ID });
+    });
+  }
+
+  #scheduleNotify(): Timer {
+    return this.#options.watches.clock.setTimer(PROGRESS_NOTIFY_MS, () => void this.#handle(() => this.#notify()));
+  }
+
+  async #notify(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#timer = this.#scheduleNotify();
+    this.#options.keyspace.requireUsable();
+    if (this.#owesProgress) await this.#reportProgress();
+    const watchers = [...this.#passes.watchers.values()].filter(({ wantsProgress }) => wantsProgress);
+    if (watchers.length === 0) return;
+    await this.#whileLevel('stale', async () => {
+      const slice = new Slice(this.#options.watches.clock);
+      for (const watcher of watchers) {
+        const { id, hasSentEvents, since, watch } = watcher;
+        watcher.hasSentEvents = false;
+        if (!hasSentEvents && since <= this.#revision && !watch.isClosed) await this.#send({ watchId: id });
+        if (slice.step()) await slice.turn();
+      }
+    });
+  }
+}
+
+/** A span of overlong keys has no user keys. It becomes one key that cannot exist, because a watch needs a range. */
+function watchedRangeOf(span: KeySpan): KeyRange {
+  const { startKey, endKey } = userRangeOf(span);
+  return { startKey, endKey: compareBytes(startKey, endKey!) < 0 ? endKey : keyBehind(startKey) };
+}
+
+/** Throws an error that concerns the whole stream. */
+function cancelReasonOf(error: unknown): string {
+  const { code, message } = errorOrThrow(error);
+  if (code === 'forbidden') return PERMISSION_DENIED;
+  if (code === 'overloaded') return message;
+  throw error;
+}
