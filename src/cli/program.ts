@@ -181,6 +181,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/mirror/mirror-command.js')).defineMirror,
   },
   {
+    usage: 'etcd',
+    summary: "enable etcd's API for Kubernetes and etcdctl, and show its state",
+    load: async () => (await import('./commands/etcd/etcd-command.js')).defineEtcd,
+  },
+  {
     usage: 'cert',
     summary: 'make keys and certificates for nodes with TLS',
     load: async () => (await import('./commands/admin/cert-command.js')).defineCert,

@@ -5,6 +5,7 @@
 // and also shows each request as code. This folder runs in browsers, so it must not use Node.js.
 
 import type { ClusterStatus, MemberEntry, NodeStatuses, SlowRequestJson } from '../../base/cluster-json.js';
+import type { EtcdStatusJson } from '../../base/etcd-json.js';
 import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.js';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
 import type { PluginsJson } from '../../base/plugin-json.js';
@@ -193,6 +194,11 @@ export function skipBatch(name: string, batch: string): Call<StoredFeedJson> {
 export function deleteFeed(name: string): Call {
   return call('DELETE', `/feeds/${encodeURIComponent(name)}`);
 }
+
+// The etcd keyspace
+
+export const getEtcd: Call<EtcdStatusJson> = call('GET', '/etcd');
+export const enableEtcd: Call<EtcdStatusJson> = call('POST', '/etcd/enable');
 
 // Mirrors
 

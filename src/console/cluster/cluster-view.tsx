@@ -15,6 +15,7 @@ import { AddNodeDialog } from './add-node-dialog.js';
 import { BackupState } from './backup-state.js';
 import { clusterError, currentCluster, currentHealth, readClusterAgain } from './current-cluster.js';
 import { EncryptionTable } from './encryption-table.js';
+import { EtcdState } from './etcd-state.js';
 import { upgradeAdvice, type ClusterState } from './health.js';
 import { LastHour } from './last-hour.js';
 import { MirrorState } from './mirror-state.js';
@@ -53,6 +54,7 @@ export function ClusterView(): JSX.Element {
       {state.encryption !== null && <EncryptionTable progress={state.encryption} nodes={state.nodes} />}
       <LastHour state={state} />
       <PartitionMap state={state} />
+      <EtcdState />
       <BackupState />
       <SlowRequests node={state.asked} />
       {dialog === 'add' && <AddNodeDialog state={state} onClose={() => setDialog(null)} />}

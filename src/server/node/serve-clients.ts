@@ -127,6 +127,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     storeBegin: () => node.historyBegin.revision,
     schemas: node.schemas,
     indexes: node.indexes,
+    etcdKeyspace: node.etcd.keyspace,
     plugins,
     maxValueBytes,
     access: access.known,

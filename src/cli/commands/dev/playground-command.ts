@@ -6,6 +6,7 @@ import { addOutputOption, type OutputOptions } from '../../connect/connection-op
 import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { colour, write, writeRows, type Terminal } from '../../terminal/output.js';
+import { enableEtcd, etcdExamples } from './playground/etcd.js';
 import { openHome, type Home } from './playground/home.js';
 import { Playground, type PlaygroundNode } from './playground/playground.js';
 import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
@@ -20,6 +21,7 @@ type Options = OutputOptions & {
   readonly dir?: string;
   readonly keep?: true;
   readonly secure?: true;
+  readonly etcd?: true;
   readonly verbose?: true;
 };
 
@@ -43,6 +45,7 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
     .option('--dir <path>', 'keep data and logs here (default: a temporary directory, removed at the end)')
     .option('--keep', 'keep the temporary directory')
     .option('--secure', 'with TLS, authentication and an administrator')
+    .option('--etcd', "with etcd's API, on one more port for each node")
     .option('--verbose', 'print every line of the logs, not only warnings')
     .addHelpText(
       'after',
@@ -59,6 +62,7 @@ Ctrl-C or SIGTERM stops the nodes one after the other. Again, a second later or 
 Examples:
   cairn playground
   cairn playground --secure                  prints how to log in
+  cairn playground --etcd                    prints a command for etcdctl
   cairn playground --nodes 5 --port 7000
   cairn playground --zones a,b,c --nodes 6   prints how to lose a zone
   cairn playground --dir ./playground        the next run has the same data and ports
@@ -80,6 +84,7 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     zones: options.zones,
     firstPort: options.port,
     secure: options.secure === true,
+    etcd: options.etcd === true,
   });
   if (home.isSecure) {
     await makeCertificates(home).catch((error: unknown) => {
@@ -120,7 +125,7 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     );
   });
   try {
-    const started = playground.ready().then(() => (home.isSecure ? admitAdministrator(home) : null));
+    const started = playground.ready().then(() => setUp(home));
     const administrator = await Promise.race([started, interrupted.then(() => 'interrupted' as const)]);
     if (administrator !== 'interrupted') {
       await Promise.race([printNodes(terminal, options, home, playground.nodes, administrator), interrupted]);
@@ -143,6 +148,13 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
     process.off('exit', onExit);
   }
   if (isKilled) throw new Error('the nodes were killed before they had stopped');
+}
+
+/** Resolves with the administrator of a secure playground. All nodes must be ready. */
+async function setUp(home: Home): Promise<Administrator | null> {
+  const administrator = home.isSecure ? await admitAdministrator(home) : null;
+  if (home.ports[0]!.etcd !== undefined) await enableEtcd(home, administrator);
+  return administrator;
 }
 
 async function printNodes(
@@ -185,6 +197,7 @@ export function examples(
     `${curl} -X PUT ${first.http}/api/v1/kv/${KEY} -d '{"value": {"name": "John", "age": 30}}'`,
     `${curl} ${last.http}/api/v1/kv/${KEY}`,
     `${cairn} get ${KEY}`,
+    ...etcdExamples(nodes, administrator),
     `${cairn} cluster status`,
     ...(first.zone === undefined ? [] : [`${cairn} cluster leader-zone ${first.zone}`]),
     ...failureExample(nodes),

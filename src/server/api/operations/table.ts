@@ -22,6 +22,7 @@ import { CLUSTER } from './management/cluster.js';
 import { COMPACT } from './management/compact.js';
 import { CONSOLE } from './management/console.js';
 import { DESCRIPTION } from './management/description.js';
+import { ETCD_KEYSPACE } from './management/etcd.js';
 import { FEEDS } from './management/feeds.js';
 import { HEALTH } from './management/health.js';
 import { RECENT_HISTORY } from './management/history.js';
@@ -83,6 +84,7 @@ const OPERATIONS = {
   backup: BACKUP,
   feeds: FEEDS,
   mirrorRole: MIRROR_ROLE,
+  etcdKeyspace: ETCD_KEYSPACE,
   settings: SETTINGS,
   ports: PORTS,
   health: HEALTH,

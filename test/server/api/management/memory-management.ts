@@ -6,6 +6,7 @@ import {
   type ManagementServerOptions,
 } from '../../../../src/server/api/management/management-server.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
+import { etcdError } from '../../../../src/database/commands/etcd/errors.js';
 import { NodeHttp } from '../../../../src/platform/http/node-http.js';
 import { NodeClock } from '../../../../src/platform/node-clock.js';
 import { NodeRandom } from '../../../../src/platform/node-random.js';
@@ -40,6 +41,12 @@ export async function startMemoryManagement(
       promote: unexpected,
       forgetStandby: unexpected,
       forgetFormerSource: unexpected,
+    },
+    etcdKeyspace: {
+      group: { partition: 0 },
+      leader: null,
+      position: () => Promise.reject(etcdError('not_enabled')),
+      enable: unexpected,
     },
     settings: { restore: unexpected },
     upgrade: unexpected,

@@ -3,11 +3,12 @@ import { createServer, type AddressInfo, type Server } from 'node:net';
 import { UsageError } from '../../../exit-code.js';
 
 export const PORT_NAMES = ['http', 'management', 'client', 'peer'] as const;
-export type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>>;
+export type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>> & { readonly etcd?: number };
 
 export const HOST = '127.0.0.1';
 /** Ports of the first node, as `cairn serve` has them. Each further node has ports 100 higher. */
 const USUAL: Ports = { http: 8080, management: 8081, client: 9090, peer: 9091 };
+const USUAL_ETCD = 2379;
 const DEFAULT_STEP = 100;
 const HIGHEST_PORT = 65_535;
 
@@ -32,6 +33,15 @@ export async function choosePorts(nodes: number, first: number | undefined): Pro
   return await hold(wanted, first === undefined);
 }
 
+/** Gives each node an etcd port, by the rules of `choosePorts`. Consecutive ports follow those of the last node. */
+export function addEtcdPorts(nodes: readonly Ports[], first: number | undefined): Promise<Ports[]> {
+  const wanted = nodes.map((ports, node) => {
+    if (first === undefined) return { ...ports, etcd: USUAL_ETCD + node * DEFAULT_STEP };
+    return { ...ports, etcd: first === 0 ? 0 : first + nodes.length * PORT_NAMES.length + node };
+  });
+  return hold(wanted, first === undefined);
+}
+
 /** Throws a UsageError when one of these ports is taken. */
 export async function checkPorts(ports: readonly Ports[]): Promise<void> {
   await hold(ports, false);
@@ -44,16 +54,16 @@ async function hold(wanted: readonly Ports[], elseAnyFree: boolean): Promise<Por
     const chosen: Ports[] = [];
     for (const [node, ports] of wanted.entries()) {
       const found = new Map<string, number>();
-      for (const name of PORT_NAMES) {
-        let server = await open(ports[name]);
+      for (const [name, port] of Object.entries(ports)) {
+        let server = await open(port);
         if (typeof server === 'string' && elseAnyFree) server = await open(0);
         if (typeof server === 'string') {
-          throw new UsageError(`port ${ports[name]} (${name} of n${node + 1}) ${server}`);
+          throw new UsageError(`port ${port} (${name} of n${node + 1}) ${server}`);
         }
         servers.push(server);
         found.set(name, (server.address() as AddressInfo).port);
       }
-      chosen.push(portsOf((name) => found.get(name)!));
+      chosen.push({ ...ports, ...Object.fromEntries(found) });
     }
     return chosen;
   } finally {

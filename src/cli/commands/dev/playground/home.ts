@@ -5,7 +5,7 @@ import { makeDirectoryDurablySync } from '../../../../ports/file-io.js';
 import { DataDirectoryLock } from '../../../../platform/disk/data-directory-lock.js';
 import { NodeSyncDisk } from '../../../../platform/disk/node-disk.js';
 import { UsageError } from '../../../exit-code.js';
-import { checkPorts, choosePorts, PORT_NAMES, type Ports } from './addresses.js';
+import { addEtcdPorts, checkPorts, choosePorts, PORT_NAMES, type Ports } from './addresses.js';
 import { checkNodesFor } from './zones.js';
 
 const PLAN_FILE = 'playground.json';
@@ -22,6 +22,8 @@ export interface HomeOptions {
   readonly firstPort: number | undefined;
   /** Applies only to a new directory. The directory of an earlier run keeps its setting. */
   readonly secure?: boolean;
+  /** Gives the nodes etcd ports. The directory keeps them for later runs. */
+  readonly etcd?: boolean;
   /** Undefined: those that the directory has, or none for a new one. */
   readonly zones?: readonly string[] | undefined;
 }
@@ -66,10 +68,11 @@ export async function openHome(options: HomeOptions): Promise<Home> {
   }
   const nodes = known?.length ?? options.nodes ?? options.defaultNodes;
   checkNodesFor(zones, nodes);
-  const ports = known ?? (await choosePorts(nodes, options.firstPort));
+  let ports = known ?? (await choosePorts(nodes, options.firstPort));
+  if (options.etcd === true && ports[0]!.etcd === undefined) ports = await addEtcdPorts(ports, options.firstPort);
   const directory = given ?? mkdtempSync(path.join(tmpdir(), 'cairn-playground-'));
   const staysBehind = given !== null || options.keep;
-  if (known === null) {
+  if (ports !== known) {
     try {
       makeDirectoryDurablySync(new NodeSyncDisk(), directory);
       writeFileSync(

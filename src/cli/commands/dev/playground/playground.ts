@@ -41,6 +41,7 @@ export interface PlaygroundNode {
   readonly management: string;
   readonly client: string;
   readonly peer: string;
+  readonly etcd?: string;
   readonly pid: number;
   readonly dataDir: string;
 }
@@ -71,7 +72,7 @@ export class Playground {
     // A playground listens only on loopback, and uses only its own certificates.
     const settings = Object.entries(environment).filter(([name]) => !name.startsWith('CAIRN_TLS_'));
     const inherited = { ...SMALL_NODE, ...Object.fromEntries(settings) };
-    this.#processes = home.ports.map(({ http, management, client, peer }, i) => {
+    this.#processes = home.ports.map(({ http, management, client, peer, etcd }, i) => {
       const nodeId = ids[i]!;
       const zone = zoneOf(home, i);
       const flags = [
@@ -80,6 +81,7 @@ export class Playground {
         ...(zone === undefined ? [] : [`--${OPTIONS.zone.flag}`, zone]),
         ...['--http-port', String(http), '--management-port', String(management)],
         ...['--client-port', String(client), '--peer-port', String(peer)],
+        ...(etcd === undefined ? [] : ['--etcd-port', String(etcd)]),
         ...(ids.length === 1 ? [] : [`--${OPTIONS.cluster.flag}`, members]),
         ...(home.isSecure ? tlsFlags(home, nodeId) : []),
       ];
@@ -101,7 +103,7 @@ export class Playground {
     const { home } = this.#options;
     const scheme = home.isSecure ? 'https' : 'http';
     return this.#processes.map(({ nodeId, pid }, i) => {
-      const { http, management, client, peer } = home.ports[i]!;
+      const { http, management, client, peer, etcd } = home.ports[i]!;
       const zone = zoneOf(home, i);
       return {
         id: nodeId,
@@ -110,6 +112,7 @@ export class Playground {
         management: `${scheme}://${HOST}:${management}`,
         client: `${HOST}:${client}`,
         peer: `${HOST}:${peer}`,
+        ...(etcd !== undefined && { etcd: `${scheme}://${HOST}:${etcd}` }),
         pid,
         dataDir: home.dataDirectory(nodeId),
       };

@@ -14,6 +14,9 @@ export interface Administrator {
   readonly user: string;
   readonly passwordFile: string;
   readonly tokenFile: string;
+  /** A client certificate that names the user, and its private key. */
+  readonly certFile: string;
+  readonly keyFile: string;
 }
 
 const USER = 'admin';
@@ -40,9 +43,9 @@ export function tlsFlags(home: Home, nodeId: string): string[] {
   ];
 }
 
-/** The authority stays, as a browser may trust it. The nodes get new certificates for each run. */
+/** The authority stays, as a browser may trust it. The other certificates are new for each run. */
 export async function makeCertificates(home: Home): Promise<void> {
-  const { makeAuthority, makeNodeCertificate } = await import('../../admin/make-certificate.js');
+  const { makeAuthority, makeNodeCertificate, makeUserCertificate } = await import('../../admin/make-certificate.js');
   const save = (name: string, { key, cert }: { key: string; cert: string }): void => {
     replaceFile(certificateFile(home, `${name}.key`), key);
     writeFileSync(certificateFile(home, `${name}.crt`), cert);
@@ -56,6 +59,7 @@ export async function makeCertificates(home: Home): Promise<void> {
   for (const nodeId of home.ports.map((_, i) => `n${i + 1}`)) {
     save(`node-${nodeId}`, await makeNodeCertificate(authority, nodeId, ['localhost', HOST, '::1'], DAYS));
   }
+  save(`client-${USER}`, await makeUserCertificate(authority, USER, DAYS));
 }
 
 /**
@@ -80,7 +84,11 @@ export async function admitAdministrator(home: Home): Promise<Administrator> {
   });
   replaceFile(tokenFile, `${token}\n`);
   await callManagement({ ...port, token }, calls.setAuthentication(true));
-  return { caFile, user: USER, passwordFile, tokenFile };
+  const [certFile, keyFile] = [
+    certificateFile(home, `client-${USER}.crt`),
+    certificateFile(home, `client-${USER}.key`),
+  ];
+  return { caFile, user: USER, passwordFile, tokenFile, certFile, keyFile };
 }
 
 export function passwordIn(file: string): string {

@@ -4,6 +4,7 @@ import type { PromotionJson } from '../../../../base/promotion-json.js';
 import type { Access } from '../../../../database/access/access.js';
 import type { DescribedChange } from '../../../../database/access/described-change.js';
 import type { Logins } from '../../../../database/access/logins.js';
+import type { EtcdKeyspace } from '../../../../database/etcd/keyspace.js';
 import type { ConsoleFile } from '../../../../ports/http.js';
 import type { Settings } from '../../../../replication/cluster/settings.js';
 import type { Backups } from '../../../../streams/backup/backups.js';
@@ -28,6 +29,7 @@ export interface ManagementCalls extends DataCalls {
   /** Null if the node was opened without feeds. */
   readonly feeds: FeedCalls | null;
   readonly mirror: MirrorCalls;
+  readonly etcdKeyspace: EtcdCalls;
   /** Asks another node for its status. */
   readonly askStatus: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>;
   /** Asks another node for its last hour. */
@@ -69,6 +71,10 @@ export type FeedCalls = Pick<
   Feeds,
   'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'pauseOfDeletedUser' | 'resume' | 'skip' | 'delete'
 >;
+
+export interface EtcdCalls extends Pick<EtcdKeyspace, 'enable' | 'position' | 'leader'> {
+  readonly group: { readonly partition: number };
+}
 
 export interface MirrorCalls {
   status(): MirrorStatusJson;

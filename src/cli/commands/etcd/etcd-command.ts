@@ -1,0 +1,47 @@
+import { Option, type Command } from 'commander';
+import type { EtcdStatusJson } from '../../../base/etcd-json.js';
+import * as calls from '../../../client/management/calls.js';
+import {
+  addManagementOptions,
+  callManagement,
+  requireRoute,
+  UPGRADE_REMEDY,
+  type ManagementOptions,
+} from '../../connect/call-management.js';
+import { say, writeRows, type Terminal } from '../../terminal/output.js';
+
+export function defineEtcd(etcd: Command, terminal: Terminal): void {
+  etcd.addHelpText(
+    'after',
+    `
+A node that runs with --etcd-port serves etcd's v3 API, once an administrator has enabled the keyspace.
+The etcd key K is the Cairn key {etcd}K.
+
+Enabling is safe to repeat, and cannot be undone. It fails with exit code 2 if the cluster has the key
+state{etcd}, or keys that begin with {etcd} or leases{etcd}.
+
+Examples:
+  cairn etcd enable
+  cairn etcd status
+  cairn etcd status --json | jq -e .enabled`,
+  );
+  const define = (name: string, description: string, call: calls.Call<EtcdStatusJson>): Command =>
+    addManagementOptions(etcd.command(name).description(description))
+      .addOption(new Option('--json', 'the same as -o json').implies({ output: 'json' }))
+      .action((options: ManagementOptions) => callAndPrint(terminal, options, call));
+  define('enable', 'reserve the keys of the etcd keyspace, and start serving them', calls.enableEtcd);
+  define('status', 'show whether the keyspace is enabled, with its revision and its leader', calls.getEtcd);
+}
+
+async function callAndPrint(
+  terminal: Terminal,
+  options: ManagementOptions,
+  call: calls.Call<EtcdStatusJson>,
+): Promise<void> {
+  const problem = `expected a node that has the etcd API, found an earlier release; ${UPGRADE_REMEDY}`;
+  const status = await requireRoute(callManagement(options, call), `${options.management}: ${problem}`);
+  const state = status.enabled ? ['yes', status.revision, status.compactRevision] : ['no', '-', '-'];
+  const row = [...state, status.partition, status.leader ?? '-'].map(String);
+  await writeRows(terminal, options.output, status, ['ENABLED', 'REVISION', 'COMPACTED', 'PARTITION', 'LEADER'], [row]);
+  if (!status.enabled && options.output === 'table') say(terminal, status.reason);
+}

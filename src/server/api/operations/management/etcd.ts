@@ -1,0 +1,69 @@
+import { errorOrThrow } from '../../../../base/errors.js';
+import type { EtcdStatusJson } from '../../../../base/etcd-json.js';
+import { etcdReasonOf } from '../../../../database/commands/etcd/errors.js';
+import type { Position } from '../../../../database/etcd/keyspace.js';
+import { boolean, described, integer, object, problem, revision, string } from '../openapi-parts.js';
+import type { EtcdCalls } from './calls.js';
+import { callerOf, IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+
+const STATUS = object(
+  {
+    enabled: { ...boolean, description: 'whether this cluster serves the etcd API' },
+    reason: { ...string, description: 'why it does not' },
+    revision,
+    compactRevision: { ...revision, description: 'reads and watches below this revision are rejected' },
+    partition: { ...integer, description: 'the partition that has all etcd keys' },
+    leader: { type: ['string', 'null'], description: 'the node that leads this partition' },
+  },
+  ['enabled', 'partition', 'leader'],
+);
+const NO_LEADER = problem('unavailable: the partition of the keyspace has no leader');
+
+/** Enables the etcd keyspace, and shows its state. */
+export const ETCD_KEYSPACE = managementOperation(
+  jsonRoute({
+    right: 'metrics',
+    method: 'get',
+    path: '/api/v1/etcd',
+    operationId: 'etcdStatus',
+    responses: { 200: described('the state of the etcd keyspace', STATUS), 503: NO_LEADER },
+    async answer(_, { etcdKeyspace }) {
+      try {
+        return enabledStatus(etcdKeyspace, await etcdKeyspace.position());
+      } catch (error) {
+        return disabledStatus(etcdKeyspace, error);
+      }
+    },
+  }),
+  jsonRoute({
+    ...IDEMPOTENT,
+    method: 'post',
+    path: '/api/v1/etcd/enable',
+    operationId: 'enableEtcd',
+    description: 'Reserves the keys of the etcd keyspace. The call is safe to repeat, and cannot be undone.',
+    responses: {
+      200: described('the keyspace is enabled', STATUS),
+      409: problem('read_only: the cluster is a mirror'),
+      412: problem('precondition_failed: the key state{etcd} exists, or a key under {etcd} or leases{etcd}'),
+      501: problem('not_implemented: the cluster version is below 14'),
+      503: NO_LEADER,
+    },
+    async answer({ exchange }, { etcdKeyspace }) {
+      const position = await etcdKeyspace.enable();
+      exchange.context.logger.info(callerOf(exchange), 'the etcd keyspace is enabled');
+      return enabledStatus(etcdKeyspace, position);
+    },
+  }),
+);
+
+function enabledStatus({ group, leader }: EtcdCalls, { revision, compactRevision }: Position): EtcdStatusJson {
+  return { enabled: true, revision, compactRevision, partition: group.partition, leader };
+}
+
+/** Throws the error again if it leaves the state unknown. */
+function disabledStatus({ group, leader }: EtcdCalls, error: unknown): EtcdStatusJson {
+  const refusal = errorOrThrow(error);
+  const isUnusable = refusal.code === 'not_implemented' || refusal.code === 'read_only';
+  if (!isUnusable && etcdReasonOf(refusal) !== 'not_enabled') throw refusal;
+  return { enabled: false, reason: refusal.message, partition: group.partition, leader };
+}
