@@ -7,6 +7,8 @@ import { afterwards, until } from '../integration/data-directory.js';
 /** The Debian packages with the tools that tests run; `.ci/run` installs those that are missing. */
 const PACKAGES = {
   chromium: 'chromium',
+  etcd: 'etcd-server',
+  etcdctl: 'etcd-client',
   haproxy: 'haproxy',
   'nats-server': 'nats-server',
   nginx: 'nginx-light',
@@ -16,14 +18,14 @@ const PACKAGES = {
   'systemd-analyze': 'systemd',
 } as const;
 /** The same for conda-forge, with what Debian does not have. */
-const CONDA_PACKAGES = { minio: 'minio-server', mongod: 'mongodb' } as const;
+const CONDA_PACKAGES = { 'kube-apiserver': 'kubernetes-server', minio: 'minio-server', mongod: 'mongodb' } as const;
 export type Tool = keyof typeof PACKAGES | keyof typeof CONDA_PACKAGES;
 
 /** What to say instead of a test, or false when the tool is there. */
 export function missing(tool: Tool): string | false {
   if (pathOf(tool) !== '') return false;
   const source =
-    tool === 'minio' || tool === 'mongod'
+    tool === 'kube-apiserver' || tool === 'minio' || tool === 'mongod'
       ? `conda-forge: ${CONDA_PACKAGES[tool]}`
       : `Debian: apt-get install ${PACKAGES[tool]}`;
   return `${tool} is not installed (${source})`;
