@@ -6,6 +6,8 @@ import type { Key } from './key.js';
 export interface WriteLimits {
   readonly maxValueBytes: number;
   readonly maxEntryBytes: number;
+  /** The number of etcd's leases. Only the leader's memory has this number, so database/etcd/ sets the function. */
+  leaseCount?: () => number;
 }
 
 /** Bounds how long one request can hold the event loop. */

@@ -6,12 +6,15 @@ import type { Service } from '../service/service.js';
 import type { Watches } from '../watch/watches.js';
 import { EtcdKeyspace, type EtcdKeyspaceOptions } from './keyspace.js';
 import { EtcdKv } from './kv.js';
+import type { LeaseTermOptions } from './leases/lease-term.js';
+import { EtcdLeases } from './leases/leases.js';
+import { Lessor } from './leases/lessor.js';
 import { RangeReads } from './range-reads.js';
 import type { RequestHandler, ResponseStream } from './streams.js';
 import { MAX_LARGE_RESPONSES } from './watch/events.js';
 import { WatchStream, type WatchStreamOptions } from './watch/watch-stream.js';
 
-export interface EtcdOptions extends EtcdKeyspaceOptions {
+export interface EtcdOptions extends EtcdKeyspaceOptions, LeaseTermOptions {
   readonly parts: PartReads;
   readonly service: Service;
   readonly watches: Watches;
@@ -20,12 +23,16 @@ export interface EtcdOptions extends EtcdKeyspaceOptions {
 /** A node's share of the etcd keyspace. Every node has it, because a node without an etcd port may lead the keyspace. */
 export class Etcd {
   readonly keyspace: EtcdKeyspace;
+  readonly lessor: Lessor;
+  readonly #options: EtcdOptions;
   readonly #service: Service;
   readonly #ranges: RangeReads;
   readonly #watching: Omit<WatchStreamOptions, 'service'>;
 
   constructor(options: EtcdOptions) {
     this.keyspace = new EtcdKeyspace(options);
+    this.lessor = new Lessor(options, this.keyspace);
+    this.#options = options;
     this.#service = options.service;
     const { watches, engine } = options;
     this.#watching = { keyspace: this.keyspace, watches, engine, largeResponses: new Semaphore(MAX_LARGE_RESPONSES) };
@@ -40,5 +47,14 @@ export class Etcd {
   /** One call of the service Watch. The bytes of a request must not change until `receive` has handled it. */
   watchStream(identity: Identity | null, stream: ResponseStream<WatchResponse>): RequestHandler<WatchRequest> {
     return new WatchStream({ ...this.#watching, service: identity?.over(this.#service) ?? this.#service }, stream);
+  }
+
+  /** The service Lease with the rights of a user. */
+  leases(identity: Identity | null): EtcdLeases {
+    return new EtcdLeases(this.#options, this.lessor, this.kv(identity), identity);
+  }
+
+  close(): void {
+    this.lessor.close();
   }
 }

@@ -9,9 +9,10 @@ import { requireFeature } from '../../base/versions.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import { Backoff } from '../../ports/backoff.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
-import { jsonRpc, retry, RETRYABLE, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
+import { jsonRpc, retry, RETRYABLE, type LeaderCalls, type LocalAnswer } from '../../replication/cluster/leader-rpc.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import type { Group } from '../../replication/groups/group.js';
+import type { Rpc } from '../../replication/peers/rpc.js';
 import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
 import { isAbsentAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
@@ -126,6 +127,12 @@ export class EtcdKeyspace {
     return reading.then((found) => found && liveVersion(found.record, 0, found.record.length, found.revision, at));
   }
 
+  /** Sends an idempotent request to the leader. Rejects with `unavailable` at the request timeout. */
+  callLeader<In, Out>(rpc: Rpc<In, Out>, request: In, local: LocalAnswer<In, Out>): Promise<Out> {
+    const { calls, clock } = this.#options;
+    return this.#retried(() => calls.ask(this.group.partition, rpc, request, local, clock.monotonicMs() + ATTEMPT_MS));
+  }
+
   async #confirmedPosition(): Promise<Position> {
     const { host } = this.#options;
     const { group } = this;
@@ -154,7 +161,7 @@ export class EtcdKeyspace {
     if (outcome instanceof CairnError) throw outcome;
   }
 
-  async #retried(attempt: () => Promise<Position>): Promise<Position> {
+  async #retried<T>(attempt: () => Promise<T>): Promise<T> {
     const { clock, requestTimeoutMs } = this.#options;
     const backoff = new Backoff(clock, requestTimeoutMs, ...PAUSES_MS);
     const result = await retry(backoff, attempt, ({ code }) => RETRYABLE.has(code));

@@ -282,6 +282,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     backups: backups ?? null,
     feeds: feeds ?? null,
     async close() {
+      etcd.close();
       timelines.close();
       mirror.close();
       feeds?.close();

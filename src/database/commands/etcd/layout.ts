@@ -90,11 +90,24 @@ export function compactRevisionOf(state: Version): Revision {
 }
 
 export function leaseKeyOf(id: LeaseId): Key {
-  return systemKey(Buffer.concat([ETCD_LEASES.startKey, Buffer.from(id.toString(16).padStart(16, '0'))]));
+  return systemKey(Buffer.concat([ETCD_LEASES.startKey, Buffer.from(leaseNameOf(id))]));
 }
 
 export function leaseIdOf(leaseKey: Uint8Array): LeaseId {
-  return BigInt(`0x${Buffer.from(leaseKey.subarray(ETCD_LEASES.startKey.length)).toString()}`);
+  return leaseIdOfName(leaseNameOfKey(leaseKey));
+}
+
+/** The *name* of a lease is its id in 16 hexadecimal digits. */
+export function leaseNameOf(id: LeaseId): string {
+  return id.toString(16).padStart(16, '0');
+}
+
+export function leaseNameOfKey(leaseKey: Uint8Array): string {
+  return Buffer.from(leaseKey.subarray(ETCD_LEASES.startKey.length)).toString();
+}
+
+export function leaseIdOfName(name: string): LeaseId {
+  return BigInt(`0x${name}`);
 }
 
 export function leaseValue(ttlSeconds: number): ValueToStore {

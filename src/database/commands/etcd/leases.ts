@@ -1,4 +1,4 @@
-// The changes of leases that go into the log. Their deadlines are in the leader's memory (database/etcd/).
+// The changes of leases that go into the log. Their deadlines are in the leader's memory (database/etcd/leases/).
 
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError, invalidRequest } from '../../../base/errors.js';
@@ -10,13 +10,15 @@ import { systemKey } from '../key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch } from '../state.js';
 import { reservedChange, type EtcdChange } from './change.js';
 import { etcdError } from './errors.js';
-import { attachmentsOf, etcdKeyOf, leaseKeyOf, leaseValue, NO_LEASE } from './layout.js';
+import { attachmentsOf, etcdKeyOf, isOpenEnded, leaseKeyOf, leaseValue, NO_LEASE } from './layout.js';
 import { spanHas } from './validate.js';
 import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
 
 /** A shorter lease could expire during an ordinary election. etcd has the same limits by default. */
 export const MIN_LEASE_SECONDS = 2;
 export const MAX_LEASE_SECONDS = 9_000_000_000;
+/** Bounds the leader's memory. The list of all leases fits into the 4 MiB that gRPC clients accept by default. */
+export const MAX_LEASES = 250_000;
 
 export function grantProblem({ ID, TTL }: LeaseGrantRequest): CairnError | null {
   if (TTL > MAX_LEASE_SECONDS) return etcdError('ttl_too_large');
@@ -29,12 +31,17 @@ export function grantLease({ ID, TTL }: LeaseGrantRequest, evaluation: EtcdEvalu
   const stored = evaluation.state.read(key);
   if (stored === NOT_HERE) return 'needs-fetch';
   if (stored !== null) return etcdError('lease_exists');
+  if ((evaluation.limits.leaseCount?.() ?? 0) >= MAX_LEASES) {
+    const advice = 'revoke some leases, or attach several keys to one lease';
+    return new CairnError('too_large', `expected at most ${MAX_LEASES} leases, found more; ${advice}`);
+  }
   return writeEtcdChanges([reservedChange(key, leaseValue(TTL))], evaluation) ?? { revision: evaluation.revision };
 }
 
 /**
  * Deletes a lease and its keys, all of which must be `writable`. If the keys do not fit into one entry, it deletes some
- * keys, keeps the lease, and responds with `isPartial`. Otherwise such a lease could never expire.
+ * keys and responds with `isPartial`. The lease then gets the ttl 0, so that every leader rejects its keep-alives and
+ * deletes its remaining keys (rule ended-leases-stay-ended).
  */
 export function revokeLease(
   id: LeaseId,
@@ -58,9 +65,13 @@ export function revokeLease(
     previousLease: id,
   }));
   if (attachments.isWhole) changes.push(reservedChange(leaseKey, null));
+  // The leader checks no rights, so it must not delete keys whose rights are unchecked here.
+  const mayDeleteAll = attachments.isWhole || writable.some((span) => span.key.length === 0 && isOpenEnded(span));
+  const ending = mayDeleteAll ? [reservedChange(leaseKey, leaseValue(0))] : [];
   for (let count = changes.length; ; count >>>= 1) {
-    const problem = writeEtcdChanges(changes.slice(0, count), evaluation);
-    if (problem === null) return { revision, isPartial: !attachments.isWhole || count < changes.length };
-    if (count === 1) return problem;
+    const isPartial = !attachments.isWhole || count < changes.length;
+    const problem = writeEtcdChanges(isPartial ? changes.slice(0, count).concat(ending) : changes, evaluation);
+    if (problem === null) return { revision, isPartial };
+    if (count <= 1) return problem;
   }
 }

@@ -49,6 +49,7 @@ export class Leadership {
   readonly #backoffUntilTick = new Map<string, number>();
   /** The groups that this node was told to lead, and until when it keeps them. */
   readonly #kept = new Map<Group, number>();
+  readonly #pins = new Map<Group, () => boolean>();
   /** The goals by partition. There are none before the first cluster map. */
   #goals: readonly LeaderGoal[] = [];
   #zones = NO_ZONES;
@@ -87,7 +88,7 @@ export class Leadership {
       const origin = this.#origins.tick(group.partition, raft.lastIndex, raft.role === 'leader');
       if (this.#offered.length >= MOVES_AT_A_TIME || this.#keeps(group)) continue;
       if (!group.isServing || raft.configuration.joint || raft.transferee !== NO_MEMBER) continue;
-      const preferred = this.#preferredVoter(group, origin);
+      const preferred = this.#pins.get(group)?.() === true ? raft.id : this.#preferredVoter(group, origin);
       const successor =
         raft.progress.find((member) => member.id === preferred && this.#canTake(group, member)) ??
         this.#successorInLeaderZone(group);
@@ -101,6 +102,11 @@ export class Leadership {
    */
   keep(group: Group): void {
     this.#kept.set(group, this.#clock.monotonicMs() + KEPT_MS);
+  }
+
+  /** While `isPinned` returns true, `balance` moves the group's leader only into the leader zone. */
+  pinWhile(group: Group, isPinned: () => boolean): void {
+    this.#pins.set(group, isPinned);
   }
 
   #keeps(group: Group): boolean {

@@ -1,0 +1,120 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { ETCD_KEYS } from '../../../base/etcd-keys.js';
+import { withinPrefix } from '../../../base/key-ranges.js';
+import type {
+  HasHeader,
+  KeySpan,
+  LeaseGrantRequest,
+  LeaseLeasesResponse,
+  LeaseRequest,
+  LeaseResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+} from '../../../encoding/codec/etcd-messages.js';
+import { randomHex } from '../../../ports/random.js';
+import { Slice } from '../../../ports/slice.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import type { Identity } from '../../access/identity.js';
+import { etcdReasonOf } from '../../commands/etcd/errors.js';
+import { ALL_ETCD_KEYS, etcdKeyOf, leaseIdOfName, leaseNameOf, NO_LEASE } from '../../commands/etcd/layout.js';
+import { MIN_LEASE_SECONDS } from '../../commands/etcd/leases.js';
+import type { EtcdKv } from '../kv.js';
+import type { RequestHandler, ResponseStream } from '../streams.js';
+import { KeepAliveStream } from './keep-alive-stream.js';
+import type { Lessor } from './lessor.js';
+
+type Ports = Pick<ClusterContext, 'clock' | 'random'>;
+
+/** etcd's service Lease for one user. A call rejects with a CairnError, and a header has only the revision. */
+export class EtcdLeases {
+  readonly #ports: Ports;
+  readonly #lessor: Lessor;
+  readonly #kv: EtcdKv;
+  readonly #user: Identity | null;
+
+  /** `kv` checks the rights of `user`. */
+  constructor(ports: Ports, lessor: Lessor, kv: EtcdKv, user: Identity | null) {
+    this.#ports = ports;
+    this.#lessor = lessor;
+    this.#kv = kv;
+    this.#user = user;
+  }
+
+  async grant({ ID, TTL }: LeaseGrantRequest): Promise<LeaseResponse> {
+    const grant = { ID, TTL: Math.max(TTL, MIN_LEASE_SECONDS) };
+    while (grant.ID === NO_LEASE) grant.ID = BigInt.asUintN(63, leaseIdOfName(randomHex(this.#ports.random, 8)));
+    const { revision } = await this.#kv.write({ grant, writable: this.#writable() });
+    return { header: { revision }, ...grant };
+  }
+
+  async revoke(revoke: LeaseRequest): Promise<HasHeader> {
+    const write = { revoke, writable: this.#writable() };
+    let result = await this.#kv.write(write);
+    try {
+      while (result.isPartial === true) result = await this.#kv.write(write);
+    } catch (error) {
+      if (etcdReasonOf(errorOrThrow(error)) !== 'lease_not_found') throw error;
+      // The leader has deleted the remaining keys by itself.
+      result = await this.#lessor.ask({ kind: 'ttl', name: leaseNameOf(revoke.ID) });
+    }
+    return { header: { revision: result.revision } };
+  }
+
+  /** Responds with the ttl 0 if the lease does not exist. A user who may only read must not prolong a lock. */
+  async keepAlive({ ID }: LeaseRequest): Promise<LeaseResponse> {
+    if (this.#writable().length === 0) mustAllow(this.#user?.rangeRefusal('write', ETCD_KEYS));
+    const { revision, ttlSeconds = 0 } = await this.#lessor.ask({ kind: 'renew', name: leaseNameOf(ID) });
+    return { header: { revision }, ID, TTL: ttlSeconds };
+  }
+
+  keepAliveStream(stream: ResponseStream<LeaseResponse>): RequestHandler<LeaseRequest> {
+    return new KeepAliveStream(stream, (request) => this.keepAlive(request));
+  }
+
+  /** Responds with the ttl -1 if the lease does not exist. */
+  async timeToLive({ ID, keys: withKeys }: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
+    mustAllow(this.#user?.refusal());
+    const found = await this.#lessor.ask({ kind: withKeys ? 'keys' : 'ttl', name: leaseNameOf(ID) });
+    const { revision, remainingSeconds = -1, ttlSeconds = 0 } = found;
+    const keys = await this.#mapInSlices(found.keys ?? [], (encoded) => {
+      const key = Buffer.from(encoded, 'base64');
+      if (!this.#user?.keyRefusal('read', key)) return etcdKeyOf(key);
+      // The usual refusal would reveal the key.
+      throw new CairnError('forbidden', 'the lease has a key that this user may not read');
+    });
+    return { header: { revision }, ID, TTL: remainingSeconds, grantedTTL: ttlSeconds, keys };
+  }
+
+  /** An id suffices to renew a lease. So the list is only for users who can read the ids from all keys anyway. */
+  async list(): Promise<LeaseLeasesResponse> {
+    mustAllow(this.#user?.rangeRefusal('read', ETCD_KEYS));
+    const { revision, names = [] } = await this.#lessor.ask({ kind: 'list' });
+    return { header: { revision }, leases: await this.#mapInSlices(names, (name) => ({ ID: leaseIdOfName(name) })) };
+  }
+
+  /** The etcd keys that the user may write. */
+  #writable(): KeySpan[] {
+    if (this.#user === null) return [ALL_ETCD_KEYS];
+    return this.#user.writable.flatMap(({ startKey, endKey }) => {
+      const [start, end] = withinPrefix(ETCD_KEYS.startKey, startKey, endKey);
+      if (compareBytes(start, end!) >= 0) return [];
+      const isOpenEnded = compareBytes(end!, ETCD_KEYS.endKey!) === 0;
+      return [{ key: etcdKeyOf(start), rangeEnd: isOpenEnded ? ALL_ETCD_KEYS.rangeEnd : etcdKeyOf(end!) }];
+    });
+  }
+
+  async #mapInSlices<T>(texts: readonly string[], convert: (text: string) => T): Promise<T[]> {
+    const slice = new Slice(this.#ports.clock);
+    const converted: T[] = [];
+    for (const text of texts) {
+      converted.push(convert(text));
+      if (slice.step()) await slice.turn();
+    }
+    return converted;
+  }
+}
+
+function mustAllow(refusal: CairnError | null | undefined): void {
+  if (refusal) throw refusal;
+}

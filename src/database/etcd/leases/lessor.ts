@@ -1,0 +1,156 @@
+// A keep-alive must be cheap, so the deadlines of leases are not in the log. Only the leader of the keyspace knows them.
+// The *lessor* of each node starts a `LeaseTerm` when its node begins to lead an enabled keyspace, and passes all
+// requests about deadlines to the leader. Until the keyspace is enabled, the lessor has no timer and scans nothing.
+
+import { AssertionFailure } from '../../../base/assert.js';
+import { equalRanges } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import { ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.js';
+import type { Revision } from '../../../base/times.js';
+import { peerWire } from '../../../encoding/codec/peer-protocol.js';
+import { sleep } from '../../../ports/backoff.js';
+import { jsonRpc } from '../../../replication/cluster/leader-rpc.js';
+import { RowReader } from '../../../replication/groups/rows.js';
+import type { Entry } from '../../../replication/raft/entry.js';
+import { USER_DATA } from '../../../storage/lsm/row-key.js';
+import { etcdError } from '../../commands/etcd/errors.js';
+import type { EtcdKeyspace } from '../keyspace.js';
+import { LeaseTerm, TICK_MS, type LeaseTermOptions } from './lease-term.js';
+
+type LessorRequest = { readonly kind: 'renew' | 'ttl' | 'keys'; readonly name: string } | { readonly kind: 'list' };
+
+interface LessorResponse {
+  readonly revision: Revision;
+  /** Both times are absent if the lease does not exist. */
+  readonly ttlSeconds?: number;
+  readonly remainingSeconds?: number;
+  /** For `keys`: the lease's user keys, in base64. */
+  readonly keys?: readonly string[];
+  /** For `list`. */
+  readonly names?: readonly string[];
+}
+
+const hasName = ({ name }: { readonly name: string }): boolean => typeof name === 'string';
+const ETCD_LEASE = jsonRpc<LessorRequest, LessorResponse>(peerWire.Rpc.ETCD_LEASE, 'a lease', {
+  renew: hasName,
+  ttl: hasName,
+  keys: hasName,
+  list: () => true,
+});
+const LOAD_RETRY_MS = 2000;
+const NOT_LOADED = new CairnError('not_ready', 'the leader has not loaded the leases yet; retry');
+/** The lease survives if its deletion is lost with the leader, so it must not be reported as missing yet. */
+const ENDING = new CairnError('not_ready', 'the lease is being deleted; retry');
+
+const rows = new RowReader();
+
+export class Lessor {
+  /** How many leases have expired while this node was the leader. */
+  expiredCount = 0;
+  readonly #options: LeaseTermOptions;
+  readonly #keyspace: EtcdKeyspace;
+  #term: LeaseTerm | null = null;
+  /** Identifies the newest call of `#lead`. Earlier calls end. */
+  #run: { readonly raftTerm: number } | null = null;
+  #isClosed = false;
+
+  constructor(options: LeaseTermOptions, keyspace: EtcdKeyspace) {
+    const { group } = keyspace;
+    this.#options = options;
+    this.#keyspace = keyspace;
+    options.serve(ETCD_LEASE, this.#handle);
+    options.writer.limits.leaseCount = () => this.count;
+    // Each new leader restarts all ttls, so regular moves would keep a long lease for ever (rule leases-expire).
+    options.host.leadership.pinWhile(group, () => this.count > 0 || this.#current?.isLoaded === false);
+    group.onApplied({ entry: (entry) => this.#applied(entry), gap: () => {} });
+    void this.#lead();
+  }
+
+  /** The number of leases on the leader, and 0 on other nodes. */
+  get count(): number {
+    return this.#current?.deadlines.leases.size ?? 0;
+  }
+
+  /** The response is linearizable. The caller has checked the rights. */
+  ask(request: LessorRequest): Promise<LessorResponse> {
+    this.#keyspace.requireUsable();
+    return this.#keyspace.callLeader(ETCD_LEASE, request, this.#handle);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  get #current(): LeaseTerm | null {
+    return this.#term?.isCurrent === true ? this.#term : null;
+  }
+
+  #applied({ kind, data, revision, term: raftTerm }: Entry): void {
+    if (!this.#keyspace.group.isServing) return;
+    if (raftTerm !== this.#run?.raftTerm) void this.#lead();
+    if (kind !== 'normal') return;
+    const term = this.#current;
+    const prefix = term === null ? ETCD_STATE : ETCD_LEASES.startKey;
+    for (rows.open(data, 0, data.length, revision); rows.next();) {
+      if (rows.namespace !== USER_DATA || rows.keyLength < prefix.length) continue;
+      if (!equalRanges(data, rows.keyStart, prefix, 0, prefix.length)) continue;
+      if (term === null) return void this.#lead();
+      term.rowApplied(data.subarray(rows.keyStart, rows.recordStart), rows);
+    }
+  }
+
+  /** Runs while this node leads an enabled keyspace. On a mirror, it waits for the promotion. */
+  async #lead(): Promise<void> {
+    const { clock, logger, writer } = this.#options;
+    const { group } = this.#keyspace;
+    if (!group.isServing) return;
+    const run = (this.#run = { raftTerm: group.raft.term });
+    const leads = (): boolean =>
+      this.#run === run && !this.#isClosed && group.isServing && group.raft.term === run.raftTerm;
+    while (leads()) {
+      try {
+        if ((await this.#keyspace.localPosition()) === null || !leads()) return;
+        await (writer.readOnly === null ? this.#runTerm(leads) : sleep(clock, TICK_MS));
+      } catch (error) {
+        if (error instanceof AssertionFailure) throw error;
+        if (!leads()) return;
+        logger.error({ error: (error as Error).message }, 'cannot read the leases of the etcd keyspace; retrying');
+        await sleep(clock, LOAD_RETRY_MS);
+      }
+    }
+  }
+
+  async #runTerm(leads: () => boolean): Promise<void> {
+    const term = (this.#term = new LeaseTerm(this.#options, this.#keyspace.group, leads, () => this.expiredCount++));
+    try {
+      await term.run();
+    } finally {
+      if (this.#term === term) this.#term = null;
+    }
+  }
+
+  readonly #handle = async (request: LessorRequest): Promise<LessorResponse> => {
+    const { host } = this.#options;
+    const { group } = this.#keyspace;
+    if (!group.isServing) throw host.notServing(group);
+    // The round proves that every later leader restarts the ttl after this request was sent.
+    await host.linearize(group);
+    const term = this.#current;
+    if (term?.isLoaded === true) return respond(request, term, group.appliedRevision);
+    const isEnabled = (await this.#keyspace.localPosition()) !== null;
+    if (!group.isServing) throw host.notServing(group);
+    throw isEnabled ? NOT_LOADED : etcdError('not_enabled');
+  };
+}
+
+async function respond(request: LessorRequest, term: LeaseTerm, revision: Revision): Promise<LessorResponse> {
+  const { deadlines } = term;
+  if (request.kind === 'list') return { revision, names: [...deadlines.leases.keys()] };
+  const lease = deadlines.leases.get(request.name);
+  if (lease === undefined) return { revision };
+  if (lease.isEnding) throw ENDING;
+  if (request.kind === 'renew') deadlines.renew(lease);
+  const remainingSeconds = Math.floor(deadlines.remainingMs(lease) / 1000);
+  const response = { revision, ttlSeconds: lease.ttlSeconds, remainingSeconds };
+  return request.kind === 'keys' ? { ...response, keys: await term.keysOf(lease) } : response;
+}
