@@ -20,7 +20,7 @@ import { readCheckedIdentity } from './server/node/claim-identity.js';
 import type { NodeJobs } from './server/node/node-jobs.js';
 import { openNode, type Node } from './server/node/node.js';
 import { Plugins } from './plugins/host/plugins.js';
-import { serveClients, type ClientListeners } from './server/node/serve-clients.js';
+import { serveClients, type ClientListeners, type ClientOptions } from './server/node/serve-clients.js';
 import { GzipCompressor } from './platform/backup/compressor.js';
 import { openTarget } from './platform/backup/open-target.js';
 import { AdminToken } from './platform/secrets/admin-token.js';
@@ -57,6 +57,8 @@ export interface RunningNode {
   readonly managementPort: number;
   readonly clientPort: number;
   readonly peerPort: number;
+  /** Null without --etcd-port. */
+  readonly etcdPort: number | null;
   readonly service: NodeService;
   readonly settings: Node['settings'];
   /** As readyz says. A mirror is ready after its first copy. */
@@ -218,6 +220,7 @@ export async function startNode(
       network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
       dataHttp: httpServer.make(httpOptions),
       managementHttp: new NodeHttp(httpOptions),
+      etcd: await etcdPortOf(config, tls, descriptors),
       audit,
       plugins,
       passwords: new Argon2Passwords(),
@@ -261,6 +264,17 @@ async function mirrorFromOf(config: Config): Promise<NodeOptions['mirrorFrom']> 
     standby,
     maxStalenessMs,
   };
+}
+
+/** Returns null without --etcd-port. Such a node loads neither gRPC nor `node:http2`. */
+async function etcdPortOf(
+  { etcdPort }: Config,
+  tls: NodeTls | null,
+  descriptors: DescriptorReserve,
+): Promise<ClientOptions['etcd']> {
+  if (etcdPort === null) return null;
+  const { NodeGrpc } = await import('./platform/grpc/node-grpc.js');
+  return { port: etcdPort, grpc: new NodeGrpc({ ...tls?.ofEtcdPort(), descriptors }) };
 }
 
 /** Returns null without plugins. Throws CairnError 'configuration' if the module of a plugin can't be found. */
@@ -322,6 +336,7 @@ function runningNode(
     managementPort: served.managementPort,
     peerPort: node.peers.port,
     clientPort: served.clientPort,
+    etcdPort: served.etcdPort,
     service: node.localService,
     settings: node.settings,
     get isReady() {
@@ -353,6 +368,7 @@ async function checkPorts(config: Config): Promise<void> {
     ['management-port', config.managementHost, config.managementPort],
     ['client-port', config.host, config.clientPort],
     ['peer-port', config.host, config.peerPort],
+    ['etcd-port', config.host, config.etcdPort ?? 0],
   ];
   for (const [flag, host, port] of wanted) if (port !== 0) await tryPort(flag, host, port);
 }

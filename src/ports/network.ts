@@ -16,9 +16,8 @@ export interface Listener {
   close(): Promise<void>;
 }
 
-export interface Connection {
-  /** `host:port` of the other end, for messages. */
-  readonly peer: string;
+/** What the certificate of the other end of a connection proves. */
+export interface Certified {
   /** The nodes that the certificate of the other end names. Missing only if it has shown none. */
   readonly certifiedNodes?: readonly string[];
   /** The user whom that certificate names. Missing unless the CA has signed it for exactly one. */
@@ -27,6 +26,11 @@ export interface Connection {
   readonly certifiedUntilMs?: number;
   /** The reason why a certificate that was presented gives no `certifiedUser`. */
   readonly certificateProblem?: string;
+}
+
+export interface Connection extends Certified {
+  /** `host:port` of the other end, for messages. */
+  readonly peer: string;
   /** Bytes handed to `write` that the system has not taken yet. */
   readonly bufferedBytes: number;
   /** The owner sets it before the current loop turn ends, and may keep the chunks. */

@@ -16,6 +16,7 @@ import { join } from 'node:path';
 export const PUBLIC_NAME = 'db.example';
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
+const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
 interface Signed {
   readonly keys: webcrypto.CryptoKeyPair;
@@ -53,4 +54,19 @@ export async function writePublicCertificate(
   writeFileSync(key, PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', keys.privateKey), 'PRIVATE KEY'));
   writeFileSync(cert, `${certificate.toString('pem')}\n${intermediate.certificate.toString('pem')}\n`);
   return { cert, key, serialNumber: certificate.serialNumber.toUpperCase() };
+}
+
+/** A client certificate that has only a Common Name, with its chain, from a new authority. */
+export async function makeForeignClient(
+  name: string,
+  authority: string,
+): Promise<{ readonly cert: string; readonly key: string; readonly root: string }> {
+  const top = await signed(`${authority} root`, null, [new BasicConstraintsExtension(true, undefined, true)]);
+  const issuer = await signed(`${authority} intermediate`, top, [new BasicConstraintsExtension(true, 0, true)]);
+  const { keys, certificate } = await signed(name, issuer, [new ExtendedKeyUsageExtension([CLIENT_AUTH])]);
+  return {
+    cert: `${certificate.toString('pem')}\n${issuer.certificate.toString('pem')}\n`,
+    key: PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', keys.privateKey), 'PRIVATE KEY'),
+    root: top.certificate.toString('pem'),
+  };
 }

@@ -24,7 +24,7 @@ export async function describeNode(): Promise<{ readonly metrics: Metric[]; read
   observed.observe(1);
   const samples = mock.method(Durations.prototype, 'samples', observed.samples.bind(observed));
   try {
-    const node = await startInProcess(directory, ['--partitions', '1']);
+    const node = await startInProcess(directory, ['--partitions', '1', '--etcd-port', '0']);
     try {
       const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${node.managementPort}${path}`);
       await (await get('/metrics')).text();

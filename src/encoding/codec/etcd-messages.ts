@@ -229,6 +229,8 @@ export interface EtcdMessages {
   LeaseLeasesResponse: LeaseLeasesResponse;
   MemberListResponse: HasHeader & { readonly members: readonly Member[] };
   StatusResponse: StatusResponse;
+  AlarmRequest: { readonly action: number };
+  AlarmResponse: HasHeader;
   HealthCheckRequest: { readonly service: string };
   HealthCheckResponse: { readonly status: number };
   EtcdWrite: EtcdWrite;

@@ -29,6 +29,8 @@ const WARNING_MS = 30 * DAY_MS;
 export interface CertificateRules {
   /** Errors name the options `--<flagStart>-cert` and `--<flagStart>-key`. Default: `tls`. */
   readonly flagStart?: string;
+  /** The option that errors name for `caFile`. Default: `tls-ca`. */
+  readonly caFlag?: string;
   /** Throws CairnError 'configuration' if a certificate that names these nodes is the wrong one. */
   readonly mustFit?: (nodes: readonly string[]) => void;
 }
@@ -159,19 +161,19 @@ export class Certificates {
 
 function optionsOf(
   { certFile, keyFile, caFile }: CertificateFiles,
-  { flagStart = 'tls' }: CertificateRules,
+  { flagStart = 'tls', caFlag = 'tls-ca' }: CertificateRules,
 ): readonly (readonly [flag: string, file: string])[] {
   return [
     [`${flagStart}-cert`, certFile],
     [`${flagStart}-key`, keyFile],
-    ['tls-ca', caFile],
+    [caFlag, caFile],
   ];
 }
 
 /** `texts` has what the files hold, in the order of `optionsOf`. */
 function checked(
   { certFile, keyFile, caFile }: CertificateFiles,
-  { flagStart = 'tls', mustFit }: CertificateRules,
+  { flagStart = 'tls', caFlag = 'tls-ca', mustFit }: CertificateRules,
   texts: readonly string[],
 ): [Credentials, expiresAtMs: number] {
   const [cert, key, ca] = texts as [string, string, string];
@@ -187,8 +189,8 @@ function checked(
   parsed(certFlag, certFile, 'certificates', () => createSecureContext({ cert, key }));
   mustFit?.(nodesOf(certificate));
   if (caFile === '') return [{ cert, key }, expiresAtMs];
-  parsed('tls-ca', caFile, 'a certificate', () => new X509Certificate(ca));
-  parsed('tls-ca', caFile, 'certificates', () => createSecureContext({ ca }));
+  parsed(caFlag, caFile, 'a certificate', () => new X509Certificate(ca));
+  parsed(caFlag, caFile, 'certificates', () => createSecureContext({ ca }));
   return [{ cert, key, ca }, expiresAtMs];
 }
 

@@ -2,10 +2,8 @@
 // network: TCP, with TLS or mutual TLS (mTLS). A system call costs more than a small response, so
 // all writes of a connection in one callback leave together.
 
-import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
-import { TLSSocket } from 'node:tls';
-import { nodesOf, userOf } from './certificates.js';
+import { certified } from './certified.js';
 import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
 import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
@@ -186,22 +184,6 @@ class WriteCollector {
   };
 }
 
-/**
- * What the certificate of the other end says: nothing if the CA has not signed it, or if it has
- * expired.
- */
-function certified(socket: TLSSocket, certificate: X509Certificate): Partial<Connection> {
-  // A session that is resumed is not verified again.
-  const certifiedUntilMs = Date.parse(certificate.validTo);
-  const reason = socket.authorized ? certifiedUntilMs <= Date.now() && 'CERT_HAS_EXPIRED' : socket.authorizationError;
-  if (reason) return { certifiedNodes: [], certificateProblem: `one that is not valid here (${String(reason)})` };
-  const found = userOf(certificate);
-  return {
-    certifiedNodes: nodesOf(certificate),
-    ...('user' in found ? { certifiedUser: found.user, certifiedUntilMs } : { certificateProblem: found.problem }),
-  };
-}
-
 class NodeConnection implements Connection {
   readonly peer: string;
   readonly certifiedNodes?: readonly string[];
@@ -228,8 +210,7 @@ class NodeConnection implements Connection {
     this.#descriptor = descriptorOf(socket);
     this.#writes = writes;
     this.peer = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`;
-    const shown = socket instanceof TLSSocket ? socket.getPeerCertificate().raw : undefined;
-    if (shown !== undefined) Object.assign(this, certified(socket as TLSSocket, new X509Certificate(shown)));
+    Object.assign(this, certified(socket));
     socket.on('error', (error) => {
       this.#error = networkError(error);
     });

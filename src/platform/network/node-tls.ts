@@ -1,6 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { LogFields, Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
+import type { NodeGrpcOptions } from '../grpc/node-grpc.js';
 import { Certificates } from './certificates.js';
 import type { NodeNetworkOptions } from './node-network.js';
 import type { NetworkTls } from './secure-sockets.js';
@@ -13,6 +14,7 @@ export interface NodeTlsOptions {
   readonly tlsCa: string;
   readonly tlsServerCert: string;
   readonly tlsServerKey: string;
+  readonly etcdClientCa?: string;
   readonly peerTls: 'off' | 'optional' | 'required';
   readonly cluster: readonly unknown[];
   readonly join: readonly unknown[];
@@ -32,9 +34,11 @@ const RENEW_AGAIN_MS = 1000;
  * and to renewed files.
  */
 export class NodeTls {
-  /** The HTTP, management and client ports show these certificates. */
+  /** The HTTP, management, client and etcd ports show these certificates. */
   readonly forClients: Certificates;
   readonly #own: Certificates;
+  /** The certificate for clients, with the authority of --etcd-client-ca. */
+  readonly #forEtcd: Certificates | null;
   readonly #options: NodeTlsOptions;
   readonly #logger: Logger;
   readonly #clock: Clock;
@@ -42,7 +46,7 @@ export class NodeTls {
 
   /** Throws CairnError 'configuration' if the files don't fit this node. */
   constructor(options: NodeTlsOptions, logger: Logger, clock: Clock) {
-    const { tlsCert, tlsKey, tlsCa: caFile, tlsServerCert, tlsServerKey, cluster, join } = options;
+    const { tlsCert, tlsKey, tlsCa: caFile, tlsServerCert, tlsServerKey, etcdClientCa = '', cluster, join } = options;
     this.#options = options;
     this.#logger = logger;
     this.#clock = clock;
@@ -53,6 +57,8 @@ export class NodeTls {
     );
     const second = { certFile: tlsServerCert, keyFile: tlsServerKey, caFile };
     this.forClients = tlsServerCert === '' ? this.#own : new Certificates(second, { flagStart: 'tls-server' });
+    const third = { ...this.forClients.files, caFile: etcdClientCa };
+    this.#forEtcd = etcdClientCa === '' ? null : new Certificates(third, { caFlag: 'etcd-client-ca' });
   }
 
   /**
@@ -92,6 +98,21 @@ export class NodeTls {
     return { tls: { credentials: () => this.forClients.credentials, isMutual: false, asksForUser } };
   }
 
+  /** Like the client port, but this port alone also trusts the authority of --etcd-client-ca. */
+  ofEtcdPort(): Pick<NodeGrpcOptions, 'tls' | 'commonNameCa'> {
+    const forEtcd = this.#forEtcd;
+    if (forEtcd === null) return this.ofClientPort();
+    let merged = forEtcd.credentials;
+    // A new object makes the port build a new TLS context.
+    const credentials: NetworkTls['credentials'] = () => {
+      const { cert, key, ca: clusterCa = '' } = this.forClients.credentials;
+      const ca = `${clusterCa}\n${forEtcd.credentials.ca!}`;
+      if (cert !== merged.cert || ca !== merged.ca) merged = { cert, key, ca };
+      return merged;
+    };
+    return { tls: { credentials, isMutual: false, asksForUser: true }, commonNameCa: () => forEtcd.credentials.ca };
+  }
+
   /**
    * Takes renewed files from now on. `renewHttps` gives the HTTPS ports the certificate for
    * clients.
@@ -99,11 +120,13 @@ export class NodeTls {
   watch(renewHttps: () => Promise<void>): void {
     this.#watch(this.forClients, renewHttps);
     if (this.#own !== this.forClients) this.#watch(this.#own, () => Promise.resolve());
+    if (this.#forEtcd !== null) this.#watch(this.#forEtcd, () => Promise.resolve());
   }
 
   close(): void {
     this.#own.close();
     this.forClients.close();
+    this.#forEtcd?.close();
   }
 
   #watch(certificates: Certificates, use: () => Promise<void>): void {

@@ -33,6 +33,8 @@ export interface NetworkTls {
   readonly onTurnedAway?: (address: string) => void;
   /** The name that a client expects in the certificate of the server. Default: the host. */
   readonly serverName?: string;
+  /** The protocols that a server offers with ALPN, the preferred protocol first. */
+  readonly protocols?: string[];
 }
 
 /** Passes the sockets of a server on, after their handshakes. */
@@ -53,7 +55,7 @@ function turnAway(socket: Socket, { onTurnedAway }: NetworkTls): void {
 }
 
 function handshakes(
-  { credentials, isMutual, asksForUser = false, isOptional = false, onRefused }: NetworkTls,
+  { credentials, isMutual, asksForUser = false, isOptional = false, onRefused, protocols }: NetworkTls,
   onSocket: (socket: Socket) => void,
 ): (socket: Socket) => void {
   let current = credentials();
@@ -61,6 +63,7 @@ function handshakes(
     requestCert: isMutual || asksForUser,
     rejectUnauthorized: isMutual,
     handshakeTimeout: HANDSHAKE_MS,
+    ...(protocols && { ALPNProtocols: protocols }),
   };
   // It never listens: it only does the handshakes.
   const server: tls.Server = tls.createServer({ ...options, ...current, minVersion: 'TLSv1.2' }, onSocket);

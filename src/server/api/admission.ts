@@ -1,4 +1,4 @@
-// Requests come in over HTTP, over the binary protocol and from other nodes, and a rule that is enforced on only one of
+// Requests come in over HTTP, gRPC, the binary protocol and from other nodes, and a rule enforced on only one of
 // these paths is a security hole. So the decisions that do not depend on the protocol are made here: authentication
 // (who sends it), authorization (RBAC rights to the cluster), rate limiting, and at the end of a request its metrics,
 // its line in the audit log and the slow request log. A protocol only finds the token and the address. Rights to keys
@@ -11,6 +11,7 @@ import { NO_RATE_LIMITS, type Allowance, type RateLimits } from '../../database/
 import type { ClusterRight } from '../../base/roles.js';
 import { CairnError } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
+import type { Certified } from '../../ports/network.js';
 import type { AuditLog } from '../observability/audit-log.js';
 import { FIELD_NAMES, type RequestOutcome, type RequestSeries } from '../observability/request-metrics.js';
 import { NO_SLOW_REQUEST_LOG, type SlowRequestLog } from '../observability/slow-requests.js';
@@ -97,6 +98,16 @@ export class Admission {
     const refusal = this.refusal(identity, demand);
     if (refusal !== null) throw refusal;
     return identity;
+  }
+
+  /** Like `identify`, for a connection that may have a client certificate. A token takes precedence. */
+  identifyClient(client: Certified, token: string): Identity {
+    const { certifiedUser: user, certifiedUntilMs: untilMs = Infinity, certificateProblem } = client;
+    if (token === '' && certificateProblem !== undefined) {
+      const expected = 'expected a token, or a certificate for one user';
+      throw new CairnError('unauthenticated', `${expected}, found ${certificateProblem}`);
+    }
+    return this.identify(token === '' && user !== undefined ? { user, untilMs } : token, FOR_KEYS);
   }
 
   /** The user for whom a mirror sends a write. Call it only if `needsUser`, and ask for its `refusal`. */

@@ -15,6 +15,13 @@ export function checkConfig(config: Config): void {
   checkAccess(config);
   checkEncryption(config);
   checkMirror(config);
+  checkEtcd(config);
+}
+
+function checkEtcd({ etcdClientCa, etcdPort, tlsCert }: Config): void {
+  if (etcdClientCa === '' || (etcdPort !== null && tlsCert !== '')) return;
+  const missing = etcdPort === null ? 'etcd-port' : 'tls-cert';
+  throw new CairnError('configuration', `--etcd-client-ca: expected --${missing} too, found none`);
 }
 
 function checkEncryption({ encryptionKeyFile, encryptionKeyCommand }: Config): void {
@@ -114,10 +121,11 @@ function checkPorts(config: Config): void {
   const hosts = [config.host, config.managementHost].map(hostName);
   // Two addresses can have the same port.
   const isApart = hosts[0] !== hosts[1] && !hosts.some((name) => ['0.0.0.0', '[::]', 'localhost'].includes(name));
-  for (const name of ['httpPort', 'managementPort', 'clientPort', 'peerPort'] as const) {
+  for (const name of ['httpPort', 'managementPort', 'clientPort', 'peerPort', 'etcdPort'] as const) {
     if (isApart && name === 'managementPort') continue;
     const { flag } = OPTIONS[name];
     const value = config[name];
+    if (value === null) continue;
     const other = flags.get(value);
     if (value !== 0 && other !== undefined) {
       throw new CairnError('configuration', `--${flag} ${value}: --${other} has the same port; each needs its own`);

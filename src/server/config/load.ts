@@ -23,6 +23,8 @@ const OPTION_NAMES = Object.keys(OPTIONS) as OptionName[];
 
 const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
 const FLAGS: readonly string[] = DEFINITIONS.map(({ flag }) => flag);
+/** Kubernetes compacts every 5 minutes, to the revision of its previous round. */
+const KUBERNETES_HISTORY_MS = 10 * 60_000;
 
 /** Where the values come from. The names of `flags` have no leading dashes. */
 export interface ConfigSources {
@@ -118,7 +120,14 @@ export function configWarnings(config: Config, environment: Environment): string
   const { values } = readEnvironment(environment, FLAGS);
   const foreign = OPTION_NAMES.map((name) => foreignValue(OPTIONS[name], values));
   const ofMirror = config.insecure ? null : plainTokenWarning(config);
-  return [...foreign, ...config.corsOrigins.map(originWarning), ofMirror].filter((warning) => warning !== null);
+  const warnings = [...foreign, ...config.corsOrigins.map(originWarning), ofMirror, etcdHistoryWarning(config)];
+  return warnings.filter((warning) => warning !== null);
+}
+
+function etcdHistoryWarning({ etcdPort, historyWindowMs }: Config): string | null {
+  if (etcdPort === null || historyWindowMs >= KUBERNETES_HISTORY_MS) return null;
+  const effect = 'paged lists and resumed watches on the etcd port may fail as compacted';
+  return `--history-window is below the 10 minutes that Kubernetes expects: ${effect}`;
 }
 
 /** Returns a warning if the variable of an option seems to belong to another program, otherwise null. */

@@ -98,6 +98,10 @@ export const OPTIONS = {
   },
   clientPort: portOption('client-port', '9090', 'port of the binary protocol'),
   peerPort: portOption('peer-port', '9091', 'port for messages between nodes'),
+  etcdPort: {
+    ...portOption('etcd-port', '', "port of etcd's v3 API (gRPC), usually 2379; 0 picks a free port (default: off)"),
+    unset: null,
+  },
   cluster: {
     flag: 'cluster',
     placeholder: '<members>',
@@ -303,9 +307,13 @@ export const OPTIONS = {
   ),
   tlsServerCert: optionalFile(
     'tls-server-cert',
-    'separate certificate for the HTTP, management and client ports, for example from a public authority (default: --tls-cert)',
+    'separate certificate for the HTTP, management, client and etcd ports, for example from a public authority (default: --tls-cert)',
   ),
   tlsServerKey: optionalFile('tls-server-key', 'private key of --tls-server-cert (PEM)'),
+  etcdClientCa: optionalFile(
+    'etcd-client-ca',
+    'certificate of another authority (PEM) that the etcd port trusts; the Common Name of its client certificates is the user',
+  ),
   peerTls: {
     flag: 'peer-tls',
     placeholder: '<mode>',

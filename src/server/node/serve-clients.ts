@@ -3,6 +3,7 @@ import { RateLimits, type RateLimit } from '../../database/access/rate-limits.js
 import type { PortName, PluginCalls } from '../api/operations/data-calls.js';
 import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
 import type { AuditLog } from '../observability/audit-log.js';
+import type { EtcdServer } from '../api/etcd/etcd-server.js';
 import { startHttpServer } from '../api/http/http-server.js';
 import { MetricsHistory, HISTORY } from '../observability/metrics-history.js';
 import { startManagementServer } from '../api/management/management-server.js';
@@ -15,6 +16,7 @@ import type { Logger } from '../../base/logger.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
 import type { Clock } from '../../ports/clock.js';
+import type { Grpc } from '../../ports/grpc.js';
 import type { ConsoleFile, Http } from '../../ports/http.js';
 import type { Network } from '../../ports/network.js';
 import type { Passwords } from '../../ports/passwords.js';
@@ -76,6 +78,8 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly network: Network;
   readonly dataHttp: Http;
   readonly managementHttp: Http;
+  /** Null without an etcd port. */
+  readonly etcd: { readonly port: number; readonly grpc: Grpc } | null;
   readonly passwords: Passwords;
   readonly directoryToken: DirectoryToken;
   readonly clock: Clock;
@@ -96,6 +100,7 @@ export interface ClientListeners {
   readonly httpPort: number;
   readonly clientPort: number;
   readonly managementPort: number;
+  readonly etcdPort: number | null;
   /** Keeps serving, including new connections, but closes each HTTP connection after its next response. */
   retire(): void;
   /** Takes no more requests. Resolves when those in progress are answered or the time is over. */
@@ -120,7 +125,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   const { access } = node;
   const { audit, plugins = null } = options;
   const logins = new Logins(access, options.passwords, clock);
-  const ports: Partial<Record<PortName, number>> = {};
+  const ports: Partial<Record<PortName | 'etcd', number>> = {};
   const common = {
     openPorts: { clusterId: node.identity.clusterId, ports },
     service,
@@ -176,6 +181,22 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     // After `drain` nothing is left to close.
     open.push({ close: () => void tcp.close(0) });
     ports.client = tcp.port;
+    let etcd: EtcdServer | null = null;
+    if (options.etcd !== null) {
+      const { EtcdServer } = await import('../api/etcd/etcd-server.js');
+      etcd = await EtcdServer.listen({
+        ...common,
+        ...options.etcd,
+        host,
+        advertiseHost: options.advertiseHost,
+        etcd: node.etcd,
+        features: node.version,
+        peers: node.peers,
+        membership,
+      });
+      open.push(etcd);
+      ports.etcd = etcd.port;
+    }
     const management = await startManagementServer({
       ...common,
       host: options.managementHost,
@@ -207,6 +228,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       httpPort: http.port,
       clientPort: tcp.port,
       managementPort: management.port,
+      etcdPort: etcd?.port ?? null,
       retire() {
         http.retire();
         management.retire();
@@ -223,7 +245,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
         };
         // Plugins need the client port to finish their calls and release their locks, so it closes after them.
         const afterPlugins = plugins?.stop(timeoutMs * PLUGINS_SHARE_OF_SHUTDOWN).then(() => drainData(leftMs()));
-        await Promise.all([afterPlugins ?? drainData(timeoutMs), http.drain(timeoutMs)]);
+        await Promise.all([afterPlugins ?? drainData(timeoutMs), http.drain(timeoutMs), etcd?.drain(timeoutMs)]);
         // The management port closes last, so that readyz can report the shutdown.
         await management.drain(leftMs());
       },

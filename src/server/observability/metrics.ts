@@ -17,6 +17,11 @@ const REQUEST_HELP = {
     aborted: 'Requests of the binary protocol whose client left before the answer',
     duration: 'Time from reading a request of the binary protocol to its last answer, by kind',
   },
+  etcd: {
+    requests: 'With --etcd-port: calls answered and streams opened, by kind and error code; ok: without an error',
+    aborted: 'With --etcd-port: calls that were cancelled or passed their deadline before the response',
+    duration: 'With --etcd-port: time from the headers of a call to its response, by kind',
+  },
 } as const;
 
 export interface ObservedNode {

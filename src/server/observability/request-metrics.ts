@@ -1,10 +1,10 @@
 // Counting a request must cost a few nanoseconds, and prom-client hashes the labels of each
 // observation. So each kind of request has a series of plain numbers, which a request finds without
-// a look-up, and prom-client reads them at each scrape. HTTP and the binary protocol share this.
+// a look-up, and prom-client reads them at each scrape. All protocols share this.
 
 import { Durations, noCounts } from './durations.js';
 
-export type Protocol = 'http' | 'tcp';
+export type Protocol = 'http' | 'tcp' | 'etcd';
 /**
  * An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has
  * left.
@@ -30,6 +30,7 @@ export const OK = 'ok';
 export const FIELD_NAMES = {
   http: { kind: 'route', outcome: 'status' },
   tcp: { kind: 'kind', outcome: 'code' },
+  etcd: { kind: 'kind', outcome: 'code' },
 } as const;
 
 /** The requests of one kind: how many have ended, how, and how long they took. */

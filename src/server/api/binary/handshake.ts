@@ -12,7 +12,7 @@ import {
 } from '../../../encoding/codec/client-protocol.js';
 import type { Connection } from '../../../ports/network.js';
 import type { Service } from '../../../database/service/service.js';
-import { FOR_KEYS, type Admission } from '../admission.js';
+import { FOR_KEYS } from '../admission.js';
 import type { SessionHost } from '../operations/binary-request.js';
 
 export interface HandshakeHost extends SessionHost {
@@ -37,7 +37,7 @@ export function helloOf({ hello, body }: Request): Hello {
 export function authenticate({ admission, service }: HandshakeHost, stream: Connection, hello: Hello): Identity | null {
   if (!admission.needsUser(FOR_KEYS)) return null;
   try {
-    return identify(admission, stream, hello.token ?? '');
+    return admission.identifyClient(stream, hello.token ?? '');
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     // The cluster id lets a client find out whose port this is before it sends a token.
@@ -45,17 +45,6 @@ export function authenticate({ admission, service }: HandshakeHost, stream: Conn
       extra: { ...error.extra, clusterId: service.status().clusterId },
     });
   }
-}
-
-function identify(admission: Admission, stream: Connection, token: string): Identity {
-  const { certifiedUser: user, certifiedUntilMs: untilMs = Infinity, certificateProblem } = stream;
-  if (token === '' && certificateProblem !== undefined) {
-    throw new CairnError(
-      'unauthenticated',
-      `expected a token, or a certificate for one user, found ${certificateProblem}`,
-    );
-  }
-  return admission.identify(token === '' && user !== undefined ? { user, untilMs } : token, FOR_KEYS);
 }
 
 /** Throws `protocol_error` if the client expects another cluster. */

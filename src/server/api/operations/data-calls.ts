@@ -12,7 +12,7 @@ export type PortName = HttpPortName | 'client';
 export interface OpenPorts {
   readonly clusterId: string;
   /** The ports on which the node listens. A starting node opens one after the other. */
-  readonly ports: Readonly<Partial<Record<PortName, number>>>;
+  readonly ports: Readonly<Partial<Record<PortName | 'etcd', number>>>;
 }
 
 export type IndexCalls = Pick<Indexes, 'isAvailable' | 'list' | 'get' | 'create' | 'remove'>;

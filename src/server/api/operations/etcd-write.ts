@@ -1,20 +1,83 @@
+// A write of the etcd API in the binary protocol, as one node forwards it to the leader of the keyspace. A client can
+// send it too, so it is charged and audited like the same write on the etcd port, which shares these functions.
+
+import { errorOrThrow } from '../../../base/errors.js';
 import { etcdPartition } from '../../../base/etcd-keys.js';
+import { isOneKey, NO_LEASE, userKeyOf, userRangeOf } from '../../../database/commands/etcd/layout.js';
+import { accessesOf } from '../../../database/commands/etcd/validate.js';
+import type {
+  CompactionRequest,
+  EtcdWrite,
+  KeySpan,
+  LeaseRequest,
+  TxnRequest,
+} from '../../../encoding/codec/etcd-messages.js';
 import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
-import { NO_BYTES } from '../binary/requests.js';
-import { commandRequest, NO_NAMES } from './binary-request.js';
+import type { AuditedCall } from '../admission.js';
+import { NO_BYTES, type FieldsOf } from '../binary/requests.js';
+import { commandRequest, keyText, rangeNames } from './binary-request.js';
 import type { Operation } from './operation.js';
 
-/** A write of the etcd API, as one node forwards it to the leader of the keyspace. */
+type Names = AuditedCall['names'];
+
 export const ETCD_WRITE: Operation<'etcd'> = {
   label: 'etcd_write',
   traffic: 'write',
   routes: [],
   request: commandRequest({
-    cost: () => 1,
-    audited: NO_NAMES,
+    cost(fields) {
+      const { txn } = peek(fields);
+      return txn ? txnCost(txn) : 1;
+    },
+    audited(fields) {
+      const { txn, grant, revoke, compact } = peek(fields);
+      if (txn) return { call: 'txn', ...txnNames(txn) };
+      if (grant) return { call: 'lease_grant', ...leaseNames(grant) };
+      if (revoke) return { call: 'lease_revoke', ...leaseNames(revoke) };
+      return compact ? { call: 'compact', ...compactNames(compact) } : {};
+    },
     decode({ message }, { partitionCount }) {
       const write = decodeEtcd('EtcdWrite', Buffer.from(message ?? NO_BYTES));
       return { command: { kind: 'etcd', partition: etcdPartition(partitionCount), write }, returnsValues: true };
     },
   }),
 };
+
+/** A malformed message counts as empty here, and `decode` rejects it. */
+function peek({ message }: FieldsOf<'etcd'>): EtcdWrite {
+  try {
+    return decodeEtcd('EtcdWrite', message ?? NO_BYTES);
+  } catch (error) {
+    errorOrThrow(error);
+    return {};
+  }
+}
+
+export function txnCost(txn: TxnRequest): number {
+  return Math.max(1, accessesOf(txn).length);
+}
+
+/** The audit log names keys with their prefix `{etcd}`, so one search finds the requests of all protocols. */
+export function keyNames({ key }: Pick<KeySpan, 'key'>): Names {
+  return { key: keyText(userKeyOf(key)) };
+}
+
+export function spanNames(span: KeySpan): Names {
+  return isOneKey(span) ? keyNames(span) : rangeNames(userRangeOf(span));
+}
+
+/** Names the first write, or else the first read. A Txn of Kubernetes has only one key. */
+export function txnNames(txn: TxnRequest): Names {
+  const accesses = accessesOf(txn);
+  const writes = accesses.filter(({ kind }) => kind !== 'read');
+  const first = writes[0] ?? accesses[0];
+  return { ...(first && spanNames(first)), writes: String(writes.length) };
+}
+
+export function leaseNames({ ID }: LeaseRequest): Names {
+  return ID === NO_LEASE ? {} : { lease: ID.toString(16).padStart(16, '0') };
+}
+
+export function compactNames({ revision }: CompactionRequest): Names {
+  return { revision: String(revision) };
+}

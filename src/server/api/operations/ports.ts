@@ -33,7 +33,7 @@ export const PORTS: HttpOperation = {
             ready: boolean,
             port: { enum: ['http', 'management'] },
             clusterId: string,
-            ports: object({ http: integer, management: integer, client: integer }, []),
+            ports: object({ http: integer, management: integer, client: integer, etcd: integer }, []),
           }),
         ),
       },

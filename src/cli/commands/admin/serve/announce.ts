@@ -10,7 +10,10 @@ const ALL_ADDRESSES = /^(0\.0\.0\.0|::)$/;
 
 export interface AnnounceOptions {
   readonly config: Config;
-  readonly node: Pick<RunningNode, 'service' | 'isReady' | 'httpPort' | 'managementPort' | 'clientPort' | 'peerPort'>;
+  readonly node: Pick<
+    RunningNode,
+    'service' | 'isReady' | 'httpPort' | 'managementPort' | 'clientPort' | 'peerPort' | 'etcdPort'
+  >;
   readonly logger: Logger;
   /** The log goes to a terminal, so it is written for people. */
   readonly isTerminal: boolean;
@@ -23,11 +26,14 @@ export interface AnnounceOptions {
  */
 export function announce({ config, node, logger, isTerminal }: AnnounceOptions): () => void {
   const isReady = (): boolean => node.isReady;
-  const { httpPort, managementPort, clientPort, peerPort } = node;
+  const { httpPort, managementPort, clientPort, peerPort, etcdPort } = node;
   const { nodeId, host, managementHost, dataDir, tlsCert, tlsCa, tlsServerCert } = config;
   const scheme = tlsCert === '' ? 'http' : 'https';
   if (isTerminal) {
-    const url = `${scheme}://${addressText({ host: ALL_ADDRESSES.test(host) ? 'localhost' : host, port: httpPort })}`;
+    const shownHost = ALL_ADDRESSES.test(host) ? 'localhost' : host;
+    const urlOf = (port: number): string => `${scheme}://${addressText({ host: shownHost, port })}`;
+    const url = urlOf(httpPort);
+    if (etcdPort !== null) logger.info({}, `the etcd API is on ${urlOf(etcdPort)}`);
     const isMirror = config.mirrorFrom.length > 0;
     const awaited = isMirror ? 'a copy of its source; see `cairn mirror status`' : 'the other nodes';
     if (!isReady()) logger.info({}, `listening on ${url}, not ready: waiting for ${awaited}`);
@@ -49,6 +55,7 @@ export function announce({ config, node, logger, isTerminal }: AnnounceOptions):
     management: `${scheme}://${addressText({ host: managementHost, port: managementPort })}`,
     client: addressText({ host, port: clientPort }),
     peer: addressText({ host, port: peerPort }),
+    ...(etcdPort !== null && { etcdPort, etcd: `${scheme}://${addressText({ host, port: etcdPort })}` }),
     dataDir,
     version,
     httpLibrary,

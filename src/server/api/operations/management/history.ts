@@ -32,7 +32,7 @@ const slowRequests = object({
   items: array(
     object({
       at: { ...time, description: 'when it was answered' },
-      protocol: { enum: ['http', 'tcp'] },
+      protocol: { enum: ['http', 'tcp', 'etcd'] },
       kind: { ...string, description: 'as the metrics name it' },
       durationMs: integer,
       status: { type: ['integer', 'string'], description: 'of HTTP the status; else ok, an error code or aborted' },

@@ -1,0 +1,91 @@
+// What gRPC adds to HTTP/2: a prefix before each message, a timeout in the headers, and a status in the trailers.
+
+import { CairnError } from '../../base/errors.js';
+import type { GrpcFailure } from '../../ports/grpc.js';
+
+/** One byte that tells whether the message is compressed, and its length as 32 bits, big-endian. */
+const PREFIX_BYTES = 5;
+const NO_BYTES: Buffer = Buffer.alloc(0);
+const UNITS_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
+/** Clients accept 8 KiB of trailers, and percent-encoding can triple a text. */
+const MAX_STATUS_TEXT_BYTES = 1024;
+
+export function withPrefix(message: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(PREFIX_BYTES + message.length);
+  bytes[0] = 0;
+  bytes.writeUInt32BE(message.length, 1);
+  bytes.set(message, PREFIX_BYTES);
+  return bytes;
+}
+
+/** Splits the bytes of a call into messages. A message that arrives in one chunk is not copied. */
+export class MessageSplitter {
+  #bytes = NO_BYTES;
+  #start = 0;
+  #end = 0;
+
+  get pendingBytes(): number {
+    return this.#end - this.#start;
+  }
+
+  get allocatedBytes(): number {
+    return this.#bytes.length;
+  }
+
+  push(chunk: Buffer): void {
+    const { pendingBytes } = this;
+    if (pendingBytes === 0) return this.#use(chunk, chunk.length);
+    if (this.#end + chunk.length > this.#bytes.length) {
+      const grown = Buffer.allocUnsafe(2 * pendingBytes + chunk.length);
+      this.#use(grown, this.#bytes.copy(grown, 0, this.#start, this.#end));
+    }
+    this.#end += chunk.copy(this.#bytes, this.#end);
+  }
+
+  /** Returns null if the next message is incomplete. A message that is too large is rejected by its prefix. */
+  next(maxBytes: number): Buffer | CairnError | null {
+    if (this.pendingBytes < PREFIX_BYTES) return null;
+    if (this.#bytes[this.#start] !== 0) {
+      return new CairnError('not_implemented', 'expected an uncompressed message; turn compression off in the client');
+    }
+    const length = this.#bytes.readUInt32BE(this.#start + 1);
+    if (length > maxBytes) {
+      return new CairnError('too_large', `expected a message of at most ${maxBytes} bytes, found ${length}`);
+    }
+    const end = this.#start + PREFIX_BYTES + length;
+    if (end > this.#end) return null;
+    const message = this.#bytes.subarray(end - length, end);
+    if (end === this.#end) this.clear();
+    else this.#start = end;
+    return message;
+  }
+
+  clear(): void {
+    this.#use(NO_BYTES, 0);
+  }
+
+  #use(bytes: Buffer, end: number): void {
+    this.#bytes = bytes;
+    this.#start = 0;
+    this.#end = end;
+  }
+}
+
+/** Parses `grpc-timeout`. Returns Infinity if the header is absent or malformed. */
+export function timeoutMsOf(header: string): number {
+  return /^\d{1,8}[HMSmun]$/.test(header) ? Number(header.slice(0, -1)) * UNITS_MS[header.at(-1)!]! : Infinity;
+}
+
+export function trailersOf({ code, message, detail }: GrpcFailure): Record<string, string> {
+  return {
+    'grpc-status': String(code),
+    'grpc-message': percentEncoded(message),
+    ...(detail !== undefined && { 'cairn-detail': percentEncoded(detail) }),
+  };
+}
+
+/** A header may neither begin nor end with a space. */
+function percentEncoded(text: string): string {
+  const bytes = Buffer.from(text).toString('latin1', 0, MAX_STATUS_TEXT_BYTES);
+  return bytes.replace(/[^ -$&-~]|^ | $/g, (byte) => `%${Buffer.from(byte, 'latin1').toString('hex').toUpperCase()}`);
+}

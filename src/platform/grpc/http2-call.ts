@@ -1,0 +1,229 @@
+import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import { CairnError } from '../../base/errors.js';
+import { GRPC_CODES, type GrpcCall, type GrpcFailure, type GrpcReceiver, type GrpcService } from '../../ports/grpc.js';
+import { MessageSplitter, timeoutMsOf, trailersOf, withPrefix } from './framing.js';
+import type { GrpcLimits } from './limits.js';
+
+/** What the calls of one server share. */
+export interface CallHost {
+  readonly service: GrpcService;
+  readonly limits: GrpcLimits;
+  /** The calls whose HTTP/2 streams are open. */
+  readonly calls: Set<Http2Call>;
+  unreadBytes: number;
+}
+
+const RESPONSE_HEADERS = { ':status': 200, 'content-type': 'application/grpc' };
+const WITH_TRAILERS = { waitForTrailers: true, sendDate: false };
+const OK_TRAILERS: Record<string, string> = { 'grpc-status': '0' };
+const DEADLINE_EXCEEDED: GrpcFailure = { code: GRPC_CODES.deadlineExceeded, message: 'context deadline exceeded' };
+/** A message up to this size is always sent, because it takes less memory than its call. */
+const SMALL_MESSAGE_BYTES = 4 << 10;
+/** A paused call buffers this much before flow control stops its client. */
+const MAX_PAUSED_BYTES = 64 << 10;
+
+/** One gRPC call on a stream of `node:http2`. */
+export class Http2Call implements GrpcCall {
+  readonly #host: CallHost;
+  readonly #stream: ServerHttp2Stream;
+  readonly #headers: IncomingHttpHeaders;
+  readonly #splitter = new MessageSplitter();
+  #receiver!: GrpcReceiver;
+  /** Null until the call has ended. */
+  #trailers: Record<string, string> | null = null;
+  #isPaused = false;
+  /** The client has sent its last byte, and the receiver does not know that yet. */
+  #isEndPending = false;
+  /** What this call has taken from the budget for requests. */
+  #heldBytes = 0;
+  #unreadBytes = 0;
+  #writable: Promise<void> | null = null;
+  #onWritable: (() => void) | null = null;
+  /** The first sweep that needs one of these times sets it. So a quick call reads no clock, and no timeout is early. */
+  #deadlineMs: number | null = null;
+  #incompleteSinceMs: number | null = null;
+  #unreadSinceMs: number | null = null;
+
+  constructor(host: CallHost, stream: ServerHttp2Stream, headers: IncomingHttpHeaders) {
+    this.#host = host;
+    this.#stream = stream;
+    this.#headers = headers;
+  }
+
+  start(receiver: GrpcReceiver): void {
+    const { calls, limits } = this.#host;
+    const stream = this.#stream;
+    this.#receiver = receiver;
+    calls.add(this);
+    stream.on('close', () => this.#closed());
+    stream.on('wantTrailers', () => stream.sendTrailers(this.#trailers!));
+    stream.on('data', (chunk: Buffer) => {
+      if (!this.isOpen) return;
+      this.#splitter.push(chunk);
+      this.#deliver();
+    });
+    stream.on('end', () => {
+      this.#isEndPending = true;
+      this.#deliver();
+    });
+    if (calls.size <= limits.maxCalls) receiver.begin();
+    else receiver.fail(new CairnError('overloaded', `expected at most ${limits.maxCalls} open calls, found one more`));
+  }
+
+  get id(): number {
+    return this.#stream.id!;
+  }
+
+  get isOpen(): boolean {
+    return this.#trailers === null && !this.#stream.closed;
+  }
+
+  header(name: string): string {
+    const value = this.#headers[name];
+    return typeof value === 'string' ? value : '';
+  }
+
+  // --- Requests ---
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#deliver();
+  }
+
+  #deliver(): void {
+    const splitter = this.#splitter;
+    while (this.isOpen && !this.#isPaused) {
+      const message = splitter.next(this.#host.service.maxMessageBytes);
+      if (message === null) break;
+      this.#incompleteSinceMs = null;
+      if (message instanceof CairnError) this.#receiver.fail(message);
+      else this.#receiver.receive(message);
+    }
+    if (this.isOpen && (splitter.pendingBytes > 0 || this.#heldBytes > 0)) this.#holdPendingBytes();
+    if (!this.isOpen || this.#isPaused || !this.#isEndPending) return;
+    this.#isEndPending = false;
+    if (splitter.pendingBytes === 0) this.#receiver.requestsEnded();
+    else this.#receiver.fail(new CairnError('protocol_error', 'expected the rest of a message, found the end'));
+  }
+
+  #holdPendingBytes(): void {
+    const { service, limits } = this.#host;
+    const mustStop = this.#isPaused && this.#splitter.pendingBytes > MAX_PAUSED_BYTES;
+    if (mustStop) this.#stream.pause();
+    else this.#stream.resume();
+    // A paused stream still receives the rest of its window.
+    const bytes = this.#splitter.allocatedBytes + (mustStop ? limits.callWindowBytes : 0);
+    if (bytes > this.#heldBytes) {
+      const refusal = service.budget.grow(this.#heldBytes, bytes);
+      if (refusal !== null) return this.#receiver.fail(refusal);
+    } else service.budget.giveBack(this.#heldBytes - bytes);
+    this.#heldBytes = bytes;
+  }
+
+  // --- Responses ---
+
+  send(message: Uint8Array): boolean {
+    if (!this.isOpen) return true;
+    const { length } = message;
+    if (!this.#beginMessage(length)) return false;
+    this.#stream.write(withPrefix(message), () => this.#wasRead(length));
+    return true;
+  }
+
+  sendLast(message: Uint8Array): boolean {
+    if (!this.isOpen) return true;
+    if (!this.#beginMessage(message.length)) return false;
+    this.#finish(OK_TRAILERS);
+    this.#stream.end(withPrefix(message));
+    return true;
+  }
+
+  #beginMessage(bytes: number): boolean {
+    const host = this.#host;
+    if (host.unreadBytes > host.limits.maxUnreadBytes && this.#unreadBytes + bytes > SMALL_MESSAGE_BYTES) return false;
+    host.unreadBytes += bytes;
+    this.#unreadBytes += bytes;
+    if (!this.#stream.headersSent) this.#stream.respond(RESPONSE_HEADERS, WITH_TRAILERS);
+    return true;
+  }
+
+  #wasRead(bytes: number): void {
+    // The callback of a write may come after the close, which has released all bytes.
+    const released = Math.min(bytes, this.#unreadBytes);
+    this.#host.unreadBytes -= released;
+    this.#unreadBytes -= released;
+    this.#unreadSinceMs = null;
+    if (this.#unreadBytes < this.#host.limits.maxUnreadBytesOfCall) this.#wakeWriter();
+  }
+
+  whenWritable(): Promise<void> | null {
+    if (!this.isOpen || this.#unreadBytes < this.#host.limits.maxUnreadBytesOfCall) return null;
+    return (this.#writable ??= new Promise((resolve) => (this.#onWritable = resolve)));
+  }
+
+  #wakeWriter(): void {
+    this.#onWritable?.();
+    this.#writable = this.#onWritable = null;
+  }
+
+  // --- The end ---
+
+  end(failure: GrpcFailure | null): void {
+    const stream = this.#stream;
+    if (this.#trailers !== null) return;
+    const trailers = failure === null ? OK_TRAILERS : trailersOf(failure);
+    this.#finish(trailers);
+    if (stream.closed) return;
+    if (stream.headersSent) stream.end();
+    else stream.respond({ ...RESPONSE_HEADERS, 'grpc-accept-encoding': 'identity', ...trailers }, { endStream: true });
+  }
+
+  #finish(trailers: Record<string, string>): void {
+    this.#trailers = trailers;
+    this.#splitter.clear();
+    this.#wakeWriter();
+    if (this.#heldBytes === 0) return;
+    this.#host.service.budget.giveBack(this.#heldBytes);
+    this.#heldBytes = 0;
+    // A stream closes only after its input has been read.
+    this.#stream.resume();
+  }
+
+  #abort(failure: GrpcFailure | null): void {
+    if (this.#trailers !== null) return;
+    this.end(failure);
+    this.#receiver.aborted();
+  }
+
+  #closed(): void {
+    this.#host.calls.delete(this);
+    this.#wasRead(this.#unreadBytes);
+    this.#abort(null);
+  }
+
+  /** Checks all timeouts. */
+  sweep(nowMs: number): void {
+    const { limits, unreadBytes } = this.#host;
+    const stream = this.#stream;
+    if (this.#unreadBytes > 0 && nowMs - (this.#unreadSinceMs ??= nowMs) > limits.unreadTimeoutMs) {
+      // A status would wait behind the unread messages. After this code, clients of etcd resume their watches.
+      if (unreadBytes > limits.maxUnreadBytes) stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+    }
+    // Node.js keeps a closed stream for as long as it has unread input or unsent output.
+    if (stream.closed) stream.destroy();
+    else if (this.#trailers !== null) {
+      // The status has been sent, but the client keeps its half of the stream open.
+      if (stream.state.localClose === 1) stream.close();
+    } else if (nowMs >= (this.#deadlineMs ??= nowMs + timeoutMsOf(this.header('grpc-timeout')))) {
+      this.#abort(DEADLINE_EXCEEDED);
+    } else if (this.#splitter.pendingBytes > 0 && !this.#isPaused) {
+      if (nowMs - (this.#incompleteSinceMs ??= nowMs) <= limits.messageTimeoutMs) return;
+      const problem = `expected the rest of a message within ${limits.messageTimeoutMs} ms`;
+      this.#receiver.fail(new CairnError('protocol_error', problem));
+    }
+  }
+}

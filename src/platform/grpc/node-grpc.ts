@@ -1,0 +1,187 @@
+// gRPC over `node:http2`. A `net` server accepts the connections, so that they get the TLS handshakes and the
+// descriptor reserve of the other ports. It passes a connection to HTTP/2 once ALPN or the first bytes show that the
+// client speaks HTTP/2.
+
+import http2 from 'node:http2';
+import net from 'node:net';
+import { TLSSocket } from 'node:tls';
+import type { Grpc, GrpcListener, GrpcService } from '../../ports/grpc.js';
+import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
+import { portTaken } from '../http/port-taken.js';
+import { certified } from '../network/certified.js';
+import { secureServer, type NetworkTls } from '../network/secure-sockets.js';
+import { Http2Call, type CallHost } from './http2-call.js';
+import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from './limits.js';
+
+export interface NodeGrpcOptions {
+  /** Default: connections are not encrypted. */
+  readonly tls?: NetworkTls;
+  /** Returns the authorities (PEM) whose certificates name a user by their Common Name. */
+  readonly commonNameCa?: () => string | undefined;
+  readonly descriptors?: DescriptorReserve;
+  readonly limits?: Partial<GrpcLimits>;
+}
+
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
+const BACKLOG = 1024;
+/** After its last byte, the server waits this long for the client to close the connection. */
+const LINGER_MS = 1000;
+const PREFACE_START = 'PRI ';
+/** A web page cannot send this type to another site without a preflight request, which this server rejects. */
+const GRPC_TYPE = /^application\/grpc(?:$|\+proto|;)/;
+/**
+ * Node.js counts unsent responses against this limit, and resets new streams beyond it. So it lies above the most that
+ * `GrpcLimits` allow.
+ */
+const MAX_SESSION_MEMORY_MB = 1024;
+
+/** An error costs only its stream or connection, whose `close` event follows. */
+function ignore(): void {}
+
+export class NodeGrpc implements Grpc {
+  readonly scheme: Grpc['scheme'];
+  readonly #options: NodeGrpcOptions;
+
+  constructor(options: NodeGrpcOptions = {}) {
+    this.scheme = options.tls === undefined ? 'http' : 'https';
+    this.#options = options;
+  }
+
+  async listen(host: string, port: number, service: GrpcService): Promise<GrpcListener> {
+    const listener = new NodeGrpcListener(this.#options, service);
+    await listener.open(host, port);
+    return listener;
+  }
+}
+
+class NodeGrpcListener implements GrpcListener, CallHost {
+  readonly service: GrpcService;
+  readonly limits: GrpcLimits;
+  readonly calls = new Set<Http2Call>();
+  unreadBytes = 0;
+  port = 0;
+  readonly #options: NodeGrpcOptions;
+  readonly #acceptor: net.Server;
+  /** All sockets, including those that have no session yet. */
+  readonly #sockets = new Set<net.Socket>();
+  readonly #sessions = new Set<http2.Http2Session>();
+  #sweeper: NodeJS.Timeout | undefined;
+
+  constructor(options: NodeGrpcOptions, service: GrpcService) {
+    const { tls, descriptors, limits } = options;
+    this.service = service;
+    this.limits = { ...DEFAULT_GRPC_LIMITS, ...limits };
+    this.#options = options;
+    const choose = (socket: net.Socket): void => this.#chooseProtocol(socket);
+    const accept = tls === undefined ? choose : secureServer({ ...tls, protocols: ['h2', 'http/1.1'] }, choose);
+    const admits = descriptors?.gate();
+    this.#acceptor = net.createServer(SOCKET_OPTIONS, (socket) => {
+      if (admits?.(socket) === false) return;
+      this.#sockets.add(socket);
+      socket.once('close', () => this.#sockets.delete(socket));
+      accept(socket);
+    });
+    this.#acceptor.maxConnections = this.limits.maxConnections;
+  }
+
+  open(host: string, port: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      // A later error concerns one connection that could not be accepted.
+      this.#acceptor.on('error', (error) => reject(portTaken(host, port, error)));
+      this.#acceptor.listen({ host, port, backlog: BACKLOG, exclusive: true }, () => {
+        this.port = (this.#acceptor.address() as net.AddressInfo).port;
+        this.#sweeper = setInterval(() => this.#sweep(), this.limits.sweepMs).unref();
+        resolve();
+      });
+    });
+  }
+
+  #chooseProtocol(socket: net.Socket): void {
+    socket.on('error', ignore);
+    if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') return this.#serveHttp2(socket);
+    const timer = setTimeout(() => socket.destroy(), this.limits.prefaceTimeoutMs);
+    socket.once('close', () => clearTimeout(timer));
+    socket.once('data', (first: Buffer) => {
+      if (!PREFACE_START.startsWith(first.toString('latin1', 0, PREFACE_START.length))) return this.#serveHttp1(socket);
+      clearTimeout(timer);
+      socket.pause().unshift(first);
+      this.#serveHttp2(socket);
+    });
+  }
+
+  #serveHttp1(socket: net.Socket): void {
+    const { description } = this.service;
+    const head = 'HTTP/1.1 505 HTTP Version Not Supported\r\nConnection: close\r\nContent-Type: text/plain';
+    socket.end(`${head}\r\nContent-Length: ${Buffer.byteLength(description)}\r\n\r\n${description}`);
+  }
+
+  #serveHttp2(socket: net.Socket): void {
+    if (!this.#acceptor.listening || socket.destroyed) return void socket.destroy();
+    const receiverOf = this.service.connected({
+      peer: `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`,
+      ...certified(socket, this.#options.commonNameCa?.()),
+    });
+    const session = http2.performServerHandshake(socket, sessionOptions(this.limits));
+    const pings = startPings(session, socket, this.limits.pingIntervalMs);
+    this.#sessions.add(session);
+    socket.once('close', () => {
+      clearInterval(pings);
+      this.#sessions.delete(session);
+    });
+    socket.once('finish', () => setTimeout(() => socket.destroy(), LINGER_MS).unref());
+    session.on('error', ignore).setLocalWindowSize(this.limits.connectionWindowBytes);
+    session.on('stream', (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders) => {
+      if (stream.on('error', ignore).closed) return;
+      if (headers[':method'] === 'POST' && GRPC_TYPE.test(headers['content-type'] ?? '')) {
+        const call = new Http2Call(this, stream, headers);
+        call.start(receiverOf(call));
+      } else {
+        stream.respond({ ':status': 415, 'content-type': 'text/plain' });
+        if (stream.writable) stream.end(this.service.description);
+      }
+    });
+  }
+
+  #sweep(): void {
+    const nowMs = performance.now();
+    for (const call of this.calls) call.sweep(nowMs);
+  }
+
+  async drain(): Promise<void> {
+    if (this.#acceptor.listening) this.#acceptor.close();
+    const closing = [...this.#sessions].filter(({ destroyed }) => !destroyed);
+    await Promise.all(closing.map((session) => new Promise((resolve) => session.once('close', resolve).close())));
+  }
+
+  close(): void {
+    if (this.#acceptor.listening) this.#acceptor.close();
+    clearInterval(this.#sweeper);
+    for (const session of this.#sessions) session.destroy();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+}
+
+function sessionOptions(limits: GrpcLimits): http2.ServerOptions {
+  const resets = { streamResetBurst: limits.resetBurst, streamResetRate: limits.resetsPerSecond };
+  return {
+    ...resets,
+    maxSessionMemory: MAX_SESSION_MEMORY_MB,
+    maxHeaderListPairs: limits.maxHeaders,
+    settings: {
+      maxConcurrentStreams: limits.maxCallsOfConnection,
+      maxHeaderListSize: limits.maxHeaderBytes,
+      initialWindowSize: limits.callWindowBytes,
+    },
+  };
+}
+
+/** Closes the connection of a dead client. TCP's keep-alive notices neither a hanging process nor a proxy's client. */
+function startPings(session: http2.Http2Session, socket: net.Socket, intervalMs: number): NodeJS.Timeout {
+  let isWaiting = false;
+  const ping = (): void => {
+    if (isWaiting || session.destroyed) return void socket.destroy();
+    isWaiting = true;
+    session.ping(() => (isWaiting = false));
+  };
+  return setInterval(ping, intervalMs).unref();
+}

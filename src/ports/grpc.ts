@@ -1,0 +1,92 @@
+// A gRPC server without its methods: calls that carry messages as bytes in both directions, and end with a status.
+
+import type { CairnError } from '../base/errors.js';
+import type { Certified } from './network.js';
+
+export const GRPC_CODES = {
+  ok: 0,
+  invalidArgument: 3,
+  deadlineExceeded: 4,
+  notFound: 5,
+  permissionDenied: 7,
+  resourceExhausted: 8,
+  failedPrecondition: 9,
+  outOfRange: 11,
+  unimplemented: 12,
+  internal: 13,
+  unavailable: 14,
+  dataLoss: 15,
+  unauthenticated: 16,
+} as const;
+
+export interface GrpcFailure {
+  readonly code: number;
+  readonly message: string;
+  /** The explanation of a fixed `message`. It is sent as the trailer `cairn-detail`. */
+  readonly detail?: string;
+}
+
+export interface Grpc {
+  readonly scheme: 'http' | 'https';
+  /** Rejects with `configuration` if the port is taken. Port 0 picks a free port. */
+  listen(host: string, port: number, service: GrpcService): Promise<GrpcListener>;
+}
+
+export interface GrpcService {
+  readonly maxMessageBytes: number;
+  /** Accounts for the memory of requests that have not been passed to their receiver yet. */
+  readonly budget: {
+    grow(fromBytes: number, toBytes: number): CairnError | null;
+    giveBack(bytes: number): void;
+  };
+  /** The text of the response to an HTTP request that is not gRPC. */
+  readonly description: string;
+  /** Called for each connection. Returns the function that makes the receiver for each of its calls. */
+  connected(client: GrpcClient): (call: GrpcCall) => GrpcReceiver;
+}
+
+export interface GrpcListener {
+  readonly port: number;
+  /** Accepts no more connections, and sends GOAWAY. Resolves when all calls have ended. */
+  drain(): Promise<void>;
+  /** Ends all connections at once. */
+  close(): void;
+}
+
+export interface GrpcClient extends Certified {
+  /** `address:port`. */
+  readonly peer: string;
+}
+
+/** After the call has ended, its methods have no effect. */
+export interface GrpcCall {
+  /** Unique within the connection. */
+  readonly id: number;
+  readonly isOpen: boolean;
+  /** A header, such as `:path` or an entry of the metadata. Returns '' if it is absent. */
+  header(name: string): string;
+  /** Holds back further messages until `resume`. */
+  pause(): void;
+  resume(): void;
+  /** Returns false and sends nothing if the server already holds too many unread responses. */
+  send(message: Uint8Array): boolean;
+  /** Like `send`, but also ends the call successfully. */
+  sendLast(message: Uint8Array): boolean;
+  /** Resolves when the client has read enough, or the call has ended. Null if there is room now. */
+  whenWritable(): Promise<void> | null;
+  /** Ends the call after the messages that were sent. */
+  end(failure: GrpcFailure | null): void;
+}
+
+/** No method is called after the call has ended. */
+export interface GrpcReceiver {
+  /** The call is within the limits of the server, and its messages follow. */
+  begin(): void;
+  /** The bytes never change. */
+  receive(message: Uint8Array): void;
+  requestsEnded(): void;
+  /** The call breaks the protocol or a limit. The receiver must end the call. */
+  fail(error: CairnError): void;
+  /** The call was cancelled, has passed its `grpc-timeout`, or has lost its connection. */
+  aborted(): void;
+}

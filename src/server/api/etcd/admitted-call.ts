@@ -1,0 +1,177 @@
+// What unary calls and streams share: admission, the encoding of responses, and the record of the outcome.
+
+import { AssertionFailure } from '../../../base/assert.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { featureMissing, type Features } from '../../../base/versions.js';
+import type { Identity } from '../../../database/access/identity.js';
+import { etcdError } from '../../../database/commands/etcd/errors.js';
+import type { HasHeader } from '../../../encoding/codec/etcd-messages.js';
+import { encodeEtcd, type Fields } from '../../../encoding/codec/etcd-protocol.js';
+import type { GrpcCall, GrpcClient, GrpcReceiver } from '../../../ports/grpc.js';
+import type { RequestOutcome, RequestSeries } from '../../observability/request-metrics.js';
+import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
+import type { BodyBudget } from '../body-budget.js';
+import { asCairnError } from '../problem.js';
+import { failureOf, type Credential } from './failures.js';
+import type { Method, MethodCaller, MethodHost } from './method.js';
+
+/** What the calls of one server share. */
+export interface CallHost extends MethodHost {
+  readonly admission: Admission;
+  readonly budget: BodyBudget;
+  readonly features: Features;
+  readonly logger: Logger;
+}
+
+/** What the calls of one connection share. */
+export interface EtcdConnection<Host extends CallHost = CallHost> {
+  readonly host: Host;
+  readonly client: GrpcClient;
+  readonly address: string;
+  /** Anonymous clients share a rate limit with their network. */
+  readonly network: string;
+  /** The user of the client certificate, once a call has needed that user. */
+  certified: Identity | null;
+}
+
+export const NO_LEADER = new CairnError('not_leader', 'this node knows no leader of the etcd keyspace');
+
+export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = CallHost>
+  implements GrpcReceiver, AdmittedRequest, MethodCaller
+{
+  readonly series: RequestSeries;
+  identity: Identity | null = null;
+  protected readonly host: Host;
+  protected readonly call: GrpcCall;
+  protected readonly method: Kind;
+  protected names: AuditedCall['names'] | null = null;
+  readonly #connection: EtcdConnection;
+  readonly #startedMs: number;
+  #isCounted = false;
+
+  constructor(connection: EtcdConnection<Host>, call: GrpcCall, method: Kind, series: RequestSeries) {
+    this.series = series;
+    this.host = connection.host;
+    this.call = call;
+    this.method = method;
+    this.#connection = connection;
+    this.#startedMs = this.host.clock.monotonicMs();
+  }
+
+  abstract receive(message: Uint8Array): void;
+  abstract requestsEnded(): void;
+
+  get isOpen(): boolean {
+    return this.call.isOpen;
+  }
+
+  get authority(): string {
+    return this.call.header(':authority');
+  }
+
+  /** The client prefers an error to waiting for an election. */
+  get requiresLeader(): boolean {
+    return this.call.header('hasleader') === 'true';
+  }
+
+  get requestId(): string {
+    return `${this.#connection.client.peer}#${this.call.id}`;
+  }
+
+  get address(): string {
+    return this.#connection.address;
+  }
+
+  get partition(): number {
+    return this.host.etcd.keyspace.group.partition;
+  }
+
+  get audited(): AuditedCall {
+    return { what: `etcd ${this.series.label}`, names: this.names ?? {}, user: this.identity?.user ?? null };
+  }
+
+  /** Checks the headers, so that the request of a rejected client is never buffered. */
+  begin(): void {
+    const { admission, features, etcd } = this.host;
+    if (this.method.right === 'anybody') return;
+    try {
+      if (admission.needsUser(this.method)) this.identity = this.#identify();
+      if (!features.has('etcd')) throw needsUpgrade();
+      if (this.requiresLeader && etcd.keyspace.leader === null) throw NO_LEADER;
+    } catch (error) {
+      this.end(errorOrThrow(error));
+    }
+  }
+
+  #identify(): Identity {
+    const { admission } = this.host;
+    const connection = this.#connection;
+    const token = this.#token;
+    if (token !== '') return admission.identify(token, this.method);
+    return (connection.certified ??= admission.identifyClient(connection.client, ''));
+  }
+
+  get #token(): string {
+    return this.call.header('token') || this.call.header('authorization').replace(/^bearer /i, '');
+  }
+
+  get #credential(): Credential {
+    if (this.#token !== '') return 'token';
+    return this.#connection.client.certifiedNodes === undefined ? 'none' : 'certificate';
+  }
+
+  /** Checks the user again, because credentials expire and authentication can be turned on. */
+  refusal(): CairnError | null {
+    return this.host.admission.refusal(this.identity, this.method);
+  }
+
+  /** Charges a request to the client's rate limit. */
+  protected rateRefusal(request: object): CairnError | null {
+    const { admission, clock } = this.host;
+    const allowance = admission.allowance(this.identity, this.#connection.network);
+    if (allowance === null || this.method.right === 'anybody') return null;
+    const refusal = allowance.take(clock.monotonicMs());
+    if (refusal === null) allowance.charge(this.method.cost?.(request) ?? 1);
+    return refusal;
+  }
+
+  protected encode(response: Fields<HasHeader>): Uint8Array {
+    const header = this.host.members.header(response.header?.revision ?? 0);
+    return encodeEtcd(this.method.response, { ...response, header });
+  }
+
+  fail(error: CairnError): void {
+    this.end(error.code === 'too_large' ? etcdError('request_too_large') : error);
+  }
+
+  aborted(): void {
+    this.count('aborted');
+  }
+
+  end(error: CairnError | null): void {
+    this.call.end(error && failureOf(error, this.#credential));
+    if (error !== null) this.count(error.code);
+  }
+
+  /** Ends the call with an error that was thrown. A broken invariant ends the process instead. */
+  protected endWithThrown(error: unknown): void {
+    if (error instanceof AssertionFailure) throw error;
+    if (!(error instanceof CairnError)) {
+      this.host.logger.error({ err: error, requestId: this.requestId }, 'a call of the etcd API failed unexpectedly');
+    }
+    this.end(asCairnError(error));
+  }
+
+  /** Only the first outcome of a call counts. */
+  protected count(outcome: RequestOutcome): void {
+    if (this.#isCounted) return;
+    this.#isCounted = true;
+    this.host.admission.ended(this, outcome, this.host.clock.monotonicMs() - this.#startedMs);
+  }
+}
+
+function needsUpgrade(): CairnError {
+  const { message } = featureMissing('etcd', 'the etcd API');
+  return new CairnError('precondition_failed', `${message} and \`cairn etcd enable\``);
+}

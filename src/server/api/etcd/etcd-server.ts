@@ -1,0 +1,138 @@
+import { CairnError } from '../../../base/errors.js';
+import { MAX_ETCD_REQUEST_BYTES } from '../../../database/commands/etcd/spec.js';
+import { succeedsWithin } from '../../../ports/backoff.js';
+import type { Timer } from '../../../ports/clock.js';
+import type { Grpc, GrpcCall, GrpcClient, GrpcListener, GrpcReceiver } from '../../../ports/grpc.js';
+import type { Metrics } from '../../observability/metrics.js';
+import { UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
+import { Admission, MAX_AUDITED_ID_LENGTH, type AdmissionOptions } from '../admission.js';
+import { BodyBudget } from '../body-budget.js';
+import { addressOfPeer, networkOf } from '../client-address.js';
+import { statusOfOutcome } from '../problem.js';
+import { NO_LEADER, type EtcdConnection } from './admitted-call.js';
+import { Members, type MembersOptions } from './members.js';
+import type { Method, StreamMethod } from './method.js';
+import { StreamCall, type StreamHost } from './stream-call.js';
+import { METHODS } from './table.js';
+import { UnaryCall } from './unary-call.js';
+
+export type EtcdServerOptions = AdmissionOptions &
+  MembersOptions &
+  Pick<StreamHost, 'etcd' | 'service' | 'access' | 'features' | 'clock' | 'logger'> & {
+    readonly grpc: Grpc;
+    readonly host: string;
+    /** 0 picks a free port. */
+    readonly port: number;
+    /** '' stands for the host by which other nodes reach this node. */
+    readonly advertiseHost: string;
+    readonly metrics: Metrics;
+  };
+
+/** The limit for all requests that are being received or executed. */
+const MAX_REQUESTS_BYTES = 256 << 20;
+const TICK_MS = 1000;
+/** As in etcd, open streams outlast an ordinary election, because reopening them is expensive. */
+const MAX_LEADERLESS_TICKS = 3;
+const DESCRIPTION =
+  "This is Cairn's etcd port. It serves etcd's v3 API as gRPC over HTTP/2, for example to etcdctl. " +
+  'It has no JSON gateway. The management port serves /readyz and /metrics.\n';
+
+/** Serves the table of methods over gRPC. */
+export class EtcdServer {
+  readonly #host: StreamHost;
+  readonly #routes = new Map<string, { readonly method: Method; readonly series: RequestSeries }>();
+  readonly #unknownSeries: RequestSeries;
+  #listener!: GrpcListener;
+  #timer: Timer | null = null;
+  #leaderlessTicks = 0;
+
+  private constructor(options: EtcdServerOptions) {
+    this.#host = {
+      ...options,
+      admission: new Admission(options),
+      budget: new BodyBudget(MAX_REQUESTS_BYTES),
+      members: new Members(options, options.etcd.keyspace),
+      streams: new Set(),
+    };
+    const metrics = options.metrics.addProtocol('etcd', statusOfOutcome);
+    for (const [path, method] of Object.entries(METHODS)) {
+      this.#routes.set(path, { method, series: metrics.series(method) });
+    }
+    this.#unknownSeries = metrics.series(UNKNOWN_KIND);
+  }
+
+  /** Rejects with `configuration` if the port is taken. */
+  static async listen(options: EtcdServerOptions): Promise<EtcdServer> {
+    const { grpc, service, advertiseHost } = options;
+    const server = new EtcdServer(options);
+    const { budget, members } = server.#host;
+    server.#listener = await grpc.listen(options.host, options.port, {
+      maxMessageBytes: MAX_ETCD_REQUEST_BYTES,
+      budget,
+      description: DESCRIPTION,
+      connected: (client) => server.#connected(client),
+    });
+    const host = advertiseHost || service.status().advertiseHost || options.host;
+    members.start({ scheme: grpc.scheme, host, port: server.port });
+    server.#tick();
+    return server;
+  }
+
+  get port(): number {
+    return this.#listener.port;
+  }
+
+  #connected(client: GrpcClient): (call: GrpcCall) => GrpcReceiver {
+    const address = addressOfPeer(client.peer);
+    const network = networkOf(address);
+    const connection: EtcdConnection<StreamHost> = { host: this.#host, client, address, network, certified: null };
+    return (call) => {
+      const path = call.header(':path');
+      const { method, series } = this.#routes.get(path) ?? { method: unknownMethod(path), series: this.#unknownSeries };
+      if ('call' in method) return new UnaryCall(connection, call, method, series);
+      return new StreamCall(connection, call, method, series);
+    };
+  }
+
+  #tick(): void {
+    const { clock, etcd, features, members, streams } = this.#host;
+    this.#timer = clock.setTimer(TICK_MS, () => this.#tick());
+    if (features.has('etcd')) members.greetNewNodes();
+    this.#leaderlessTicks = etcd.keyspace.leader === null ? this.#leaderlessTicks + 1 : 0;
+    if (this.#leaderlessTicks < MAX_LEADERLESS_TICKS) return;
+    for (const stream of streams) if (stream.requiresLeader) stream.end(NO_LEADER);
+  }
+
+  /** Ends all streams, and resolves when the other calls have their responses or the time is over. */
+  async drain(timeoutMs: number): Promise<void> {
+    // GOAWAY comes first, so that clients open their streams again on another node.
+    const drained = this.#listener.drain();
+    this.#endStreams();
+    await succeedsWithin(this.#host.clock, drained, timeoutMs);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#endStreams();
+    this.#listener.close();
+  }
+
+  #endStreams(): void {
+    const error = new CairnError('shutting_down', 'the node is shutting down');
+    for (const stream of this.#host.streams) stream.end(error);
+  }
+}
+
+/** It has the form of a stream, so it fails without waiting for a request. */
+function unknownMethod(path: string): StreamMethod {
+  return {
+    ...UNKNOWN_KIND,
+    right: 'anybody',
+    request: 'Empty',
+    response: 'Empty',
+    open() {
+      const name = path.slice(0, MAX_AUDITED_ID_LENGTH);
+      throw new CairnError('not_implemented', `Cairn does not implement ${name}; see docs/guides/etcd.md`);
+    },
+  };
+}

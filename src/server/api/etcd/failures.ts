@@ -1,0 +1,72 @@
+// Cairn's errors as etcd's gRPC codes and texts. Clients of etcd decide by the code whether to retry, and recognize an
+// error by its exact text. An error that etcd does not have keeps Cairn's text.
+
+import type { CairnError, ErrorCode } from '../../../base/errors.js';
+import { etcdReasonOf, type EtcdReason } from '../../../database/commands/etcd/errors.js';
+import { GRPC_CODES, type GrpcFailure } from '../../../ports/grpc.js';
+
+/** How a call names its user. */
+export type Credential = 'token' | 'certificate' | 'none';
+
+type Row = readonly [code: keyof typeof GRPC_CODES, text?: string];
+
+/** The errors of `etcdError` already have etcd's text. All other reasons are invalid arguments. */
+const BY_REASON: Readonly<Partial<Record<EtcdReason, Row>>> = {
+  not_enabled: ['failedPrecondition'],
+  compacted: ['outOfRange'],
+  future_revision: ['outOfRange'],
+  ttl_too_large: ['outOfRange'],
+  lease_not_found: ['notFound'],
+  lease_exists: ['failedPrecondition'],
+};
+
+/** The code is not DeadlineExceeded, after which etcd's Go client would send a write again. */
+const UNKNOWN_OUTCOME: Row = ['unavailable', 'etcdserver: request timed out'];
+const TOO_MANY_REQUESTS: Row = ['resourceExhausted', 'etcdserver: too many requests'];
+
+/** All other codes are internal errors. */
+const BY_CODE: Readonly<Partial<Record<ErrorCode, Row>>> = {
+  invalid_request: ['invalidArgument'],
+  invalid_key: ['invalidArgument'],
+  invalid_json: ['invalidArgument'],
+  unsupported_media_type: ['invalidArgument'],
+  schema_violation: ['invalidArgument'],
+  too_large: ['resourceExhausted'],
+  name_not_found: ['notFound'],
+  precondition_failed: ['failedPrecondition'],
+  read_only: ['failedPrecondition'],
+  not_mirrored: ['failedPrecondition'],
+  history_gone: ['outOfRange', 'etcdserver: mvcc: required revision has been compacted'],
+  not_implemented: ['unimplemented'],
+  forbidden: ['permissionDenied', 'etcdserver: permission denied'],
+  rate_limited: TOO_MANY_REQUESTS,
+  overloaded: TOO_MANY_REQUESTS,
+  disk_full: ['resourceExhausted', 'etcdserver: mvcc: database space exceeded'],
+  not_leader: ['unavailable', 'etcdserver: no leader'],
+  not_ready: ['unavailable', 'etcdserver: leader changed'],
+  unavailable: ['unavailable'],
+  key_locked: ['unavailable'],
+  shutting_down: ['unavailable', 'etcdserver: server stopped'],
+  deadline_exceeded: UNKNOWN_OUTCOME,
+  corruption: ['dataLoss'],
+};
+
+/** Clients log in again after etcd's two texts, which would not help with a certificate. */
+const UNAUTHENTICATED: Readonly<Record<Credential, Row>> = {
+  none: ['invalidArgument', 'etcdserver: user name is empty'],
+  token: ['unauthenticated', 'etcdserver: invalid auth token'],
+  certificate: ['unauthenticated'],
+};
+
+export function failureOf(error: CairnError, credential: Credential): GrpcFailure {
+  const [name, text] = rowOf(error, credential);
+  const code = GRPC_CODES[name];
+  return text === undefined ? { code, message: error.message } : { code, message: text, detail: error.message };
+}
+
+function rowOf(error: CairnError, credential: Credential): Row {
+  if (error.extra?.['outcome'] === 'unknown') return UNKNOWN_OUTCOME;
+  if (error.code === 'unauthenticated') return UNAUTHENTICATED[credential];
+  const reason = etcdReasonOf(error);
+  return reason === null ? (BY_CODE[error.code] ?? ['internal']) : (BY_REASON[reason] ?? ['invalidArgument']);
+}

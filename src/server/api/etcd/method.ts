@@ -1,0 +1,62 @@
+// The shape of a method. It deals in decoded messages, and knows nothing about the protocol that carries them.
+
+import type { Identity } from '../../../database/access/identity.js';
+import type { Etcd } from '../../../database/etcd/etcd.js';
+import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
+import type { Caller } from '../../../database/reads/scan.js';
+import type { EtcdMessages } from '../../../encoding/codec/etcd-messages.js';
+import type { Fields, MessageName } from '../../../encoding/codec/etcd-protocol.js';
+import type { RequestKind } from '../../observability/request-metrics.js';
+import type { AuditedCall, Demand } from '../admission.js';
+import type { HealthSource } from './health.js';
+import type { Members } from './members.js';
+
+/** The node, as a method sees it. */
+export interface MethodHost extends HealthSource {
+  readonly etcd: Etcd;
+  readonly members: Members;
+}
+
+export interface MethodCaller extends Caller {
+  /** Null while authentication is off. */
+  readonly identity: Identity | null;
+  /** The host and port by which the client has called this node. */
+  readonly authority: string;
+}
+
+/** A method with the right `anybody` has no rate limit, and does not need the keyspace. */
+interface Description<In extends MessageName, Out extends MessageName> extends RequestKind, Demand {
+  readonly request: In;
+  readonly response: Out;
+  /** The keys that a rate limit charges. Default: 1. */
+  cost?(request: EtcdMessages[In]): number;
+  /** The key, range or lease for the audit log. A request on a stream gets a line only if it has such names. */
+  audited?(request: EtcdMessages[In]): AuditedCall['names'] | null;
+}
+
+export interface UnaryMethod<
+  In extends MessageName = MessageName,
+  Out extends MessageName = MessageName,
+> extends Description<In, Out> {
+  call(request: EtcdMessages[In], host: MethodHost, caller: MethodCaller): Promise<Fields<EtcdMessages[Out]>>;
+}
+
+export interface StreamMethod<
+  In extends MessageName = MessageName,
+  Out extends MessageName = MessageName,
+> extends Description<In, Out> {
+  open(
+    stream: ResponseStream<EtcdMessages[Out]>,
+    host: MethodHost,
+    caller: MethodCaller,
+  ): RequestHandler<EtcdMessages[In]>;
+}
+
+export type Method = UnaryMethod | StreamMethod;
+
+/** Checks the functions of a method against the names of its messages. */
+export function method<In extends MessageName, Out extends MessageName>(
+  definition: UnaryMethod<In, Out> | StreamMethod<In, Out>,
+): Method {
+  return definition as unknown as Method;
+}

@@ -1,0 +1,96 @@
+import { copyBytes } from '../../../base/bytes.js';
+import { CairnError } from '../../../base/errors.js';
+import type { Authenticator } from '../../../database/access/authenticator.js';
+import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
+import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
+import { sleep } from '../../../ports/backoff.js';
+import { OK } from '../../observability/request-metrics.js';
+import { throwIf } from '../problem.js';
+import { AdmittedCall, type CallHost } from './admitted-call.js';
+import type { StreamMethod } from './method.js';
+
+export interface StreamHost extends CallHost {
+  readonly access: Pick<Authenticator, 'follow'>;
+  readonly streams: Set<StreamCall>;
+}
+
+/** A request above the rate limit waits, because an error would end all watches or leases of its stream. */
+const RATE_LIMIT_PAUSE_MS = 100;
+
+/** A call with any number of messages. It is counted when it opens, so a long stream is not a slow request. */
+export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implements ResponseStream<object> {
+  #handler: RequestHandler<object> | null = null;
+
+  get isClosed(): boolean {
+    return !this.isOpen;
+  }
+
+  override begin(): void {
+    super.begin();
+    const { host } = this;
+    if (this.isOpen) host.access.follow({ watch: this, refusal: () => this.refusal() });
+    if (!this.isOpen) return;
+    try {
+      this.#handler = this.method.open(this, host, this);
+      host.streams.add(this);
+      this.count(OK);
+      if (!this.isOpen) this.#close();
+    } catch (error) {
+      this.endWithThrown(error);
+    }
+  }
+
+  receive(message: Uint8Array): void {
+    try {
+      // A watch keeps the keys of its request, which must not keep a whole chunk of the connection in memory.
+      const waiting = this.#pass(decodeEtcd(this.method.request, copyBytes(message)));
+      if (waiting === null) return;
+      this.call.pause();
+      void waiting.then(
+        () => this.call.resume(),
+        (error: unknown) => this.endWithThrown(error),
+      );
+    } catch (error) {
+      this.endWithThrown(error);
+    }
+  }
+
+  #pass(request: object): Promise<void> | null {
+    const { admission, clock } = this.host;
+    if (!this.isOpen) return null;
+    throwIf(this.refusal());
+    if (this.rateRefusal(request) !== null) {
+      return sleep(clock, RATE_LIMIT_PAUSE_MS).then(() => this.#pass(request) ?? undefined);
+    }
+    if (admission.isAudited) this.names = this.method.audited?.(request) ?? null;
+    if (this.names !== null) admission.record(this, 'received', 0);
+    return this.#handler!.receive(request);
+  }
+
+  requestsEnded(): void {
+    this.#handler!.requestsEnded();
+  }
+
+  send(response: object): void {
+    if (!this.isOpen || this.call.send(this.encode(response))) return;
+    this.end(new CairnError('unavailable', 'clients have not read too many earlier responses; open the stream again'));
+  }
+
+  whenWritable(): Promise<void> | null {
+    return this.call.whenWritable();
+  }
+
+  override end(error: CairnError | null): void {
+    // Clients of etcd resume a stream after Unavailable, and give up after ResourceExhausted.
+    super.end(error?.code === 'overloaded' ? new CairnError('unavailable', error.message) : error);
+    this.#close();
+  }
+
+  override aborted(): void {
+    this.#close();
+  }
+
+  #close(): void {
+    if (this.host.streams.delete(this)) this.#handler!.close();
+  }
+}

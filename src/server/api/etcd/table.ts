@@ -1,0 +1,114 @@
+// All methods of the etcd port, by their gRPC paths. Dispatch, rights, rate limits, metrics and the audit log follow
+// from this table.
+
+import { CairnError } from '../../../base/errors.js';
+import { compactNames, keyNames, spanNames, txnCost, txnNames } from '../operations/etcd-write.js';
+import { checkHealth, watchHealth } from './health.js';
+import { method, type Method } from './method.js';
+
+const ACTIVATE_ALARM = 1;
+
+export const METHODS: Readonly<Record<string, Method>> = {
+  '/etcdserverpb.KV/Range': method({
+    label: 'range',
+    traffic: 'read',
+    right: 'keys',
+    request: 'RangeRequest',
+    response: 'RangeResponse',
+    audited: spanNames,
+    call: (request, { etcd }, caller) => etcd.kv(caller.identity).range(request, caller),
+  }),
+  '/etcdserverpb.KV/Put': method({
+    label: 'put',
+    traffic: 'write',
+    right: 'keys',
+    request: 'PutRequest',
+    response: 'PutResponse',
+    audited: keyNames,
+    call: (request, { etcd }, { identity }) => etcd.kv(identity).put(request),
+  }),
+  '/etcdserverpb.KV/DeleteRange': method({
+    label: 'delete_range',
+    traffic: 'write',
+    right: 'keys',
+    request: 'DeleteRangeRequest',
+    response: 'DeleteRangeResponse',
+    audited: spanNames,
+    call: (request, { etcd }, { identity }) => etcd.kv(identity).deleteRange(request),
+  }),
+  '/etcdserverpb.KV/Txn': method({
+    label: 'txn',
+    traffic: 'write',
+    right: 'keys',
+    request: 'TxnRequest',
+    response: 'TxnResponse',
+    cost: txnCost,
+    audited: txnNames,
+    call: (request, { etcd }, { identity }) => etcd.kv(identity).txn(request),
+  }),
+  '/etcdserverpb.KV/Compact': method({
+    label: 'compact',
+    traffic: 'other',
+    right: 'keys',
+    request: 'CompactionRequest',
+    response: 'CompactionResponse',
+    audited: compactNames,
+    call: (request, { etcd }, { identity }) => etcd.kv(identity).compact(request),
+  }),
+  '/etcdserverpb.Watch/Watch': method({
+    label: 'watch',
+    traffic: 'other',
+    right: 'keys',
+    request: 'WatchRequest',
+    response: 'WatchResponse',
+    audited: ({ createRequest }) => (createRequest ? spanNames(createRequest) : null),
+    open: (stream, { etcd }, { identity }) => etcd.watchStream(identity, stream),
+  }),
+  '/etcdserverpb.Cluster/MemberList': method({
+    label: 'member_list',
+    traffic: 'other',
+    right: 'user',
+    request: 'Empty',
+    response: 'MemberListResponse',
+    async call(_, { etcd, members }, { authority }) {
+      const { revision } = await etcd.keyspace.position(true);
+      return { header: { revision }, members: await members.list(authority) };
+    },
+  }),
+  '/etcdserverpb.Maintenance/Status': method({
+    label: 'status',
+    traffic: 'other',
+    right: 'user',
+    request: 'Empty',
+    response: 'StatusResponse',
+    call: (_, { members }) => members.status(),
+  }),
+  '/etcdserverpb.Maintenance/Alarm': method({
+    label: 'alarm',
+    traffic: 'other',
+    right: 'user',
+    request: 'AlarmRequest',
+    response: 'AlarmResponse',
+    async call({ action }, { etcd }) {
+      if (action === ACTIVATE_ALARM) throw new CairnError('not_implemented', 'Cairn has no alarms to activate');
+      const { revision } = await etcd.keyspace.position(true);
+      return { header: { revision } };
+    },
+  }),
+  '/grpc.health.v1.Health/Check': method({
+    label: 'health',
+    traffic: 'management',
+    right: 'anybody',
+    request: 'HealthCheckRequest',
+    response: 'HealthCheckResponse',
+    call: checkHealth,
+  }),
+  '/grpc.health.v1.Health/Watch': method({
+    label: 'health',
+    traffic: 'management',
+    right: 'anybody',
+    request: 'HealthCheckRequest',
+    response: 'HealthCheckResponse',
+    open: watchHealth,
+  }),
+};

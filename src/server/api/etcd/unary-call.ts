@@ -1,0 +1,50 @@
+import { CairnError } from '../../../base/errors.js';
+import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
+import { OK } from '../../observability/request-metrics.js';
+import { throwIf } from '../problem.js';
+import { AdmittedCall } from './admitted-call.js';
+import type { UnaryMethod } from './method.js';
+
+/** The memory of a running call beside its request. It bounds the calls that still run after they were cancelled. */
+const CALL_BYTES = 4 << 10;
+
+/** A call with one request and one response. It runs as soon as the request is complete. */
+export class UnaryCall extends AdmittedCall<UnaryMethod> {
+  #hasRequest = false;
+
+  receive(message: Uint8Array): void {
+    if (this.#hasRequest) return;
+    this.#hasRequest = true;
+    void this.#run(message);
+  }
+
+  requestsEnded(): void {
+    if (!this.#hasRequest) this.end(new CairnError('protocol_error', 'expected a request message, found none'));
+  }
+
+  async #run(message: Uint8Array): Promise<void> {
+    const { host, method } = this;
+    const bytes = message.length + CALL_BYTES;
+    const overload = host.budget.grow(0, bytes);
+    if (overload !== null) return this.end(overload);
+    try {
+      const request = decodeEtcd(method.request, message);
+      if (host.admission.isAudited) this.names = method.audited?.(request) ?? null;
+      throwIf(this.refusal() ?? this.rateRefusal(request));
+      const response = await method.call(request, host, this);
+      if (!this.isOpen) this.aborted();
+      else if (this.call.sendLast(this.encode(response as object))) this.count(OK);
+      else this.end(responseDropped(method));
+    } catch (error) {
+      this.endWithThrown(error);
+    } finally {
+      host.budget.giveBack(bytes);
+    }
+  }
+}
+
+/** A write has taken effect by now, so its error must not say that it was rejected. */
+function responseDropped({ traffic }: UnaryMethod): CairnError {
+  const problem = 'the response was dropped, because clients have not read too many earlier responses';
+  return new CairnError(traffic === 'write' ? 'deadline_exceeded' : 'overloaded', problem);
+}

@@ -1,0 +1,203 @@
+import assert from 'node:assert/strict';
+import { execFile, spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import type { TLSSocket } from 'node:tls';
+import { promisify } from 'node:util';
+import {
+  makeAuthority,
+  makeNodeCertificate,
+  makeUserCertificate,
+  type KeyAndCertificate,
+} from '../../src/cli/commands/admin/make-certificate.js';
+import { AuthError, CairnClient } from '../../src/client/index.js';
+import { GRPC_CODES as CODES } from '../../src/ports/grpc.js';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
+import type { EtcdClient, EtcdStream } from '../server/api/etcd/grpc-client.js';
+import { GuardedNode } from '../server/node/guarded-node.js';
+import { CertificateFolder } from './certificate-folder.js';
+import { Cluster } from './cluster-processes.js';
+import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { makeForeignClient } from './public-authority.js';
+import { startServer } from './server-process.js';
+
+const key = Buffer.from('/ann/1');
+const NO_USER = { code: CODES.invalidArgument, message: 'etcdserver: user name is empty' };
+const DENIED = { code: CODES.permissionDenied, message: 'etcdserver: permission denied' };
+const ALLOW = [{ prefix: '{etcd}/ann/', rights: ['read', 'write'] }];
+const SECOND_IN_DAYS = 1 / 86_400;
+
+async function watch(client: EtcdClient, headers: Record<string, string> = {}): Promise<EtcdStream<'Watch'>> {
+  const stream = client.stream('Watch', { headers });
+  stream.send({ createRequest: { key } });
+  const { created, canceled } = await stream.next();
+  assert.ok(created && !canceled);
+  return stream;
+}
+
+test('the etcd port with TLS and users', async (t) => {
+  const folder = await CertificateFolder.make(t, '127.0.0.1', ['n1']);
+  await folder.run('client', 'ann');
+  const file = (name: string): string => folder.file(name);
+  const read = (name: string): KeyAndCertificate => ({
+    cert: readFileSync(file(`${name}.crt`), 'utf8'),
+    key: readFileSync(file(`${name}.key`), 'utf8'),
+  });
+  const [authority, ann] = [read('ca'), read('client-ann')];
+  const [foreign, nameless, next] = await Promise.all([
+    makeForeignClient('ann', 'etcd'),
+    makeForeignClient('ann', 'company'),
+    makeForeignClient('ann', 'next etcd'),
+  ]);
+  writeFileSync(file('etcd-ca.crt'), foreign.root);
+  writeFileSync(file('tls-ca.crt'), authority.cert + nameless.root);
+  const tls = ['--tls-cert', file('node-n1.crt'), '--tls-key', file('node-n1.key'), '--tls-ca', file('tls-ca.crt')];
+  const flags = [...tls, '--etcd-port', '0', '--etcd-client-ca', file('etcd-ca.crt')];
+  const node = await GuardedNode.start(t, flags, file('ca.crt'));
+  await node.admin('PUT', 'roles/clerk', { allow: ALLOW });
+  await node.admin('PUT', 'users/ann', { roles: ['clerk'] });
+  const token = (await node.admin('POST', 'tokens', { user: 'root' }))['token'] as string;
+  await enableKeyspace(`https://127.0.0.1:${node.running.managementPort}`, token, file('ca.crt'));
+  const url = `https://127.0.0.1:${node.running.etcdPort}`;
+  const clientWith = (shown: Partial<KeyAndCertificate>): Promise<EtcdClient> =>
+    connect(t, url, { ca: authority.cert, ...shown });
+  const anonymous = await clientWith({});
+
+  await t.test('an anonymous client may only check the health', async () => {
+    const names = ['Range', 'Put', 'Txn', 'Watch', 'LeaseKeepAlive', 'LeaseLeases', 'Status', 'MemberList'] as const;
+    for (const name of names) await assert.rejects(anonymous.call(name, {}), NO_USER);
+    await anonymous.call('HealthCheck', {});
+  });
+
+  await t.test('a token names the user', async () => {
+    await anonymous.call('Put', { key }, { headers: { token } });
+    await anonymous.call('Put', { key }, { headers: { authorization: `Bearer ${token}` } });
+    const invalid = { code: CODES.unauthenticated, message: 'etcdserver: invalid auth token' };
+    await assert.rejects((await clientWith(ann)).call('Put', { key }, { headers: { token: 'wrong' } }), invalid);
+  });
+
+  await t.test('a certificate of Cairn or of --etcd-client-ca gives the rights of its user', async () => {
+    for (const shown of [ann, foreign]) {
+      const client = await clientWith(shown);
+      await client.call('Put', { key });
+      await assert.rejects(client.call('Put', { key: Buffer.from('/bob') }), DENIED);
+      await assert.rejects(client.call('Range', { key, rangeEnd: Buffer.of(0) }), DENIED);
+    }
+  });
+
+  await t.test('the Common Name of any other certificate names no user', async () => {
+    for (const [shown, message] of [
+      [nameless, /names no user/],
+      [await makeNodeCertificate(authority, 'ann', [], 1), /of node ann/],
+      [await makeUserCertificate(await makeAuthority(1), 'ann', 1), /not valid here/],
+    ] as const) {
+      await assert.rejects((await clientWith(shown)).call('Range', { key }), { code: CODES.unauthenticated, message });
+    }
+  });
+
+  await t.test('the client port does not trust --etcd-client-ca', async (t) => {
+    const endpoints = [`127.0.0.1:${node.running.clientPort}`];
+    const client = new CairnClient({ endpoints, tls: { ca: authority.cert, cert: foreign.cert, key: foreign.key } });
+    t.after(() => client.close());
+    await assert.rejects(client.get('{etcd}/ann/1'), AuthError);
+  });
+
+  const skip = spawnSync('etcdctl', ['version']).error !== undefined && 'etcdctl is not installed';
+  await t.test('etcdctl works with the certificates of `cairn cert`', { skip }, async () => {
+    const login = ['--cacert', file('ca.crt'), '--cert', file('client-ann.crt'), '--key', file('client-ann.key')];
+    const options = [...login, '--endpoints', url, '--dial-timeout', '60s', '--command-timeout', '60s'];
+    const etcdctl = async (...words: string[]): Promise<string> =>
+      (await promisify(execFile)('etcdctl', [...options, ...words])).stdout;
+    await etcdctl('put', '/ann/2', 'two');
+    assert.equal(await etcdctl('get', '/ann/2'), '/ann/2\ntwo\n');
+    assert.match(await etcdctl('endpoint', 'status', '--cluster'), /3\.5\.13/);
+    await etcdctl('endpoint', 'health');
+    await assert.rejects(etcdctl('get', '/bob'), /Error: etcdserver: permission denied/);
+  });
+
+  await t.test('an anonymous stream ends when authentication is turned on', async () => {
+    await node.admin('PUT', '', { enabled: false });
+    const keepAlive = anonymous.stream('LeaseKeepAlive');
+    const watching = await watch(anonymous);
+    await node.admin('PUT', '', { enabled: true });
+    for (const stream of [keepAlive, watching]) assert.equal((await stream.status).message, NO_USER.message);
+  });
+
+  await t.test('a watch is cancelled when its right is withdrawn', async () => {
+    const stream = await watch(await clientWith(ann));
+    await node.admin('PUT', 'users/ann', { roles: [] });
+    await anonymous.call('Put', { key }, { headers: { token } });
+    assert.match((await stream.next()).cancelReason, /permission denied/);
+    await node.admin('PUT', 'users/ann', { roles: ['clerk'] });
+  });
+
+  await t.test('a stream ends when its certificate expires, and renewed files are used', async () => {
+    const client = await clientWith(await makeUserCertificate(authority, 'ann', 2 * SECOND_IN_DAYS));
+    await folder.run('renew', 'node-n1');
+    writeFileSync(file('etcd-ca.crt'), next.root);
+    await assert.rejects(client.stream('LeaseKeepAlive').next(), { code: CODES.unauthenticated, message: /expired/i });
+    const { serialNumber } = new X509Certificate(read('node-n1').cert);
+    await until('both files are in use', async () => {
+      const renewed = await clientWith(next);
+      const isRenewed = (renewed.session.socket as TLSSocket).getPeerCertificate().serialNumber === serialNumber;
+      return isRenewed && (await renewed.call('Range', { key }).catch(() => null)) !== null;
+    });
+    await assert.rejects((await clientWith(foreign)).call('Range', { key }), /not valid here/);
+  });
+
+  await t.test('a rate limit rejects calls, and only delays the requests of a stream', async () => {
+    await node.admin('PUT', 'roles/clerk', { allow: ALLOW, rateLimit: '5/s' });
+    const client = await clientWith(ann);
+    const calls = Array.from({ length: 100 }, () => client.call('Range', { key }));
+    const tooMany = { code: CODES.resourceExhausted, message: 'etcdserver: too many requests' };
+    await assert.rejects(Promise.all(calls), tooMany);
+    await watch(client);
+  });
+});
+
+test('the etcd port of a node that has lost its cluster lists the members, and honours hasleader', async (t) => {
+  const cluster = await Cluster.start(temporaryDirectory(t), { started: [], partitions: 1 });
+  afterwards(t, () => cluster.stopAll());
+  await Promise.all(
+    cluster.names.map((name) => cluster.startNode(name, name === 'n3' ? {} : { CAIRN_ETCD_PORT: '0' })),
+  );
+  await cluster.whole();
+  await enableKeyspace(`http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}`);
+  const urls = ['n1', 'n2'].map((name) => /"etcd":"(.+?)"/.exec(cluster.servers.get(name)!.lines.join())![1]!);
+  const client = await connect(t, urls[0]!);
+  const listed = async (): Promise<string[]> =>
+    (await client.call('MemberList', {})).members.flatMap(({ clientURLs }) => clientURLs);
+  assert.deepEqual(await listed(), urls);
+  const headers = { hasleader: 'true' };
+  const [patient, impatient] = [await watch(client), await watch(client, headers)];
+
+  await Promise.all(['n2', 'n3'].map((name) => cluster.stopNode(name, 'SIGKILL')));
+  const noLeader = { code: CODES.unavailable, message: 'etcdserver: no leader' };
+  await assert.rejects(impatient.next(), noLeader);
+  await assert.rejects(client.call('Put', { key }, { headers }), noLeader);
+  assert.deepEqual(await listed(), urls);
+  assert.equal((await client.call('Status', {})).leader, 0n);
+  assert.ok(!patient.raw.closed);
+});
+
+test('a node loads node:http2 and the code of the etcd port only if it has that port', async (t) => {
+  const preload = join(temporaryDirectory(t), 'scripts.cjs');
+  const listScripts = `
+    if (require('node:worker_threads').isMainThread) process.on('exit', () => {
+      const session = new (require('node:inspector').Session)();
+      session.connect();
+      session.on('Debugger.scriptParsed', ({ params: { url } }) => /http2|grpc|etcd/.test(url) && console.error(url));
+      session.post('Debugger.enable');
+    });`;
+  writeFileSync(preload, listScripts);
+  for (const flags of [[], ['--etcd-port', '0']]) {
+    const environment = { NODE_OPTIONS: `--require ${preload}` };
+    const server = await startServer(temporaryDirectory(t), ['--partitions', '1', ...flags], environment);
+    await server.stop('SIGTERM');
+    for (const name of ['node:internal/http2/core', 'node-grpc', 'etcd-server']) {
+      assert.equal(server.errorOutput().includes(name), flags.length > 0, name);
+    }
+  }
+});

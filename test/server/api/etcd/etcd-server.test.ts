@@ -1,0 +1,134 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { CairnError } from '../../../../src/base/errors.js';
+import { encodeEtcd } from '../../../../src/encoding/codec/etcd-protocol.js';
+import { withPrefix } from '../../../../src/platform/grpc/framing.js';
+import { GRPC_CODES as CODES } from '../../../../src/ports/grpc.js';
+import { failureOf } from '../../../../src/server/api/etcd/failures.js';
+import { ETCD_WRITE } from '../../../../src/server/api/operations/etcd-write.js';
+import { configWarnings, loadConfig } from '../../../../src/server/config/load.js';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
+import { startInProcess } from '../../../integration/node-in-process.js';
+import { connect, enableKeyspace } from './etcd-node.js';
+
+const key = Buffer.from('/a');
+const value = Buffer.from('a secret');
+
+test('the etcd port of a node', async (t) => {
+  const auditFile = join(temporaryDirectory(t), 'audit.log');
+  const flags = [...SMALL, '--partitions', '1', '--etcd-port', '0', '--audit-log', auditFile];
+  const node = await startInProcess(temporaryDirectory(t), flags);
+  let stopping: Promise<void> | null = null;
+  afterwards(t, () => stopping ?? node.stop());
+  const [url, management] = [`http://127.0.0.1:${node.etcdPort}`, `http://127.0.0.1:${node.managementPort}`];
+  const client = await connect(t, url);
+
+  await t.test('names the command that enables the keyspace, with a code that clients do not retry', async () => {
+    const refusal = { code: CODES.failedPrecondition, message: /cairn etcd enable/ };
+    for (const name of ['Put', 'Range', 'Status', 'MemberList'] as const) {
+      await assert.rejects(client.call(name, { key }), refusal);
+    }
+  });
+  await enableKeyspace(management);
+
+  await t.test('serves KV, and completes each header', async () => {
+    const { header } = await client.call('Put', { key, value });
+    assert.ok(header.clusterId! > 0n && header.memberId! > 0n && header.raftTerm! > 0);
+    const { kvs } = await client.call('Range', { key }, { headers: { hasleader: 'true' } });
+    assert.deepEqual([kvs[0]!.value, kvs[0]!.modRevision], [value, header.revision]);
+    assert.ok((await client.call('Txn', { success: [{ requestPut: { key, value } }] })).succeeded);
+    const deletion = await client.call('DeleteRange', { key });
+    assert.equal(deletion.deleted, 1);
+    await client.call('Compact', { revision: deletion.header.revision });
+    const compacted = { code: CODES.outOfRange, message: 'etcdserver: mvcc: required revision has been compacted' };
+    await assert.rejects(client.call('Range', { key, revision: header.revision }), compacted);
+  });
+
+  await t.test('accepts a request of 1.5 MiB, and rejects a larger request with the text of etcd', async () => {
+    const largest = Buffer.alloc(1.5 * 2 ** 20 - 8, 'xyz');
+    await client.call('Put', { key, value: largest });
+    assert.ok(largest.equals((await client.call('Range', { key })).kvs[0]!.value));
+    const tooLarge = { code: CODES.invalidArgument, message: 'etcdserver: request is too large' };
+    await assert.rejects(client.call('Put', { key, value: Buffer.alloc(largest.length + 1) }), tooLarge);
+  });
+
+  await t.test('describes the node', async () => {
+    const { version, leader, header } = await client.call('Status', {});
+    assert.deepEqual([version, leader], ['3.5.13', header.memberId]);
+    const [member] = (await client.call('MemberList', {})).members;
+    assert.deepEqual([member!.ID, member!.name, member!.clientURLs], [leader, 'n1', [url]]);
+    await client.call('Alarm', {});
+    assert.equal((await client.call('HealthCheck', {})).status, 1);
+    await assert.rejects(client.call('HealthCheck', { service: 'other' }), { code: CODES.notFound });
+    assert.match(await (await fetch(`${management}/api/v1/ports`)).text(), new RegExp(`"etcd":${node.etcdPort}`));
+  });
+
+  await t.test('rejects a malformed call, and keeps its connection', async () => {
+    for (const [bytes, code, message] of [
+      [Buffer.alloc(0), CODES.internal, /found none/],
+      [Buffer.of(0, 0, 0), CODES.internal, /the rest of a message/],
+      [withPrefix(Buffer.of(10, 99)), CODES.internal, /expected a PutRequest/],
+      [Buffer.of(1, 0, 0, 0, 0), CODES.unimplemented, /uncompressed/],
+    ] as const) {
+      const call = client.stream('Put');
+      call.raw.end(bytes);
+      await assert.rejects(call.next(), { code, message });
+    }
+    const unknown = client.call('Status', {}, { headers: { ':path': '/etcdserverpb.Maintenance/HashKV' } });
+    await assert.rejects(unknown, { code: CODES.unimplemented, message: /HashKV/ });
+  });
+
+  await t.test('counts its calls', async () => {
+    const metrics = await (await fetch(`${management}/metrics`)).text();
+    assert.match(metrics, /cairn_etcd_requests_total\{kind="put",code="ok"\} 2\n/);
+    assert.match(metrics, /cairn_etcd_requests_total\{kind="other",code="not_implemented"\} 1\n/);
+  });
+
+  await t.test('sends GOAWAY when the node stops, ends streams, and finishes calls', async () => {
+    const put = client.stream('Put');
+    const stream = client.stream('HealthWatch');
+    stream.send({});
+    assert.equal((await stream.next()).status, 1);
+    stopping = node.stop();
+    await once(client.session, 'goaway');
+    const { code, message } = await stream.status;
+    assert.deepEqual([code, message], [CODES.unavailable, 'etcdserver: server stopped']);
+    put.send({ key, value });
+    assert.equal((await put.status).code, CODES.ok);
+    await stopping;
+  });
+
+  await t.test('has recorded keys in the audit log, but no values', () => {
+    const lines = readFileSync(auditFile, 'utf8');
+    assert.match(lines, /"what":"etcd put","key":"\{etcd\}\/a","code":"ok"/);
+    assert.match(lines, /"what":"etcd txn","key":"\{etcd\}\/a","writes":"1"/);
+    assert.doesNotMatch(lines, /secret/);
+  });
+});
+
+test('an unknown outcome is the timeout of etcd, whatever its code', () => {
+  for (const code of ['deadline_exceeded', 'not_leader', 'shutting_down'] as const) {
+    const failure = failureOf(new CairnError(code, 'why', { extra: { outcome: 'unknown' } }), 'none');
+    assert.deepEqual(failure, { code: CODES.unavailable, message: 'etcdserver: request timed out', detail: 'why' });
+  }
+});
+
+test('an etcd write in the binary protocol is charged for its keys, and audited', () => {
+  const { request } = ETCD_WRITE;
+  const message = encodeEtcd('EtcdWrite', { txn: { compare: [{ key }], success: [{ requestPut: { key, value } }] } });
+  assert.equal(request.cost({ message }), 2);
+  assert.deepEqual(request.audited({ message }), { call: 'txn', key: '{etcd}/a', writes: '1' });
+  assert.deepEqual(request.audited({ message: Buffer.of(10, 99) }), {});
+});
+
+test('the options of the etcd port are checked against the other options', () => {
+  const warnings = (flags: Record<string, string>): string[] =>
+    configWarnings(loadConfig({ flags, environment: {} }), {});
+  assert.deepEqual([...warnings({ 'etcd-port': '0' }), ...warnings({ 'history-window': '9m' })], []);
+  assert.match(warnings({ 'etcd-port': '0', 'history-window': '9m' })[0]!, /below the 10 minutes/);
+  assert.throws(() => warnings({ 'etcd-port': '9090' }), /--client-port has the same port/);
+  assert.throws(() => warnings({ 'etcd-port': '0', 'etcd-client-ca': 'ca.crt' }), /expected --tls-cert too/);
+});
