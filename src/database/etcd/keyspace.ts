@@ -35,7 +35,7 @@ export interface Position {
 }
 
 export interface EtcdKeyspaceOptions extends ClusterContext {
-  readonly settings: Pick<Settings, 'refuseOnMirror'>;
+  readonly settings: Pick<Settings, 'refuseOnMirror' | 'role'>;
   readonly calls: LeaderCalls;
   readonly writer: Writer;
   readonly locks: LeaderLocks;
@@ -74,8 +74,10 @@ export class EtcdKeyspace {
 
   /** Throws if this cluster cannot serve the etcd API, whatever its keyspace contains. */
   requireUsable(): void {
-    requireFeature(this.#options.features, 'etcd', 'the etcd API');
-    this.#options.settings.refuseOnMirror('the etcd API');
+    const { features, settings } = this.#options;
+    requireFeature(features, 'etcd', 'the etcd API');
+    if (!settings.role.isKnown) throw new CairnError('unavailable', 'this node may belong to a mirror; retry');
+    settings.refuseOnMirror('calls of the etcd API');
   }
 
   /** It is safe to repeat. Rejects with `precondition_failed` if a key is in the way. */
@@ -140,6 +142,8 @@ export class EtcdKeyspace {
     await host.linearize(group);
     const position = await this.localPosition();
     if (group.generation !== generation) throw host.notServing(group);
+    // After a fence, the applied entries may have parts of another source's revisions.
+    this.requireUsable();
     if (position === null) throw etcdError('not_enabled');
     return position;
   }

@@ -18,6 +18,8 @@ export const NO_JOB_HOLD: JobHold = { isPossible: false, reason: null, pass: () 
 export interface MirrorRole {
   /** This node's view, which may be stale. */
   readonly isMirror: boolean;
+  /** False after a start, until the node has learned whether its role has changed. */
+  readonly isKnown: boolean;
   /** An edge is a mirror without passwords and without a key for signing tokens. */
   readonly isEdge: boolean;
   /** On the leader of the meta group: true if `isMirror` reflects every role change in the log. */
@@ -36,6 +38,7 @@ export interface MirrorRole {
 
 export const NO_MIRROR: MirrorRole = {
   isMirror: false,
+  isKnown: true,
   isEdge: false,
   isSettled: true,
   jobHold: NO_JOB_HOLD,

@@ -8,19 +8,37 @@
 // steps of earlier followers are rejected. A late step could otherwise bring back a key that the copy has found
 // deleted, or change the data of the new source.
 
-import { readUint53, writeUint53 } from '../../base/bytes.js';
+import { equalRanges, readUint53, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
+import { ETCD_KEYS } from '../../base/etcd-keys.js';
 import type { Revision } from '../../base/times.js';
 import { applyChange, maxChangeBytes, staleRowsOf } from '../../database/commands/apply-change.js';
 import type { Outcome } from '../../database/commands/command.js';
+import { applyEtcdChange, moveAttachment } from '../../database/commands/etcd/change.js';
+import { NO_LEASE } from '../../database/commands/etcd/layout.js';
 import { EXPIRY_KEY_BYTES, writeExpiryKey } from '../../database/commands/expiry-rows.js';
 import type { IndexSet } from '../../database/commands/index-set.js';
 import { hashKey, keyName, systemKey, type Key } from '../../database/commands/key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type State, type ValueToStore } from '../../database/commands/state.js';
+import {
+  NOT_HERE,
+  payloadOf,
+  type NeedsFetch,
+  type State,
+  type ValueToStore,
+  type Version,
+} from '../../database/commands/state.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import { RowReader, type RowWriter } from '../../replication/groups/rows.js';
-import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
+import {
+  hasEtcdFields,
+  isTombstone,
+  recordContentType,
+  recordEtcdFields,
+  recordExpiresAt,
+  recordPayloadStart,
+  type EtcdFields,
+} from '../../storage/lsm/record.js';
 import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { Step, type Evaluation } from '../../database/writes/step.js';
 import { readRows } from './row-list.js';
@@ -31,6 +49,7 @@ interface SourceChange {
   /** Null deletes the key. */
   readonly value: ValueToStore | null;
   readonly expiresAt: Revision;
+  readonly fields: EtcdFields | null;
 }
 
 /** What the steps of one request have in common. */
@@ -99,14 +118,35 @@ function changeAt(row: RowReader, partitionCount: number): SourceChange {
     revision,
     value: isTombstone(bytes, recordStart) ? null : { value: payload, contentType },
     expiresAt: recordExpiresAt(bytes, recordStart),
+    fields: hasEtcdFields(bytes, recordStart) ? recordEtcdFields(bytes, recordStart) : null,
   };
 }
 
 /** No other row follows from such a put, so it goes into the entry as it came. */
-function isPlainPut({ bytes, namespace, keyStart, recordStart, recordLength }: RowReader, indexes: IndexSet): boolean {
-  if (namespace !== USER_DATA || recordLength === 0) return false;
+function isPlainPut(row: RowReader, indexes: IndexSet): boolean {
+  const { bytes, namespace, keyStart, recordStart, recordLength } = row;
+  if (namespace !== USER_DATA || recordLength === 0 || isEtcdKey(row)) return false;
   if (isTombstone(bytes, recordStart) || recordExpiresAt(bytes, recordStart) > 0) return false;
   return indexes.all.length === 0 || indexes.covering(bytes.subarray(keyStart, recordStart)).length === 0;
+}
+
+/** The key's previous version may have a lease, even if this row has none of etcd's fields. */
+function isEtcdKey({ bytes, keyStart, keyLength }: RowReader): boolean {
+  const prefix = ETCD_KEYS.startKey;
+  return keyLength > prefix.length && equalRanges(bytes, keyStart, prefix, 0, prefix.length);
+}
+
+/** Writes a change with its derived rows. For an etcd key, `version` must be the stored version. */
+function storeChange(rows: RowWriter, state: State, change: SourceChange, version: Version | null): void {
+  const { key, revision, value, expiresAt, fields } = change;
+  const isStored = version !== null && version !== NOT_HERE;
+  const previousLease = isStored ? recordEtcdFields(version.bytes, version.recordStart).lease : NO_LEASE;
+  if (fields !== null) {
+    applyEtcdChange(rows, state.indexes, { key, value, fields, previousLease }, revision, revision);
+  } else {
+    applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
+    moveAttachment(rows, key, previousLease, NO_LEASE);
+  }
 }
 
 /** A blind deletion leaves the expiry row of a value behind. The value comes again if its prefix is added again. */
@@ -181,8 +221,8 @@ export class ApplyStep extends Step {
     // exist.
     const wantedAbove = doneUpTo < copyRevision ? 0 : doneUpTo;
     const maxBytes = Math.min(MAX_STEP_BYTES, limits.maxEntryBytes - SPARE_BYTES);
-    // Index rows are derived from the value before the entry, so an entry may change an indexed key only once.
-    const indexed = new Set<string>();
+    // Index rows and attachments are derived from the version before the entry, so an entry changes such a key once.
+    const changedOnce = new Set<string>();
     let isWhole = true;
     let taken = 0;
     this.highest = Math.max(storedHighest, this.#application.highest);
@@ -195,16 +235,18 @@ export class ApplyStep extends Step {
         const { key, revision, value, expiresAt } = change;
         const isFull = rows.length + maxChangeBytes(key, value, expiresAt > 0) > maxBytes;
         if (rows.count > 0 && (isFull || state.indexes.rowCount > MAX_STEP_INDEX_ROWS)) break;
-        const isIndexed = indexes.covering(key.bytes).length > 0;
-        if (isIndexed && indexed.size === indexed.add(keyName(key.bytes)).size) break;
+        const isEtcd = isEtcdKey(row);
+        const hasDerivedRows = isEtcd || indexes.covering(key.bytes).length > 0;
+        if (hasDerivedRows && changedOnce.size === changedOnce.add(keyName(key.bytes)).size) break;
         const mayBeOld = revision <= storedHighest;
+        const needsVersion = mayBeOld || isEtcd;
         const hasExpiry = mayBeOld && copyRevision > 0 && hasExpiryRow(state, change);
         // As on the source, the previous version is looked up in memory, so that its expiry row can be removed.
-        const version = mayBeOld || expiresAt > 0 || value === null ? state.read(key) : null;
-        if (hasExpiry === 'needs-fetch' || (mayBeOld && version === NOT_HERE)) isWhole = false;
+        const version = needsVersion || expiresAt > 0 || value === null ? state.read(key) : null;
+        if (hasExpiry === 'needs-fetch' || (needsVersion && version === NOT_HERE)) isWhole = false;
         else if (!mayBeOld || state.lastChange < revision) {
           if (hasExpiry) putWithoutExpiryRow(rows, state, change);
-          else applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision, revision);
+          else storeChange(rows, state, change, version);
           this.highest = Math.max(this.highest, revision);
         }
       }

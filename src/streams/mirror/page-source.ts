@@ -18,6 +18,8 @@ export class PageSource {
    * the mirror would mistake a restart of the source for a rewind.
    */
   withheldTimeline: string | null = null;
+  /** Converts the rows of each page for a mirror of an older cluster version, or throws. */
+  convert: ((rows: Uint8Array) => Uint8Array) | null = null;
   readonly #watch: Watch;
   readonly #valuesAbove: Revision;
   readonly #isOfLineage: () => boolean;
@@ -41,9 +43,10 @@ export class PageSource {
   /** Waits for the next page, whose rows last until the next call. Null after `close`. Rejects as `Watch.next` does. */
   async next(): Promise<Page | null> {
     const page = await this.#nextPage();
+    if (page === null) return null;
     // A watch survives a promotion. A mirror that stored the later changes under the old lineage would diverge.
-    if (page === null || this.#isOfLineage()) return page;
-    throw new CairnError('unavailable', 'the source has begun a new history');
+    if (!this.#isOfLineage()) throw new CairnError('unavailable', 'the source has begun a new history');
+    return this.convert === null ? page : { ...page, rows: this.convert(page.rows) };
   }
 
   async #nextPage(): Promise<Page | null> {

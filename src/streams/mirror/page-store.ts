@@ -67,7 +67,8 @@ export class PageStore {
   }
 
   #open(follow: NonNullable<MirrorFields['follow']>): PageQueue {
-    return this.#options.open({ ...follow, partitions: this.#options.host.groups.length });
+    const { open, host, features } = this.#options;
+    return open({ ...follow, partitions: host.groups.length, storesEtcd: features.has('etcd') });
   }
 
   async #beginCopy(): Promise<void> {

@@ -11,6 +11,7 @@ import { randomHex } from '../../ports/random.js';
 import type { Watch } from '../../database/watch/watch.js';
 import type { WatchOptions } from '../../database/watch/watches.js';
 import type { MirrorAnswer, MirrorFields } from './link.js';
+import { rowsForOlderEdge, rowsForOlderStandby } from './older-mirrors.js';
 import { PageSource } from './page-source.js';
 import type { Fences } from './standby/fence.js';
 import { isSealing } from './standby/stages.js';
@@ -201,6 +202,7 @@ export class Source {
     const pageBytes = this.#context.tuning?.mirror?.pageBytes;
     const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfLineage, pageBytes);
     if (!isProvable) pages.withheldTimeline = this.#context.timelines.token;
+    if (follow.storesEtcd !== true) pages.convert = caller.standby === '' ? rowsForOlderEdge : rowsForOlderStandby;
     return pages;
   }
 

@@ -41,10 +41,13 @@ export function applyEtcdChange(
   own: Revision = 0,
 ): void {
   rows.putEtcd(key, value?.value ?? null, value?.contentType ?? '', fields, own);
-  const { lease } = fields;
-  if (lease !== previousLease) {
-    if (previousLease !== NO_LEASE) rows.delete(ATTACHMENTS, attachmentKeyOf(previousLease, key.bytes), own);
-    if (lease !== NO_LEASE) rows.put(ATTACHMENTS, attachmentKeyOf(lease, key.bytes), key.bytes, 0, '', own);
-  }
+  moveAttachment(rows, key, previousLease, fields.lease);
   indexes.change(rows, key, value, 0, revision, own);
+}
+
+/** Only the latest attachments are ever read, so they have the revision of their entry, also on a mirror. */
+export function moveAttachment(rows: RowWriter, { bytes }: Key, from: LeaseId, to: LeaseId): void {
+  if (from === to) return;
+  if (from !== NO_LEASE) rows.delete(ATTACHMENTS, attachmentKeyOf(from, bytes));
+  if (to !== NO_LEASE) rows.put(ATTACHMENTS, attachmentKeyOf(to, bytes), bytes, 0, '');
 }
