@@ -1,5 +1,6 @@
-import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.js';
 import { parsePointer } from '../../encoding/json/pointer.js';
+import { MAX_CONTENT_TYPE_BYTES } from '../../storage/lsm/record.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import type { Key } from './key.js';
 
@@ -26,6 +27,14 @@ export function valueProblem(length: number, maxValueBytes: number, what = 'valu
   return new CairnError('too_large', `expected a ${what} of at most ${maxValueBytes} bytes, found ${length}`, {
     extra: { limitBytes: maxValueBytes, maxValueBytes },
   });
+}
+
+const PRINTABLE_ASCII = /^[\x20-\x7e]*$/;
+
+export function contentTypeProblem(type: string): CairnError | null {
+  if (type === '' || (type.length <= MAX_CONTENT_TYPE_BYTES && PRINTABLE_ASCII.test(type))) return null;
+  const expected = `expected a content type of at most ${MAX_CONTENT_TYPE_BYTES} printable ASCII characters`;
+  return invalidRequest(`${expected}, found ${type.length}`);
 }
 
 export function keyProblem({ bytes }: Key): CairnError | null {

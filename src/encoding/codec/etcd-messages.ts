@@ -186,12 +186,22 @@ export interface StatusResponse extends HasHeader {
   readonly dbSizeInUse: number;
 }
 
+/** A key from a backup. */
+export interface RestoredKey extends Omit<KeyValue, 'modRevision'> {
+  /** '' for JSON. */
+  readonly contentType: string;
+  /** Unless this is 0, the write fails if the key was written or deleted above this revision. */
+  readonly unchangedSince: number;
+  readonly isDry: boolean;
+}
+
 /** A write to the etcd keyspace. Put and DeleteRange are transactions with one operation. */
 export interface EtcdWrite {
   readonly txn?: TxnRequest | null;
   readonly grant?: LeaseGrantRequest | null;
   readonly revoke?: LeaseRequest | null;
   readonly compact?: CompactionRequest | null;
+  readonly restore?: RestoredKey | null;
   /** For `grant` and `revoke`: the keys that the sender may write. */
   readonly writable?: readonly KeySpan[];
 }
@@ -201,6 +211,8 @@ export interface EtcdResult {
   readonly txn?: TxnResponse | null;
   /** The lease has more keys than one entry can delete, so the revoke must be repeated. */
   readonly isPartial?: boolean;
+  /** The restored key has that value and those fields already. */
+  readonly isSame?: boolean;
 }
 
 /** The type of each message that is encoded by itself. */

@@ -1,6 +1,8 @@
 import { compareBytes } from '../../../base/bytes.js';
 import { ClientError, ConflictError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
+import type { PastValue } from '../../../streams/backup/format/file-reader.js';
+import type { KeyspaceRestore } from '../etcd/keyspace-restore.js';
 
 /** The most keys that the output names. Further keys are only counted. */
 const MAX_NAMES = 5;
@@ -23,6 +25,11 @@ export class KeyCount {
 
 type Kind = 'written' | 'deleted' | 'same' | 'changed';
 export type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
+type EtcdPut = PastValue & { readonly put: Uint8Array };
+
+export function isEtcdPut(operation: BatchOperation): operation is EtcdPut {
+  return 'etcd' in operation;
+}
 
 export interface ConditionalOptions {
   /** The revision at which the restore began. A key with a higher revision was written by another client. */
@@ -31,6 +38,7 @@ export interface ConditionalOptions {
   readonly isDry: boolean;
   /** Tells a dry run the error that a write would end with. */
   readonly predictError?: ((operation: BatchOperation) => Promise<ClientError | null>) | undefined;
+  readonly keyspace?: Pick<KeyspaceRestore, 'put'> | undefined;
 }
 
 /** Writes what a backup has, unless others have changed the key since the restore began. */
@@ -51,7 +59,7 @@ export class ConditionalWrites implements Pick<CairnClient, 'batch'> {
   }
 
   /**
-   * Must be called before `batch`, with the key's revision in the cluster, or 0 if it is absent.
+   * Must be called before `batch`, with the key's revision in the cluster. An absent key has the default, 0.
    */
   expect(operation: BatchOperation, nowRevision: number): void {
     this.#nowRevisions.set(operation, nowRevision);
@@ -63,7 +71,7 @@ export class ConditionalWrites implements Pick<CairnClient, 'batch'> {
 
   async #write(operation: BatchOperation): Promise<BatchResult> {
     const key = 'delete' in operation ? operation.delete : operation.put;
-    const ifRevision = this.#nowRevisions.get(operation)!;
+    const ifRevision = this.#nowRevisions.get(operation) ?? 0;
     const isDelete = 'delete' in operation;
     try {
       const kind = ifRevision > this.#options.beganAt ? 'changed' : await this.#carryOut(operation, ifRevision);
@@ -77,7 +85,13 @@ export class ConditionalWrites implements Pick<CairnClient, 'batch'> {
   }
 
   async #carryOut(operation: BatchOperation, ifRevision: number): Promise<Kind> {
-    const { isDry, predictError } = this.#options;
+    const { isDry, predictError, keyspace } = this.#options;
+    if (keyspace !== undefined && isEtcdPut(operation)) {
+      const kind = await keyspace.put(operation.put, operation);
+      const refusal = isDry && kind === 'written' && (await predictError?.(operation));
+      if (refusal) throw refusal;
+      return kind;
+    }
     if ('delete' in operation) {
       const refusal = isDry && (await predictError?.(operation));
       if (refusal) throw refusal;

@@ -2,6 +2,7 @@
 // clients. It needs nothing but the client protocol: the command reads the files itself, compares
 // them with the keys that are there now, and writes each difference as a compare-and-swap, so that
 // it never overwrites what a client has written meanwhile. Running it again continues it.
+import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.js';
 import { PastState } from '../../../streams/backup/restore/past-state.js';
 import { settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
@@ -14,6 +15,8 @@ import { beforeEndBySignal } from '../../process/end-signals.js';
 import { missingRight, NotServingError, UsageError } from '../../exit-code.js';
 import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
+import { keyspaceRevision } from '../etcd/keyspace-calls.js';
+import { KeyspaceRestore } from '../etcd/keyspace-restore.js';
 import { openBackup, targetText, type OpenOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow } from './present-keys.js';
@@ -110,9 +113,17 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     });
     // Today's schemas may refuse values of the past, after other keys were deleted.
     if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, tell);
+    const run = { beganAt, isDry, say: tell };
+    const keyspace = new KeyspaceRestore(client, {
+      ...run,
+      revision: plan.revision,
+      isWhole: prefix === undefined,
+      open,
+    });
     let result: Written;
     try {
-      result = await writePast(client, past, { beganAt, isSameCluster, isDry, gate, probe, progress, say: tell });
+      result = await writePast(client, past, { ...run, isSameCluster, gate, probe, keyspace, progress });
+      await keyspace.finish();
       await gate.close();
       if (hasSchemas && !isDry) await setSchemas(settings, options);
       if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, tell);
@@ -196,9 +207,12 @@ function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'manageme
     throw new UsageError(`expected --${port} beside --endpoints, of the same cluster, ${why}`);
 }
 
+/** An enabled etcd keyspace that is empty has one key, its state. */
 async function hasNoKeys(client: CairnClient): Promise<boolean> {
-  for await (const _ of client.rangeKeys({ limit: 1 })) return false;
-  return true;
+  const keys: Uint8Array[] = [];
+  for await (const { keyBytes } of client.rangeKeys({ limit: 2 })) keys.push(keyBytes);
+  if (keys.length !== 1) return keys.length === 0;
+  return etcdKindOf(keys[0]!) === 'reserved' && (await keyspaceRevision(client)) !== null;
 }
 
 interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {

@@ -8,6 +8,7 @@
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
 import { KeyRevisions } from '../../../streams/backup/restore/key-revisions.js';
 import type { PastPages } from '../../../streams/backup/restore/past-state.js';
+import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { prefixRange, covers, without } from '../../../base/key-ranges.js';
 import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './conditional-writes.js';
@@ -22,6 +23,7 @@ import { EXIT_CODES, messageOf, missingRight, NotServingError, ReportedError } f
 import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { agrees } from '../../terminal/questions.js';
+import { keyspaceRevision } from '../etcd/keyspace-calls.js';
 import { Spool } from '../transfer/spool.js';
 import { SchemaGate } from './schema-gate.js';
 import { WriteProbe } from './write-probe.js';
@@ -68,6 +70,7 @@ class PrefixRestore {
   readonly #differences = new Spool<Difference>();
   #differing = 0;
   #untouched = 0;
+  #hasEtcdKeyspace: boolean | null = null;
 
   constructor(terminal: Terminal, client: CairnClient, options: RestorePrefixOptions, beganAt: number) {
     this.#terminal = terminal;
@@ -102,6 +105,9 @@ class PrefixRestore {
             this.#untouched++;
             continue;
           }
+          const etcdKind = etcdKindOf(key);
+          if (etcdKind !== null) this.#hasEtcdKeyspace ??= (await keyspaceRevision(this.#client)) !== null;
+          if (etcdKind === 'reserved' && this.#hasEtcdKeyspace) continue;
           if (covers(forbidden, key)) {
             this.obstacle ??= missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
             if (dryRun !== true) throw this.obstacle;
@@ -117,6 +123,7 @@ class PrefixRestore {
     }
     say(this.#terminal, `restoring ${JSON.stringify(prefix)} as it was at ${timeOf(at)}, revision ${at}`);
     sayKeys(this.#terminal, 'expired since then, and so counted as absent:', expired);
+    if (this.#hasEtcdKeyspace) say(this.#terminal, 'the history restores no etcd leases or versions; a backup does');
   }
 
   async write(isDry: boolean): Promise<Written> {

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { ALL_KEYS } from '../../../base/key-ranges.js';
+import { etcdKindOf } from '../../../base/etcd-keys.js';
+import { ALL_KEYS, type KeyRange } from '../../../base/key-ranges.js';
 import { PastState, type PastPages } from '../../../streams/backup/restore/past-state.js';
 import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import { Tally } from '../../../streams/backup/restore/tally.js';
@@ -10,6 +11,7 @@ import { onEndSignals } from '../../process/end-signals.js';
 import { say, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { openHome } from '../dev/playground/home.js';
 import { Playground } from '../dev/playground/playground.js';
+import { KeyspaceRestore } from '../etcd/keyspace-restore.js';
 import { startProgress } from '../../terminal/progress.js';
 import { openBackup, type OpenOptions } from './backup-target.js';
 import { writePast, type Past } from './write-past.js';
@@ -20,12 +22,15 @@ export type VerifyOptions = OpenOptions & { readonly to: RestoreTarget; readonly
 export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
   const source = await openBackup(terminal, name, options);
   const plan = await planRestore(source.target, options.to);
-  const past = await PastState.open(plan, source, ALL_KEYS);
+  const open = (span: KeyRange): Promise<PastState> => PastState.open(plan, source, span);
+  const past = await open(ALL_KEYS);
   const when = `as it was at ${timeOf(plan.revision)}`;
   await withTemporaryNode(terminal, source.keyId !== undefined, async (endpoints) => {
     say(terminal, `restoring ${source.target.address}, ${when}, into a temporary node`);
     const connection = { endpoints, timeoutMs: options.timeoutMs, isBulk: true };
-    const { expected, found } = await withClient(connection, (client) => restoreAndCompare(terminal, client, past));
+    const { expected, found } = await withClient(connection, (client) =>
+      restoreAndCompare(terminal, client, past, open),
+    );
     const { count, checksum } = expected;
     if (count !== found.count || checksum !== found.checksum) {
       const text = `${found.count} keys with the checksum ${found.checksum}`;
@@ -41,11 +46,14 @@ async function restoreAndCompare(
   terminal: Terminal,
   client: CairnClient,
   past: PastState,
+  open: (span: KeyRange) => Promise<PastState>,
 ): Promise<{ readonly expected: Sum; readonly found: Sum }> {
   const [expected, found] = [new Tally(), new Tally()];
   const counted = async function* (pages: PastPages): PastPages {
     for await (const page of pages) {
-      for (const { key, value } of page) if (value !== null) expected.add(key, value);
+      for (const { key, value } of page) {
+        if (value !== null && (value.etcd === undefined || etcdKindOf(key) === 'key')) expected.add(key, value);
+      }
       yield page;
     }
   };
@@ -61,14 +69,19 @@ async function restoreAndCompare(
   });
   const total = past.span.endKey === null ? past.plan.fullCount + past.changed.size : 0;
   const progress = startProgress(terminal, 'verify', total);
+  const run = { beganAt: null, isDry: false, say: (text: string) => say(terminal, text) };
+  const keyspace = new KeyspaceRestore(client, { ...run, revision: past.plan.revision, isWhole: true, open });
   try {
-    const kind = { beganAt: null, isSameCluster: false, isDry: false };
-    const { failed } = await writePast(client, source(past), { ...kind, progress, say: (text) => say(terminal, text) });
+    const { failed } = await writePast(client, source(past), { ...run, isSameCluster: false, keyspace, progress });
     if (failed > 0) throw new Error(`${failed} keys could not be restored`);
   } finally {
     progress.stop();
   }
-  for await (const { keyBytes, ...value } of client.rangeRaw()) found.add(keyBytes, value);
+  for await (const { keyBytes, ...value } of client.rangeRaw()) {
+    if (!keyspace.hasBegun || etcdKindOf(keyBytes) !== 'reserved') found.add(keyBytes, value);
+  }
+  // The leases begin after the comparison, so that no key leaves with its lease before it is counted.
+  await keyspace.finish();
   const nowMs = Date.now();
   return { expected: expected.at(nowMs), found: found.at(nowMs) };
 }

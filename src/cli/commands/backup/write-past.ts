@@ -3,13 +3,14 @@ import { differences, type Difference } from '../../../streams/backup/restore/di
 import type { PastState } from '../../../streams/backup/restore/past-state.js';
 import { putSpans } from '../../../client/bulk.js';
 import type { ClientError } from '../../../client/errors.js';
-import type { BatchOperation, CairnClient } from '../../../client/index.js';
+import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
 import { NotServingError } from '../../exit-code.js';
+import type { KeyspaceRestore } from '../etcd/keyspace-restore.js';
 import { keyBytesOf, OperationSender, type Line } from '../transfer/operation-sender.js';
 import { spansOfOperation } from '../transfer/plain-line.js';
 import { keyCell, printable } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
-import { ConditionalWrites, type Put } from './conditional-writes.js';
+import { ConditionalWrites, isEtcdPut, type Put } from './conditional-writes.js';
 import { presentKeys } from './present-keys.js';
 import type { SchemaGate } from './schema-gate.js';
 import type { WriteProbe } from './write-probe.js';
@@ -31,6 +32,8 @@ export interface WriteOptions {
   readonly gate?: Pick<SchemaGate, 'before' | 'predictError'>;
   /** Asks the nodes in a dry run. */
   readonly probe?: WriteProbe | undefined;
+  /** Absent for a restore from the history, which has no fields of etcd. */
+  readonly keyspace?: KeyspaceRestore;
   readonly progress: Progress;
   readonly say: (text: string) => void;
 }
@@ -52,12 +55,12 @@ export async function writeDifferences(
   found: AsyncIterable<readonly Difference[]>,
   options: WriteOptions,
 ): Promise<Written> {
-  const { beganAt, isSameCluster, isDry, gate, progress } = options;
+  const { beganAt, isSameCluster, isDry, gate, keyspace, progress } = options;
   const predictError = (operation: BatchOperation): Promise<ClientError | null> => refusalOf(operation, options);
-  const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry, predictError });
+  const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry, predictError, keyspace });
   const isPlain = beganAt === null && !isDry;
 
-  const writer = isPlain ? plainWriter(client) : writes;
+  const writer = isPlain ? plainWriter(client, writes) : writes;
   const sender = new OperationSender(
     gate === undefined || isDry ? writer : gate.before(writer),
     { ...LIMITS, name: inWords, mayRegroup: isPlain },
@@ -67,7 +70,7 @@ export async function writeDifferences(
   for await (const page of found) {
     // A queued view keeps its whole file in memory. So the keys are copied unless most of a page is written.
     const mustCopy = !isPlain || page.length < PAGE_ITEMS / 2;
-    for (const difference of page) {
+    for (const difference of (await keyspace?.admit(page)) ?? page) {
       number++;
       if (isSameCluster && difference.past.revision === difference.nowRevision) {
         writes.same.add(difference.past.key);
@@ -90,11 +93,18 @@ export async function writeDifferences(
 }
 
 /** Writes without conditions. Puts of JSON skip the client's checks of options and of duplicate keys. */
-function plainWriter(client: CairnClient): Pick<CairnClient, 'batch'> {
+function plainWriter(client: CairnClient, etcdWrites: ConditionalWrites): Pick<CairnClient, 'batch'> {
+  const write = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+    const puts = operations.map(spansOfOperation);
+    return puts.every((put) => put !== null) ? putSpans(client, puts) : client.batch(operations);
+  };
   return {
-    batch(operations) {
-      const puts = operations.map(spansOfOperation);
-      return puts.every((put) => put !== null) ? putSpans(client, puts) : client.batch(operations);
+    async batch(operations) {
+      if (!operations.some(isEtcdPut)) return write(operations);
+      const others = operations.filter((operation) => !isEtcdPut(operation));
+      const otherResults = others.length === 0 ? [] : await write(others);
+      const etcdResults = await etcdWrites.batch(operations.filter(isEtcdPut));
+      return operations.map((operation) => (isEtcdPut(operation) ? etcdResults : otherResults).shift()!);
     },
   };
 }
@@ -102,6 +112,8 @@ function plainWriter(client: CairnClient): Pick<CairnClient, 'batch'> {
 /** The error that an operation would end with. A delete needs the same rights as an empty put. */
 async function refusalOf(operation: BatchOperation, { probe, gate }: WriteOptions): Promise<ClientError | null> {
   if ('delete' in operation) return probe?.refusal({ put: operation.delete, bytes: new Uint8Array(0) }) ?? null;
+  // The nodes have checked the size of an etcd key already, by the limits of the keyspace.
+  if (isEtcdPut(operation)) return gate?.predictError(operation) ?? null;
   return (await probe?.refusal(operation as Put)) ?? gate?.predictError(operation as Put) ?? null;
 }
 
@@ -138,6 +150,7 @@ function copyOf({ key, revision, value }: PastItem): PastItem {
 
 function operationOf({ key, value }: PastItem): BatchOperation {
   if (value === null) return { delete: key };
+  if (value.etcd !== undefined) return { put: key, ...value };
   const { bytes, contentType, expiresAt } = value;
   return expiresAt === undefined ? { put: key, bytes, contentType } : { put: key, bytes, contentType, expiresAt };
 }

@@ -11,6 +11,7 @@ import type { ConnectionOptions } from '../../connect/connection-options.js';
 import { beforeEndBySignal } from '../../process/end-signals.js';
 import { EXIT_CODES, exitCodeOf, missingRight, NotServingError } from '../../exit-code.js';
 import { isTyped } from '../../input/input.js';
+import { enableForImport, reservedKindOf } from '../etcd/keyspace-import.js';
 import { keyBytesOf, OperationSender, type Line } from './operation-sender.js';
 import { PlainLine } from './plain-line.js';
 import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
@@ -48,6 +49,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
     const sender = new OperationSender(writer, { ...options, name, mayRegroup: true }, (text) => say(terminal, text));
     let problem: Error | null = null;
     let expired = 0;
+    let enabling: Promise<void> | null = null;
     /** The sender has all lines before this one. More operations may follow in this line. */
     let number = options.fromLine ?? 1;
     const forgetSignals = beforeEndBySignal(() => {
@@ -59,7 +61,11 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
     const add = async (lines: readonly Line[]): Promise<void> => {
       for (const line of lines) {
         ({ number } = line);
-        if (input.skipsExpired && hasExpired(line)) {
+        const reserved = reservedKindOf(line);
+        if (reserved !== null) {
+          if (reserved === 'state') await (enabling ??= enableForImport(terminal, client));
+          sender.skip(line);
+        } else if (input.skipsExpired && hasExpired(line)) {
           expired++;
           sender.skip(line);
         } else {
@@ -121,7 +127,8 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
     for await (const lines of input.read(true)) {
       for (const line of lines) {
         const key = keyBytesOf(line.operation);
-        if (covers(writable, key) || (input.skipsExpired && hasExpired(line))) continue;
+        if (covers(writable, key) || (input.skipsExpired && hasExpired(line)) || reservedKindOf(line) !== null)
+          continue;
         throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.positionOf(line)}`);
       }
     }

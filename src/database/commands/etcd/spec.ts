@@ -12,8 +12,18 @@ import { NOT_HERE, type NeedsFetch } from '../state.js';
 import { firstProblem } from '../write-limits.js';
 import { reservedChange } from './change.js';
 import { etcdError } from './errors.js';
-import { compactRevisionOf, isEnabledBy, isOneKey, STATE_KEY, stateValue, userKeyOf, userRangeOf } from './layout.js';
+import {
+  compactRevisionOf,
+  isEnabledBy,
+  isOneKey,
+  NO_VALUE,
+  STATE_KEY,
+  stateValue,
+  userKeyOf,
+  userRangeOf,
+} from './layout.js';
 import { grantLease, grantProblem, revokeLease } from './leases.js';
+import { restoreKey, restoreProblem, restoreRefusal } from './restore.js';
 import { TxnRun } from './txn-run.js';
 import { accessesOf, txnProblem, type Access } from './validate.js';
 import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
@@ -31,29 +41,32 @@ export const ETCD: CommandSpec<EtcdCommand> = {
   own: (command) => command,
   readsValue: () => true,
 
-  rights({ write: { txn, compact, writable = [] } }, user) {
+  rights({ write: { txn, compact, restore, writable = [] } }, user) {
     if (txn) return firstProblem(accessesOf(txn), (access) => accessRefusal(access, user));
+    if (restore) return restoreRefusal(restore, user);
     // A user who may write no key at all has no use for a lease, and gets the refusal for the whole keyspace.
     if (compact || writable.length === 0) return user.rangeRefusal('write', ETCD_KEYS);
     return firstProblem(writable, (span) => spanRefusal('write', span, user));
   },
 
-  validate({ write }) {
-    const { txn, grant, revoke, compact } = write;
+  validate({ write }, { maxValueBytes }) {
+    const { txn, grant, revoke, compact, restore } = write;
     if (txn)
       return txnProblem(txn) ?? (bytesOf(write) > MAX_ETCD_REQUEST_BYTES ? etcdError('request_too_large') : null);
+    if (restore) return restoreProblem(restore, Math.max(MAX_ETCD_REQUEST_BYTES, maxValueBytes));
     if (grant) return grantProblem(grant);
     return revoke || compact
       ? null
-      : invalidRequest('etcd: expected txn, grant, revoke or compact, found none of them');
+      : invalidRequest('etcd: expected txn, grant, revoke, compact or restore, found none of them');
   },
 
-  evaluate({ write: { txn, grant, revoke, compact, writable = [] } }, state, limits, revision, rows) {
+  evaluate({ write: { txn, grant, revoke, compact, restore, writable = [] } }, state, limits, revision, rows) {
     const stored = state.read(STATE_KEY);
     if (stored === NOT_HERE) return 'needs-fetch';
     if (!isEnabledBy(stored)) return etcdError('not_enabled');
     const evaluation = { state, limits, revision, rows };
     if (txn) return evaluateTxn(txn, evaluation);
+    if (restore) return restoreKey(restore, evaluation);
     if (grant) return grantLease(grant, evaluation);
     if (revoke) return revokeLease(revoke.ID, writable, evaluation);
     return evaluateCompact(compact!.revision, compactRevisionOf(stored), evaluation);
@@ -75,8 +88,10 @@ function accessRefusal(access: Access, user: KeyRights): CairnError | null {
   return refusal ?? (access.kind === 'read' ? null : spanRefusal('write', access, user));
 }
 
-function accessesIn({ txn }: EtcdWrite): readonly Access[] {
-  return txn ? accessesOf(txn) : [];
+function accessesIn({ txn, restore }: EtcdWrite): readonly Access[] {
+  if (txn) return accessesOf(txn);
+  if (!restore) return [];
+  return [{ kind: 'put', key: restore.key, rangeEnd: NO_VALUE, isRevealing: true, valueBytes: restore.value.length }];
 }
 
 function bytesOf(write: EtcdWrite): number {

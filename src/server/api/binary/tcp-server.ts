@@ -5,6 +5,7 @@ import type { Metrics } from '../../observability/metrics.js';
 import { UNKNOWN_KIND, type RequestSeries, type RequestMetrics } from '../../observability/request-metrics.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Listener, Network } from '../../../ports/network.js';
+import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Source } from '../../../streams/mirror/source.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
@@ -34,6 +35,7 @@ export interface TcpServerOptions extends AdmissionOptions {
   readonly logger?: Logger;
   /** Without it no mirror can follow. */
   readonly source?: Source;
+  readonly etcdKeyspace?: EtcdKeyspace;
 }
 
 /** Time between the notice of a shutdown and the end of idle connections. */
@@ -47,6 +49,7 @@ export class TcpServer implements ConnectionHost {
   readonly limits: TcpLimits;
   readonly logger: Logger;
   readonly source: Source | null;
+  readonly etcdKeyspace: EtcdKeyspace | null;
   readonly requests: UnaryRequests;
   readonly getSeries: RequestSeries;
   readonly putSeries: RequestSeries;
@@ -76,6 +79,7 @@ export class TcpServer implements ConnectionHost {
     this.clusterMap = options.clusterMap ?? (() => ({}));
     this.#checkJson = options.checkJson;
     this.source = options.source ?? null;
+    this.etcdKeyspace = options.etcdKeyspace ?? null;
     this.requests = this.requestsOf(this.service, '');
     this.clock = options.clock;
     this.#metrics = options.metrics.addProtocol('tcp', statusOfOutcome);

@@ -1,10 +1,11 @@
 // The half of an operation that the binary protocol and forwarding use, with its common forms.
 
 import type { Identity } from '../../../database/access/identity.js';
-import type { CairnError } from '../../../base/errors.js';
+import { CairnError } from '../../../base/errors.js';
 import type { Request } from '../../../encoding/codec/client-protocol.js';
 import type { Command } from '../../../database/commands/command.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
+import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Source } from '../../../streams/mirror/source.js';
 import type { Service } from '../../../database/service/service.js';
 import type { Admission, AuditedCall } from '../admission.js';
@@ -42,6 +43,7 @@ export interface SessionHost {
   readonly admission: Admission;
   /** Serves the mirrors of this cluster. */
   readonly source: Source | null;
+  readonly etcdKeyspace: Pick<EtcdKeyspace, 'enable'> | null;
   clusterMap(): ClusterMapFields;
 }
 
@@ -64,6 +66,10 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   allowSlowLink(): void;
   /** Answers with the error, and closes the connection. */
   fail(id: number, error: CairnError): void;
+}
+
+export function answerFailure(session: Session, id: number, error: unknown): void {
+  session.answerError(id, error instanceof CairnError ? error : session.unexpected(error, id));
 }
 
 export const ONE_KEY_REQUEST = {

@@ -11,7 +11,7 @@ import { MAX_AUDITED_ID_LENGTH, type AuditedCall } from '../admission.js';
 import { PageStream } from '../binary/page-stream.js';
 import { checkBounds } from '../binary/requests.js';
 import { MirrorWrite } from '../forwarded/mirror-writes.js';
-import type { Session } from './binary-request.js';
+import { answerFailure, type Session } from './binary-request.js';
 import type { Operation } from './operation.js';
 
 /** The stream of each connection, so that a heartbeat can ask it for progress. */
@@ -81,10 +81,6 @@ function auditedNames({ write, follow, beat, fence, standby }: MirrorFields): Au
   if (beat) return { call: 'beat', ...name };
   if (!fence) return { call: 'probe', ...name };
   return { call: fence.isCheck === true ? 'check' : 'fence', ...name, force: String(fence.isForced === true) };
-}
-
-function answerFailure(session: Session, id: number, error: unknown): void {
-  session.answerError(id, error instanceof CairnError ? error : session.unexpected(error, id));
 }
 
 function validWrite(bytes: Uint8Array): MirrorWrite | null {

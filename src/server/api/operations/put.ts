@@ -4,8 +4,7 @@ import { NEVER, type Put } from '../../../database/commands/command.js';
 import type { Condition } from '../../../database/commands/condition.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { putOf, storedType } from '../../../database/commands/put.js';
-import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
-import { MAX_CONTENT_TYPE_BYTES } from '../../../storage/lsm/record.js';
+import { contentTypeProblem, keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.js';
@@ -194,20 +193,14 @@ function repeated(name: string): CairnError {
   return invalidRequest(`the body: expected "${name}" once, found it twice`);
 }
 
-const PRINTABLE_ASCII = /^[\x20-\x7e]*$/;
-
 export function putProblem(
   put: FieldsOf<'put'>,
   { limits: { maxValueBytes }, checkJson }: CommandChecks,
 ): CairnError | null {
   const value = put.value ?? NO_BYTES;
   const contentType = storedType(put.contentType);
-  if (contentType !== '' && (contentType.length > MAX_CONTENT_TYPE_BYTES || !PRINTABLE_ASCII.test(contentType))) {
-    return invalidRequest(
-      `expected a content type of at most ${MAX_CONTENT_TYPE_BYTES} printable ASCII characters, found ${contentType.length}`,
-    );
-  }
   return (
+    contentTypeProblem(contentType) ??
     keyLengthProblem(put.key?.length ?? 0) ??
     ttlProblem(put.fractionalTtlSeconds ?? 0, 'fractional_ttl_seconds') ??
     conditionProblem(put.condition) ??

@@ -12,6 +12,7 @@ import type { Body } from '../binary/requests.js';
 import { BATCH, BATCH_DELETE } from './batch.js';
 import { CLUSTER_MAP, HELLO, PING, RIGHTS } from './connection.js';
 import { DELETE } from './delete.js';
+import { ENABLE_ETCD } from './enable-etcd.js';
 import { ETCD_WRITE } from './etcd-write.js';
 import { GET } from './get.js';
 import { INDEXES } from './indexes.js';
@@ -63,6 +64,7 @@ const OPERATIONS = {
   rangeDelete: RANGE_DELETE,
   deleteUnchanged: DELETE_UNCHANGED,
   etcd: ETCD_WRITE,
+  enableEtcd: ENABLE_ETCD,
   query: QUERY,
   aggregate: AGGREGATE,
   indexes: INDEXES,

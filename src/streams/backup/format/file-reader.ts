@@ -15,7 +15,7 @@ export interface PastItem {
   readonly value: PastValue | null;
 }
 
-export type PastValue = Pick<LinePut, 'bytes' | 'contentType' | 'expiresAt'>;
+export type PastValue = Pick<LinePut, 'bytes' | 'contentType' | 'expiresAt'> & Pick<OperationLine, 'etcd'>;
 
 export interface ReaderOptions {
   readonly target: Pick<BackupTarget, 'read'>;
@@ -118,11 +118,11 @@ function usualItemOf(text: Buffer, line: UsualPutReader): PastItem {
   return { key, revision: line.revision, value: { bytes, contentType: 'application/json' } };
 }
 
-function itemOf({ operation, revision }: OperationLine): PastItem {
+function itemOf({ operation, revision, etcd }: OperationLine): PastItem {
   if ('delete' in operation) return { key: Buffer.from(operation.delete), revision, value: null };
   const { put, bytes, contentType, expiresAt } = operation;
   const value = expiresAt === undefined ? { bytes, contentType } : { bytes, contentType, expiresAt };
-  return { key: Buffer.from(put), revision, value };
+  return { key: Buffer.from(put), revision, value: etcd === undefined ? value : { ...value, etcd } };
 }
 
 function lineOf(where: string, text: Buffer): OperationLine {

@@ -3,11 +3,14 @@ import { parseDuration, timeToMs } from '../../../base/times.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../database/commands/command.js';
 import { fromBase64 } from '../../../encoding/codec/base64.js';
+import type { EtcdFields } from '../../../storage/lsm/record.js';
 import { UsualPutReader } from './usual-put.js';
 
 const PUT_MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
+const ETCD_PUT_MEMBERS = [...PUT_MEMBERS, 'etcd'];
 const DELETE_MEMBERS = ['delete', 'deleteBase64', 'revision'];
 const END_MEMBERS = ['done', 'count', 'revision', 'error'];
+const LEASE_ID = /^[\da-f]{1,16}$/;
 
 const scanner = new JsonScanner();
 const usual = new UsualPutReader();
@@ -37,6 +40,8 @@ export interface OperationLine {
   readonly operation: LineOperation;
   /** The revision of the original write; 0 if the line has none. */
   readonly revision: number;
+  /** Only the puts of an enabled etcd keyspace have it, and only in a backup. */
+  readonly etcd?: Omit<EtcdFields, 'position'>;
 }
 
 /**
@@ -60,9 +65,23 @@ export function parseAnyLine(line: Buffer): OperationLine | ExportEnd {
   const members = new Members(line);
   if (members.has('done')) return exportEnd(members);
   const isDelete = members.has('delete') || members.has('deleteBase64');
-  members.expectOnly(isDelete ? DELETE_MEMBERS : PUT_MEMBERS);
+  members.expectOnly(isDelete ? DELETE_MEMBERS : ETCD_PUT_MEMBERS);
   const operation = isDelete ? { delete: members.key('delete') } : putOf(members);
-  return { operation, revision: Number(members.json('revision')?.toString() ?? 0) };
+  const revision = Number(members.json('revision')?.toString() ?? 0);
+  const etcd = members.json('etcd');
+  return etcd === undefined ? { operation, revision } : { operation, revision, etcd: etcdFieldsOf(etcd.toString()) };
+}
+
+function etcdFieldsOf(json: string): Omit<EtcdFields, 'position'> {
+  const { createRevision, version, lease } = (JSON.parse(json) ?? {}) as Record<string, unknown>;
+  if (isWholeNumber(createRevision) && isWholeNumber(version) && typeof lease === 'string' && LEASE_ID.test(lease)) {
+    return { createRevision, version, lease: BigInt(`0x${lease}`) };
+  }
+  throw invalidRequest(`expected createRevision, version and lease in "etcd", found ${json.slice(0, 100)}`);
+}
+
+function isWholeNumber(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
 function putOf(members: Members): LinePut {

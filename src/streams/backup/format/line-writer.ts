@@ -6,35 +6,50 @@ import { copyBytes } from '../../../base/bytes.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { RecordView } from '../../../database/reads/record-view.js';
 import type { Change } from '../../../database/watch/change.js';
+import { hasEtcdFields, recordEtcdFields, type EtcdFields } from '../../../storage/lsm/record.js';
 
 const FIRST_BYTES = 1 << 20;
 
-/** Presents a change as an item, for `writeListItem`. */
-class ChangedItem extends RecordView implements ItemView {
+/** Presents a record as an item, for `writeListItem`. */
+class RecordItem extends RecordView implements ItemView {
   key: Uint8Array = new Uint8Array(0);
   keyStart = 0;
   keyLength = 0;
+
+  setKey(key: Uint8Array, keyStart: number, keyLength: number): void {
+    this.key = key;
+    this.keyStart = keyStart;
+    this.keyLength = keyLength;
+  }
 }
 
-const changed = new ChangedItem();
+const shown = new RecordItem();
 
-function writeItemLine(writer: ByteWriter, item: ItemView): void {
+/** `recordStart` is the offset of the record in `item.bytes`, or null if the item has only the value. */
+function writeItemLine(writer: ByteWriter, item: ItemView, recordStart: number | null): void {
   const start = writer.length;
   writeListItem(writer, item, false);
   // Text that a user has stored may have line breaks between its tokens.
   makeOneLine(writer, start);
+  if (recordStart !== null && hasEtcdFields(item.bytes, recordStart)) {
+    addEtcdMember(writer, recordEtcdFields(item.bytes, recordStart));
+  }
   writer.ascii('\n');
+}
+
+/** Reopens the object that was written last. */
+function addEtcdMember(writer: ByteWriter, { createRevision, version, lease }: EtcdFields): void {
+  writer.length--;
+  writer.ascii(`,"etcd":{"createRevision":${createRevision},"version":${version},"lease":"${lease.toString(16)}"}}`);
 }
 
 /** Returns false if the change has no line. */
 export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
   const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, position } = change;
   if (kind === 'put') {
-    changed.set(bytes, recordStart, recordLength, revision);
-    changed.key = bytes;
-    changed.keyStart = keyStart;
-    changed.keyLength = keyLength;
-    writeItemLine(writer, changed);
+    shown.set(bytes, recordStart, recordLength, revision);
+    shown.setKey(bytes, keyStart, keyLength);
+    writeItemLine(writer, shown, recordStart);
     return true;
   }
   // The put of a key says when it expires. A write that expires at once is a delete.
@@ -61,9 +76,16 @@ export class LineWriter {
     return this.#writer.length;
   }
 
-  item(item: ItemView): void {
-    writeItemLine(this.#writer, item);
+  item(item: ItemView, recordStart: number | null): void {
+    writeItemLine(this.#writer, item, recordStart);
     this.lines++;
+  }
+
+  /** Takes an item of a scan with `stored`, whose value is the whole record. */
+  storedItem({ key, keyStart, keyLength, bytes, start, length, revision }: ItemView): void {
+    shown.set(bytes, start, length, revision);
+    shown.setKey(key, keyStart, keyLength);
+    this.item(shown, start);
   }
 
   change(change: Change): void {

@@ -12,6 +12,7 @@ import type { BackupTuning } from './tuning.js';
 import type { Watch } from '../../../database/watch/watch.js';
 import { errorOrThrow } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
+import type { Features } from '../../../base/versions.js';
 
 export interface CopierOptions {
   readonly target: BackupTarget;
@@ -20,6 +21,7 @@ export interface CopierOptions {
   readonly consumer: Pick<Consumer, 'watch' | 'hasRoom'>;
   readonly executor: Executor<BackupJobs>;
   readonly clock: Clock;
+  readonly features: Features;
   readonly tuning: BackupTuning;
   /** A file could not be written. It is tried again. */
   readonly onError: (error: Error) => void;
@@ -42,7 +44,7 @@ interface PendingFile {
   packed: Uint8Array | null;
 }
 
-type ChangeCopierOptions = Omit<CopierOptions, 'service' | 'executor'>;
+type ChangeCopierOptions = Omit<CopierOptions, 'service' | 'executor' | 'features'>;
 
 /** The incremental backup. It writes the changes above a checkpoint to files, and never splits a revision. */
 export class ChangeCopier {

@@ -61,7 +61,7 @@ export function createBackupJobs(
       for (cursor.seekToFirst(); cursor.valid && lines.bytes < maxBytes; cursor.next()) {
         const start = lines.bytes;
         item.show(cursor, false);
-        lines.item(item);
+        lines.item(item, cursor.valueStart);
         addKey(keys, cursor, lines.bytes - start);
       }
       return cursor.valid ? copyBytes(cursor.key, cursor.keyStart, cursor.keyLength) : scan.range.endKey;

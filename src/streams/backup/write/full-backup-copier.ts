@@ -136,13 +136,16 @@ export class FullBackupCopier {
 
   /** The fallback for `#copyPart`: reads the part with a cluster-wide scan, on the main thread. */
   async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
-    const { clock, service, tuning, compressor } = this.#options;
-    const range = { startKey, endKey: null, reverse: false, keysOnly: false };
+    const { clock, service, tuning, compressor, features } = this.#options;
+    // Only whole records have etcd's fields. Other nodes know the option `stored` since they know mirrors.
+    const stored = features.has('mirrors');
+    const range = { startKey, endKey: null, reverse: false, keysOnly: false, ...(stored && { stored }) };
     const scan = await service.openScan({ ...range, at: this.revisions.revision });
     const lines = new LineWriter();
     let last: Uint8Array = startKey;
     const take = (item: ItemView): void => {
-      lines.item(item);
+      if (stored) lines.storedItem(item);
+      else lines.item(item, null);
       last = copyBytes(item.key, item.keyStart, item.keyLength);
     };
     try {

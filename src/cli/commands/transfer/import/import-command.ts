@@ -10,6 +10,7 @@ import { addConnectionOptions } from '../../../connect/connection-options.js';
 import { sayIfTyped } from '../../../input/input.js';
 import { wholeNumber } from '../../../input/numbers.js';
 import { jsonObject, keyMembers, say, valueMembers, warn, write, type Terminal } from '../../../terminal/output.js';
+import { reservedKindOf } from '../../etcd/keyspace-import.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { hasExpired, writeLines, type WriteOptions } from '../write-lines.js';
 import { positionOf, type Item } from './format.js';
@@ -132,6 +133,7 @@ async function dryRun(terminal: Terminal, pages: AsyncIterable<readonly Item[]>,
   try {
     for await (const items of pages) {
       for (const item of items) {
+        if (reservedKindOf(item) !== null) continue;
         checkKey(item);
         if (!hasExpired(item)) largestBytes = Math.max(largestBytes, checkValue(item));
         if (hasExpired(item)) expired++;

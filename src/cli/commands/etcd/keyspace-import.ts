@@ -1,0 +1,44 @@
+// An export of all keys includes the state and the leases of the etcd keyspace. An enabled keyspace rejects those keys,
+// and anywhere else they would block `cairn etcd enable`. So an import skips them. The line of the state sorts before
+// all etcd keys, which lets the import enable the keyspace in time.
+
+import { ClientError } from '../../../client/errors.js';
+import type { CairnClient } from '../../../client/index.js';
+import { messageOf } from '../../exit-code.js';
+import { say, warn, type Terminal } from '../../terminal/output.js';
+import type { Line } from '../transfer/operation-sender.js';
+import { PlainLine } from '../transfer/plain-line.js';
+import { enableKeyspace, keyspaceRevision } from './keyspace-calls.js';
+
+const OPEN_BRACE = 0x7b;
+/** The values are part of the patterns, because a user may own such keys in a cluster without the keyspace. */
+const STATE_LINE = /^state\{etcd\} \{"compactRevision":\d+\}$/;
+const LEASE_LINE = /^leases\{etcd\}[\da-f]{16} \{"ttl":\d+\}$/;
+
+/** Returns null for a line that the import must write. */
+export function reservedKindOf(line: Line): 'state' | 'lease' | null {
+  if (line instanceof PlainLine && !mayBeReserved(line)) return null;
+  const { operation } = line;
+  if (!('bytes' in operation) || typeof operation.put !== 'string' || operation.put.indexOf('{etcd}') < 1) return null;
+  const text = `${operation.put} ${Buffer.from(operation.bytes).toString()}`;
+  if (STATE_LINE.test(text)) return 'state';
+  return LEASE_LINE.test(text) ? 'lease' : null;
+}
+
+/** This test allocates nothing, and excludes nearly all lines. */
+function mayBeReserved({ key, keyStart }: PlainLine): boolean {
+  return key[keyStart + 'state'.length] === OPEN_BRACE || key[keyStart + 'leases'.length] === OPEN_BRACE;
+}
+
+/** If the cluster refuses, the import continues with a warning. */
+export async function enableForImport(terminal: Terminal, client: CairnClient): Promise<void> {
+  const found = 'the input has an etcd keyspace';
+  try {
+    if ((await keyspaceRevision(client)) === null) await enableKeyspace(client);
+    say(terminal, `${found}, which is enabled here too. Its keys lose their versions and leases; a backup keeps them`);
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.outcome !== 'refused') throw error;
+    const effect = 'The keys under "{etcd}" become ordinary keys, and `cairn etcd enable` fails until they are deleted';
+    warn(terminal, `${found}, which cannot be enabled here: ${messageOf(error)}. ${effect}`);
+  }
+}

@@ -1,0 +1,63 @@
+// A restore writes an etcd key with the create_revision, version and lease that the key has in a backup. The lease need
+// not exist yet: a restore grants its leases last, so that none of them expires while the restore runs.
+
+import { compareBytes } from '../../../base/bytes.js';
+import { invalidRequest, type CairnError } from '../../../base/errors.js';
+import { ETCD_KEYS } from '../../../base/etcd-keys.js';
+import type { RestoredKey } from '../../../encoding/codec/etcd-messages.js';
+import { jsonProblem } from '../../../encoding/codec/json-scan.js';
+import { recordContentType, recordEtcdFields } from '../../../storage/lsm/record.js';
+import type { KeyRights } from '../command-spec.js';
+import type { Outcome } from '../command.js';
+import { failureOf } from '../condition.js';
+import { systemKey } from '../key.js';
+import { NOT_HERE, payloadOf, type NeedsFetch, type Version } from '../state.js';
+import { contentTypeProblem, keyLengthProblem, valueProblem } from '../write-limits.js';
+import { etcdError } from './errors.js';
+import { NO_LEASE, userKeyOf } from './layout.js';
+import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
+
+/** A chosen create_revision could overtake the keys of other users in a lock, so the write needs the whole keyspace. */
+export function restoreRefusal({ key, isDry }: RestoredKey, user: KeyRights): CairnError | null {
+  return user.keyRefusal('read', userKeyOf(key)) ?? (isDry ? null : user.rangeRefusal('write', ETCD_KEYS));
+}
+
+export function restoreProblem(restored: RestoredKey, maxValueBytes: number): CairnError | null {
+  const { key, value, contentType, createRevision, version } = restored;
+  if (key.length === 0) return etcdError('empty_key');
+  if (createRevision < 1 || version < 1) {
+    return invalidRequest(`expected a create_revision and a version above 0, found ${createRevision} and ${version}`);
+  }
+  return (
+    keyLengthProblem(ETCD_KEYS.startKey.length + key.length) ??
+    valueProblem(value.length, maxValueBytes) ??
+    (contentType === '' ? jsonProblem(value, 0, value.length) : contentTypeProblem(contentType))
+  );
+}
+
+export function restoreKey(restored: RestoredKey, evaluation: EtcdEvaluation): Outcome | NeedsFetch {
+  const { state, revision } = evaluation;
+  const { createRevision, version, lease, unchangedSince, isDry } = restored;
+  const key = systemKey(userKeyOf(restored.key));
+  const stored = state.read(key);
+  if (stored === NOT_HERE) return 'needs-fetch';
+  if (stored !== null && isSame(stored, restored)) return { revision: state.revision, isSame: true };
+  const failure = unchangedSince > 0 ? failureOf({ unchangedSince }, stored, state) : null;
+  if (failure !== null) return failure;
+  if (createRevision > revision) return etcdError('future_revision');
+  if (isDry) return { revision: state.revision };
+  const previousLease = stored === null ? NO_LEASE : recordEtcdFields(stored.bytes, stored.recordStart).lease;
+  const change = { key, value: restored, fields: { createRevision, version, lease, position: 0 }, previousLease };
+  return state.violation(key, restored) ?? writeEtcdChanges([change], evaluation) ?? { revision };
+}
+
+function isSame(stored: Version, restored: RestoredKey): boolean {
+  const { createRevision, version, lease } = recordEtcdFields(stored.bytes, stored.recordStart);
+  return (
+    createRevision === restored.createRevision &&
+    version === restored.version &&
+    lease === restored.lease &&
+    recordContentType(stored.bytes, stored.recordStart) === restored.contentType &&
+    compareBytes(payloadOf(stored), restored.value) === 0
+  );
+}

@@ -1,0 +1,29 @@
+import { CairnError } from '../../../base/errors.js';
+import { answerFailure, NO_NAMES } from './binary-request.js';
+import type { Operation } from './operation.js';
+
+/** Does what `POST /api/v1/etcd/enable` does, for a restore or an import that knows only the client port. */
+export const ENABLE_ETCD: Operation<'enableEtcd'> = {
+  label: 'enable_etcd',
+  traffic: 'other',
+  routes: [],
+  request: {
+    cost: () => 1,
+    audited: NO_NAMES,
+    isForwarded: false,
+    handle(session, { id }) {
+      const { etcdKeyspace } = session.host;
+      const refusal = session.identity?.clusterRefusal('admin') ?? null;
+      if (refusal !== null) throw refusal;
+      if (etcdKeyspace === null) throw new CairnError('not_implemented', 'this node has no etcd keyspace');
+      session.began('write', -1);
+      void etcdKeyspace
+        .enable()
+        .then(
+          () => session.answer({ id, etcd: {} }),
+          (error: unknown) => answerFailure(session, id, error),
+        )
+        .finally(() => session.ended('write'));
+    },
+  },
+};

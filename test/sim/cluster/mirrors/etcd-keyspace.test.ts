@@ -1,0 +1,127 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { MirrorWorld, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import { ALL_ETCD_KEYS, userKeyOf } from '../../../../src/database/commands/etcd/layout.js';
+import { systemKey } from '../../../../src/database/commands/key.js';
+import type { EtcdResult, EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.js';
+import { recordEtcdFields } from '../../../../src/storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { changes, complete, LEASE, LIST, listed } from '../../../cli/commands/etcd/keyspace-node.js';
+
+function write(world: MirrorWorld, each: EtcdWrite, site = world.source): Promise<EtcdResult> {
+  return world.run(site.node.etcd.kv(null).write(each));
+}
+
+/** The standby gets four keys of LEASE with its first copy. */
+async function standby(t: TestContext, shape: WorldShape = {}): Promise<MirrorWorld> {
+  const world = new MirrorWorld({ kind: 'standby', ...shape });
+  t.after(() => world.end());
+  await world.startSource();
+  await world.run(world.a.node.etcd.keyspace.enable());
+  for (const ID of [LEASE, 7n]) await write(world, complete({ grant: { ID, TTL: 3600 } }));
+  await write(world, changes({ kept: '1', moved: '1', freed: '1', deleted: '1' }, LEASE));
+  await world.startMirror();
+  return world;
+}
+
+async function changeLeases(world: MirrorWorld): Promise<void> {
+  await write(world, changes({ moved: '2', added: '1' }, 7n));
+  await write(world, changes({ freed: '\xff', deleted: null }));
+  await write(world, changes({ added: '2' }, LEASE));
+}
+
+/** A leftover attachment of the key `deleted` would take the new key with it. */
+async function assertAttachments(world: MirrorWorld): Promise<void> {
+  await write(world, changes({ deleted: '2' }));
+  assert.deepEqual(await keysAfterRevoke(world, LEASE), ['deleted', 'freed', 'moved']);
+  assert.deepEqual(await keysAfterRevoke(world, 7n), ['deleted', 'freed']);
+}
+
+async function keysAfterRevoke(world: MirrorWorld, ID: bigint): Promise<string[]> {
+  await write(world, { revoke: { ID }, writable: [ALL_ETCD_KEYS] });
+  return Object.keys(listed(await write(world, LIST)));
+}
+
+async function assertRefusedByMirror(world: MirrorWorld): Promise<void> {
+  await assert.rejects(write(world, changes({ a: '1' }), world.mirror), { code: 'read_only' });
+  await assert.rejects(world.run(world.mirror.node.etcd.keyspace.position(true)), { code: 'read_only' });
+}
+
+for (const hasSourcePartitions of [true, false]) {
+  test(`a standby with ${hasSourcePartitions ? 'as many' : 'fewer'} partitions takes over the keyspace`, async (t) => {
+    const world = await standby(t, { hasSourcePartitions });
+    // The previous leases are on disk, and several changes of one key arrive together.
+    world.cutLink();
+    await world.run(world.b.compact());
+    await world.restart(world.b);
+    await changeLeases(world);
+    world.healLink();
+    await world.catchUp();
+    await assertRefusedByMirror(world);
+    const before = await write(world, LIST);
+    await world.promote();
+    await assertRefusedByMirror(world);
+    const after = await write(world, LIST);
+    assert.deepEqual(after.txn!.responses[0]!.responseRange!.kvs, before.txn!.responses[0]!.responseRange!.kvs);
+    assert.ok(after.revision > before.revision);
+    const { engine, etcd } = world.b.node;
+    const { bytes, hash } = systemKey(userKeyOf(Buffer.from('deleted')));
+    const tombstone = await world.run(
+      engine.read(spaceOf(etcd.keyspace.group.replicaId, USER_DATA), bytes, hash, LATEST),
+    );
+    assert.equal(recordEtcdFields(tombstone!.record, 0).position, 1);
+    await assertAttachments(world);
+  });
+}
+
+test('a former source follows the changes of leases, and takes the keyspace back', async (t) => {
+  const world = await standby(t);
+  await world.promote();
+  await changeLeases(world);
+  await world.catchUp();
+  await world.promote();
+  await assertAttachments(world);
+});
+
+test('a copy after a long absence corrects the attachments', async (t) => {
+  const world = await standby(t, { historyWindowMs: 5000 });
+  const { historyFrom } = world.b.node.mirror.role.state;
+  world.cutLink();
+  await world.run(world.a.node.mirror.forgetStandby('b'));
+  await changeLeases(world);
+  await world.outlastHistory();
+  world.healLink();
+  await world.catchUp();
+  assert.ok(world.b.node.mirror.role.state.historyFrom > historyFrom);
+  await world.promote();
+  await assertAttachments(world);
+});
+
+test('a forced promotion undoes fields and attachments above the watermark, and clients list again', async (t) => {
+  const world = await standby(t);
+  const { b } = world;
+  await world.catchUp();
+  const before = listed(await write(world, LIST));
+  const { partitions } = b.node.mirror;
+  const apply = partitions.apply.bind(partitions);
+  partitions.apply = async (...args) => ((await apply(...args)).length === 0 ? [] : new Promise(() => {}));
+  const lost = await write(world, changes({ moved: '2', added: '1', deleted: null }, 7n));
+  await world.until('rows are above the watermark', () =>
+    b.committedRows().some((row) => row.revision === lost.revision),
+  );
+  world.cutLink();
+  await world.restart(b);
+  await world.promote({ force: true });
+  assert.deepEqual(listed(await write(world, LIST)), before);
+  const { requestRange } = complete(LIST).txn!.success[0]!;
+  const atLost = b.node.etcd.kv(null).range(Object.assign(requestRange!, { revision: lost.revision }));
+  await assert.rejects(world.run(atLost), /compacted/);
+  assert.deepEqual(await keysAfterRevoke(world, 7n), Object.keys(before));
+  assert.deepEqual(await keysAfterRevoke(world, LEASE), []);
+});
+
+test('a node that does not know its role serves no etcd call', async (t) => {
+  const { node } = (await standby(t)).a;
+  node.mirror.role.isKnown = false;
+  assert.throws(() => node.etcd.keyspace.requireUsable(), { code: 'unavailable' });
+});
