@@ -4,21 +4,25 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { until } from '../integration/data-directory.js';
-import { TODAY, type Build } from './builds.js';
+import { hasFeature, TODAY, type Build } from './builds.js';
+import { checkKeyspace, untilStandbyIsRefused, upgradeAndEnable, writeOwnKeys } from './etcd.js';
 import { nodesOf, type Nodes } from './nodes.js';
 
 const NODE = ['n1'];
 const PREFIX = 'item:';
+const ETCD_PREFIX = '{etcd}';
 
 export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<void> {
   const [oldSite, newSite] = [await nodesOf(t, NODE), await nodesOf(t, NODE)];
   const [oldEdge, newEdge] = [await nodesOf(t, NODE), await nodesOf(t, NODE)];
   const [oldAddress, newAddress] = [oldSite.endpointOf('n1'), newSite.endpointOf('n1')];
-  oldEdge.flags = newEdge.flags = ['--mirror-from', `${oldAddress},${newAddress}`, '--mirror-prefix', PREFIX];
+  const prefixes = `${PREFIX},${ETCD_PREFIX}`;
+  oldEdge.flags = newEdge.flags = ['--mirror-from', `${oldAddress},${newAddress}`, '--mirror-prefix', prefixes];
   newSite.flags = ['--standby', 'new', '--mirror-from', oldAddress];
   // Only a cluster that has data stays the source with the flags of a standby.
   await oldSite.start(old, NODE);
   await oldSite.client(old).put(`${PREFIX}first`, 1, { ttlSeconds: 3600 });
+  await writeOwnKeys(oldSite, old);
   await oldSite.stop('SIGTERM');
   oldSite.flags = ['--standby', 'old', '--mirror-from', newAddress];
   await oldSite.start(old, NODE);
@@ -50,6 +54,23 @@ export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<vo
     await Promise.all([restart(oldSite, TODAY), restart(oldEdge, TODAY)]);
     await checkFollowing(newSite, [oldSite, oldEdge, newEdge]);
   });
+  if (hasFeature(old, 'etcd')) return;
+  await t.test('the etcd keyspace needs the upgrade; an old edge follows it, and an old standby waits', async (t) => {
+    await promote(oldSite);
+    const standby = await nodesOf(t, NODE);
+    standby.flags = ['--standby', 'third', '--mirror-from', oldAddress];
+    await Promise.all([standby.start(old, NODE), restart(oldEdge, old)]);
+    const keys = await upgradeAndEnable(oldSite, old);
+    await checkFollowing(oldSite, [newSite, oldEdge, newEdge]);
+    const expected = await itemsOf(oldSite, 'linearizable', ETCD_PREFIX);
+    for (const edge of [oldEdge, newEdge]) assert.deepEqual(await itemsOf(edge, 'stale', ETCD_PREFIX), expected);
+    await untilStandbyIsRefused(standby);
+    await restart(standby, TODAY);
+    await untilStandbyIsRefused(standby);
+    await standby.ask('management', 'POST', '/cluster/upgrade');
+    await promote(standby);
+    await checkKeyspace(standby, keys);
+  });
 }
 
 async function restart(nodes: Nodes, build: Build): Promise<void> {
@@ -76,7 +97,7 @@ async function checkFollowing(source: Nodes, mirrors: readonly Nodes[]): Promise
   }
 }
 
-async function itemsOf(nodes: Nodes, consistency: string): Promise<unknown[]> {
-  return (await nodes.ask<{ items: unknown[] }>('http', 'GET', `/kv/range?prefix=${PREFIX}&consistency=${consistency}`))
-    .items;
+async function itemsOf(nodes: Nodes, consistency: string, prefix = PREFIX): Promise<unknown[]> {
+  const path = `/kv/range?prefix=${encodeURIComponent(prefix)}&consistency=${consistency}`;
+  return (await nodes.ask<{ items: unknown[] }>('http', 'GET', path)).items;
 }

@@ -1,0 +1,56 @@
+// The etcd keyspace needs cluster version 14. Until it is enabled, its keys are ordinary keys that users may own.
+import assert from 'node:assert/strict';
+import type { MirrorStatusJson } from '../../src/base/mirror-json.js';
+import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.js';
+import { changes, LEASE, LIST, listed, type Listed } from '../cli/commands/etcd/keyspace-node.js';
+import { until } from '../integration/data-directory.js';
+import { TODAY, type Build } from './builds.js';
+import type { Nodes } from './nodes.js';
+
+const OWN_KEYS = ['state{etcd}', '{etcd}mine', 'leases{etcd}mine'];
+
+/** An enabled keyspace would reject the expiry, the reserved keys, and the transaction with other partitions. */
+export async function writeOwnKeys(nodes: Nodes, old: Build): Promise<void> {
+  const puts = [...OWN_KEYS, ...'abcd'].map((put) => ({ put, value: 1, ttlSeconds: 3600 }));
+  await nodes.client(old).batch(puts, { atomic: true });
+}
+
+/** The cluster runs today's build at the version of the release, which has written the keys of `writeOwnKeys`. */
+export async function upgradeAndEnable(nodes: Nodes, old: Build): Promise<Listed> {
+  const enable = async (): Promise<string> => {
+    const { status, body } = await nodes.call<{ detail?: string }>('management', 'POST', '/etcd/enable');
+    return `${status} ${body.detail}`;
+  };
+  assert.match(await enable(), /^501 .*cluster version 14.*`cairn cluster upgrade`/);
+  assert.equal((await nodes.ask<{ enabled: boolean }>('management', 'GET', '/etcd')).enabled, false);
+  await nodes.ask('management', 'POST', '/cluster/upgrade');
+  assert.match(await enable(), /^412 /);
+  const oldClient = nodes.client(old);
+  for (const key of OWN_KEYS) assert.ok((await oldClient.getRaw(key))?.expiresAt);
+  await writeOwnKeys(nodes, old);
+  for (const key of OWN_KEYS) {
+    assert.ok((await enable()).includes(`found "${key}"`));
+    await oldClient.delete(key);
+  }
+  assert.match(await enable(), /^200 /);
+
+  const client = nodes.client(TODAY);
+  await writeEtcd(client, { grant: { ID: LEASE, TTL: 3600 } });
+  await oldClient.put('{etcd}mine', 1);
+  await oldClient.put('{etcd}gone', 1);
+  await writeEtcd(client, changes({ mine: '2', gone: null, raw: '\xff' }, LEASE));
+  const keys = listed(await writeEtcd(client, LIST));
+  assert.deepEqual([Object.keys(keys), keys['mine']!.version], [['mine', 'raw'], 2]);
+  return keys;
+}
+
+export function untilStandbyIsRefused(standby: Nodes): Promise<void> {
+  return until('the standby names the remedy', async () => {
+    const { error = '' } = await standby.ask<MirrorStatusJson>('management', 'GET', '/mirror');
+    return /etcd keyspace.*`cairn cluster upgrade`/.test(error);
+  });
+}
+
+export async function checkKeyspace(nodes: Nodes, expected: Listed): Promise<void> {
+  assert.deepEqual(listed(await writeEtcd(nodes.client(TODAY), LIST)), expected);
+}
