@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { localPort } from '../../../../bench/runner/loopback.js';
 import { consoleLogin } from '../../../../src/cli/commands/dev/playground-command.js';
+import { etcdExamples } from '../../../../src/cli/commands/dev/playground/etcd.js';
 import type { Administrator } from '../../../../src/cli/commands/dev/playground/secure.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { PlaygroundProcess } from '../../playground-process.js';
@@ -13,7 +15,7 @@ test('a secure playground lets only its administrator in, by URL and by context,
   const HOME = temporaryDirectory(t);
   const dir = ['--dir', path.join(HOME, 'playground')];
   const small = ['--', '--partitions', '4'];
-  const port = ['--port', `${await localPort(4)}`];
+  const port = ['--port', `${await localPort(5)}`];
   const first = new PlaygroundProcess(['--secure', '--nodes', '1', ...port, ...dir, ...small]);
   const ready = await first.ready();
   const { caFile, user, passwordFile, tokenFile } = ready as typeof ready & Administrator;
@@ -38,8 +40,15 @@ test('a secure playground lets only its administrator in, by URL and by context,
   first.child.kill('SIGTERM');
   assert.equal(await first.exited, 0, first.errorOutput);
 
-  const second = new PlaygroundProcess([...dir, ...small]);
-  await second.ready();
+  const second = new PlaygroundProcess(['--etcd', ...port, ...dir, ...small]);
+  const withEtcd = (await second.ready()) as typeof ready & Administrator;
+  assert.match((await inContext('etcd', 'status', '-o', 'raw')).out, /^yes\t/);
+  const skip = spawnSync('etcdctl', ['version']).error !== undefined && 'etcdctl is not installed';
+  await t.test('the printed command for etcdctl works', { skip }, () => {
+    const [command] = etcdExamples(withEtcd.nodes, withEtcd);
+    const { stdout, stderr } = spawnSync(`${command} --dial-timeout 60s --command-timeout 60s`, { shell: true });
+    assert.equal(String(stdout), 'OK\n', String(stderr));
+  });
   assert.equal(readFileSync(passwordFile, 'utf8'), password);
   assert.equal((await inContext('get', 'a', '-o', 'raw')).out.trim(), '1');
   second.child.kill('SIGTERM');

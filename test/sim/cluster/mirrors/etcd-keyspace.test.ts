@@ -120,6 +120,20 @@ test('a forced promotion undoes fields and attachments above the watermark, and 
   assert.deepEqual(await keysAfterRevoke(world, LEASE), []);
 });
 
+test('a lease does not run on a standby, and has its full ttl after the promotion', async (t) => {
+  const world = await standby(t);
+  await write(world, complete({ grant: { ID: 8n, TTL: 20 } }));
+  await write(world, changes({ brief: '1' }, 8n));
+  await world.catchUp();
+  world.cutLink();
+  await world.pass(30_000);
+  await world.promote({ force: true });
+  await world.pass(18_000);
+  assert.ok('brief' in listed(await write(world, LIST)));
+  await world.pass(5000);
+  assert.ok(!('brief' in listed(await write(world, LIST))));
+});
+
 test('a node that does not know its role serves no etcd call', async (t) => {
   const { node } = (await standby(t)).a;
   node.mirror.role.isKnown = false;
