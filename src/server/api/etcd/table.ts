@@ -2,7 +2,7 @@
 // from this table.
 
 import { CairnError } from '../../../base/errors.js';
-import { compactNames, keyNames, spanNames, txnCost, txnNames } from '../operations/etcd-write.js';
+import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnNames } from '../operations/etcd-write.js';
 import { checkHealth, watchHealth } from './health.js';
 import { method, type Method } from './method.js';
 
@@ -63,6 +63,49 @@ export const METHODS: Readonly<Record<string, Method>> = {
     response: 'WatchResponse',
     audited: ({ createRequest }) => (createRequest ? spanNames(createRequest) : null),
     open: (stream, { etcd }, { identity }) => etcd.watchStream(identity, stream),
+  }),
+  '/etcdserverpb.Lease/LeaseGrant': method({
+    label: 'lease_grant',
+    traffic: 'write',
+    right: 'keys',
+    request: 'LeaseGrantRequest',
+    response: 'LeaseGrantResponse',
+    audited: leaseNames,
+    call: (request, { etcd }, { identity }) => etcd.leases(identity).grant(request),
+  }),
+  '/etcdserverpb.Lease/LeaseRevoke': method({
+    label: 'lease_revoke',
+    traffic: 'write',
+    right: 'keys',
+    request: 'LeaseRevokeRequest',
+    response: 'LeaseRevokeResponse',
+    audited: leaseNames,
+    call: (request, { etcd }, { identity }) => etcd.leases(identity).revoke(request),
+  }),
+  '/etcdserverpb.Lease/LeaseKeepAlive': method({
+    label: 'lease_keep_alive',
+    traffic: 'other',
+    right: 'keys',
+    request: 'LeaseKeepAliveRequest',
+    response: 'LeaseKeepAliveResponse',
+    open: (stream, { etcd }, { identity }) => etcd.leases(identity).keepAliveStream(stream),
+  }),
+  '/etcdserverpb.Lease/LeaseTimeToLive': method({
+    label: 'lease_time_to_live',
+    traffic: 'read',
+    right: 'keys',
+    request: 'LeaseTimeToLiveRequest',
+    response: 'LeaseTimeToLiveResponse',
+    audited: leaseNames,
+    call: (request, { etcd }, { identity }) => etcd.leases(identity).timeToLive(request),
+  }),
+  '/etcdserverpb.Lease/LeaseLeases': method({
+    label: 'lease_leases',
+    traffic: 'read',
+    right: 'keys',
+    request: 'Empty',
+    response: 'LeaseLeasesResponse',
+    call: (_, { etcd }, { identity }) => etcd.leases(identity).list(),
   }),
   '/etcdserverpb.Cluster/MemberList': method({
     label: 'member_list',
