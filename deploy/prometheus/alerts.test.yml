@@ -14,7 +14,7 @@ tests:
       - { series: 'cairn_disk_bytes{instance="n1:8081",kind="size"}', values: '100x80' }
       - { series: 'cairn_group_follower_lag_entries{instance="n1:8081",partition="1",node="n2"}', values: '20x80' }
       - { series: 'cairn_memtables_frozen{instance="n1:8081"}', values: '1x80' }
-      - { series: 'cairn_level_tables{instance="n1:8081",level="0"}', values: '4x80' }
+      - { series: 'cairn_compaction_backlog_tables{instance="n1:8081"}', values: '4x80' }
       - { series: 'cairn_log_write_duration_seconds_bucket{instance="n1:8081",le="0.001"}', values: '0+100x80' }
       - { series: 'cairn_log_write_duration_seconds_bucket{instance="n1:8081",le="+Inf"}', values: '0+100x80' }
       - { series: 'cairn_event_loop_delay_seconds{instance="n1:8081",quantile="0.99"}', values: '0.005x80' }
@@ -164,7 +164,7 @@ tests:
       - { series: 'cairn_disk_bytes{instance="n1:8081",kind="size"}', values: '100x80' }
       - { series: 'cairn_group_follower_lag_entries{instance="n1:8081",partition="1",node="n2"}', values: '20000x80' }
       - { series: 'cairn_memtables_frozen{instance="n1:8081"}', values: '2x80' }
-      - { series: 'cairn_level_tables{instance="n1:8081",level="0"}', values: '13x80' }
+      - { series: 'cairn_compaction_backlog_tables{instance="n1:8081"}', values: '13x80' }
       - { series: 'cairn_log_write_duration_seconds_bucket{instance="n1:8081",le="0.128"}', values: '0+10x80' }
       - { series: 'cairn_log_write_duration_seconds_bucket{instance="n1:8081",le="0.256"}', values: '0+100x80' }
       - { series: 'cairn_log_write_duration_seconds_bucket{instance="n1:8081",le="+Inf"}', values: '0+100x80' }

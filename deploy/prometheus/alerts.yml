@@ -54,11 +54,11 @@ groups:
           summary: '{{ $labels.instance }} gets writes faster than it can flush them, so it slows them down. Look at its disk and CPU.'
 
       - alert: CairnCompactionsBehind
-        expr: cairn_level_tables{level="0"} >= 12
+        expr: cairn_compaction_backlog_tables >= 12
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has {{ $value }} tables in level 0. Cairn slows writes down from 12 tables on, and refuses them from 20 on.'
+          summary: '{{ $labels.instance }} has a compaction backlog of {{ $value | humanize }} tables, and is throttling writes.'
 
       - alert: CairnSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(cairn_log_write_duration_seconds_bucket[5m]))) > 0.1

@@ -142,7 +142,8 @@ export class PartitionWork implements StepOwner {
     if (confirming !== null) await confirming;
     while (this.#tasks.length > 0) {
       this.#checkCurrent();
-      const task = engine.pressure === 'none' ? this.#tasks.find((each) => this.#mayContinue(each)) : undefined;
+      const hasRoom = engine.pressure === 'none' && engine.backlogExcess === 0;
+      const task = hasRoom ? this.#tasks.find((each) => this.#mayContinue(each)) : undefined;
       if (task === undefined) await pacer.sleep(POLL_MS);
       else if (this.#isMirror && task.index !== null) await this.#advanceOnMirror(task, task.index);
       else await this.#advance(task);
