@@ -25,6 +25,7 @@ import {
   observeBackup,
   observeGroups,
   observeReadTimestamps,
+  observeLeases,
   observeMoves,
   observeParts,
   observePeers,
@@ -307,6 +308,7 @@ function observe(node: Node, options: ClientOptions): void {
   observeScans(metrics, node.scanPool);
   observeTransactions(metrics, node.transactions, node.timestamps);
   observeWatches(metrics, node.watches);
+  observeLeases(metrics, node.etcd.lessor);
   observeSchemas(metrics, node.schemas.known);
   observeQueries(metrics, node.queries);
   observeIndexes(metrics, node.indexes);

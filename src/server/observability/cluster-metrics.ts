@@ -3,6 +3,7 @@ import type { ClusterVersion } from '../../replication/cluster/members/cluster-v
 import type { Membership } from '../../replication/cluster/members/membership.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { PeerCounters, PeerState, PeerStats } from '../../replication/peers/stats.js';
+import type { Lessor } from '../../database/etcd/leases/lessor.js';
 import type { PartReads } from '../../database/reads/parts/part-reads.js';
 import type { ScanPool } from '../../database/reads/pool/scan-pool.js';
 import type { CommitFences } from '../../database/reads/timestamps/commit-fences.js';
@@ -49,6 +50,17 @@ export function observeGroups(metrics: Metrics, groups: readonly Group[]): void 
 export function observeSchemas(metrics: Metrics, known: Pick<SchemaCache, 'warnings'>): void {
   const help = 'Values that violate their schema, and were stored because the schema only warns';
   metrics.counterOf('cairn_schema_warnings_total', help, () => known.warnings);
+}
+
+/** Every node has these metrics, because a node without an etcd port may lead the etcd keyspace. */
+export function observeLeases(metrics: Metrics, lessor: Pick<Lessor, 'count' | 'expiredCount'>): void {
+  metrics.gaugeOf(
+    'cairn_etcd_leases',
+    'Leases of the etcd keyspace on its leader; 0 on other nodes',
+    () => lessor.count,
+  );
+  const help = 'Leases that expired while this node led the etcd keyspace';
+  metrics.counterOf('cairn_etcd_leases_expired_total', help, () => lessor.expiredCount);
 }
 
 /** Adds how many partitions still have to move, each on the node that leads it. */

@@ -118,6 +118,17 @@ test('a lease survives a pause of the leader, and a jump of its wall clock', asy
   assert.equal(await world.keepAlive(id), 2);
 });
 
+test('a lease survives while its leader could append an expiry, but cannot serve a keep-alive', async (t) => {
+  const world = await LeaseWorld.start(t);
+  const id = await world.grant(2, 'a');
+  const { host } = world.leader.running!.node;
+  const { mock } = t.mock.method(host, 'linearize', () => Promise.reject(host.notServing(host.groups[0]!)));
+  await world.pass(10_000);
+  mock.restore();
+  await world.pass(500);
+  assert.equal(await world.keepAlive(id), 2);
+});
+
 test('Rule ended-leases-stay-ended: a keep-alive waits for an appended expiry, and then finds no lease', async (t) => {
   const world = await LeaseWorld.start(t);
   const id = await world.grant(2, 'a');
