@@ -8,13 +8,14 @@ import type { GrpcLimits } from './limits.js';
 export interface CallHost {
   readonly service: GrpcService;
   readonly limits: GrpcLimits;
-  /** The calls whose HTTP/2 streams are open. */
-  readonly calls: Set<Http2Call>;
+  /** The calls whose streams are open. The outdated tables of a `Set` would move each call to the old generation. */
+  readonly calls: Http2Call[];
   unreadBytes: number;
 }
 
 const RESPONSE_HEADERS = { ':status': 200, 'content-type': 'application/grpc' };
-const WITH_TRAILERS = { waitForTrailers: true, sendDate: false };
+/** Node.js copies these options and sets `endStream`, which is slow if the copy lacks that property. */
+const WITH_TRAILERS = { waitForTrailers: true, endStream: false, sendDate: false };
 const OK_TRAILERS: Record<string, string> = { 'grpc-status': '0' };
 const DEADLINE_EXCEEDED: GrpcFailure = { code: GRPC_CODES.deadlineExceeded, message: 'context deadline exceeded' };
 /** A message up to this size is always sent, because it takes less memory than its call. */
@@ -29,6 +30,8 @@ export class Http2Call implements GrpcCall {
   readonly #headers: IncomingHttpHeaders;
   readonly #splitter = new MessageSplitter();
   #receiver!: GrpcReceiver;
+  /** The position in the host's `calls`. */
+  #index = 0;
   /** Null until the call has ended. */
   #trailers: Record<string, string> | null = null;
   #isPaused = false;
@@ -54,7 +57,7 @@ export class Http2Call implements GrpcCall {
     const { calls, limits } = this.#host;
     const stream = this.#stream;
     this.#receiver = receiver;
-    calls.add(this);
+    this.#index = calls.push(this) - 1;
     stream.on('close', () => this.#closed());
     stream.on('wantTrailers', () => stream.sendTrailers(this.#trailers!));
     stream.on('data', (chunk: Buffer) => {
@@ -66,7 +69,7 @@ export class Http2Call implements GrpcCall {
       this.#isEndPending = true;
       this.#deliver();
     });
-    if (calls.size <= limits.maxCalls) receiver.begin();
+    if (calls.length <= limits.maxCalls) receiver.begin();
     else receiver.fail(new CairnError('overloaded', `expected at most ${limits.maxCalls} open calls, found one more`));
   }
 
@@ -200,7 +203,10 @@ export class Http2Call implements GrpcCall {
   }
 
   #closed(): void {
-    this.#host.calls.delete(this);
+    const { calls } = this.#host;
+    const last = calls.pop()!;
+    last.#index = this.#index;
+    if (last !== this) calls[this.#index] = last;
     this.#wasRead(this.#unreadBytes);
     this.#abort(null);
   }

@@ -57,7 +57,7 @@ export class NodeGrpc implements Grpc {
 class NodeGrpcListener implements GrpcListener, CallHost {
   readonly service: GrpcService;
   readonly limits: GrpcLimits;
-  readonly calls = new Set<Http2Call>();
+  readonly calls: Http2Call[] = [];
   unreadBytes = 0;
   port = 0;
   readonly #options: NodeGrpcOptions;
