@@ -54,9 +54,12 @@ export class EtcdLeases {
     try {
       while (result.isPartial === true) result = await this.#kv.write(write);
     } catch (error) {
-      if (etcdReasonOf(errorOrThrow(error)) !== 'lease_not_found') throw error;
+      const problem = errorOrThrow(error);
+      if (etcdReasonOf(problem) !== 'lease_not_found') throw interrupted(problem);
       // The leader has deleted the remaining keys by itself.
-      result = await this.#lessor.ask({ kind: 'ttl', name: leaseNameOf(revoke.ID) });
+      const asked = await this.#lessor.ask({ kind: 'ttl', name: leaseNameOf(revoke.ID) }).catch(errorOrThrow);
+      if (asked instanceof CairnError) throw interrupted(asked);
+      result = asked;
     }
     return { header: { revision: result.revision } };
   }
@@ -113,6 +116,12 @@ export class EtcdLeases {
     }
     return converted;
   }
+}
+
+/** The original error would tell the client that nothing was executed. */
+function interrupted(cause: CairnError): CairnError {
+  const message = `the revoke was interrupted after it had deleted some keys: ${cause.message}`;
+  return new CairnError('deadline_exceeded', message, { cause, extra: { outcome: 'unknown' } });
 }
 
 function mustAllow(refusal: CairnError | null | undefined): void {

@@ -1,4 +1,4 @@
-// A keep-alive must be cheap, so the deadlines of leases are not in the log. Only the leader of the keyspace knows them.
+// A keep-alive must be cheap, so the deadlines of leases are not in the log. Only the keyspace's leader knows them.
 // The *lessor* of each node starts a `LeaseTerm` when its node begins to lead an enabled keyspace, and passes all
 // requests about deadlines to the leader. Until the keyspace is enabled, the lessor has no timer and scans nothing.
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { CairnError } from '../../../../src/base/errors.js';
 import { ExpiryStep } from '../../../../src/database/etcd/leases/expiry-step.js';
 import type { Work } from '../../../../src/database/writes/step.js';
 import { grantWithKeys, LeaseWorld } from './lease-world.js';
@@ -162,7 +163,22 @@ test('a revoke that needs several entries responds when all keys are deleted', a
   }
 });
 
-test('the leader of an idle keyspace appends a heartbeat once a minute, or four in a short history window', async (t) => {
+test('a revoke that is rejected after its first entry reports an unknown outcome', async (t) => {
+  const world = await LeaseWorld.start(t);
+  const ID = await world.grant(3600, ...MANY_KEYS);
+  const { raft } = world.group(world.leader, 0);
+  const { lastIndex } = raft;
+  const { mock } = t.mock.method(world.leader.running!.node.host.proposing, 'refusal', () =>
+    raft.lastIndex > lastIndex ? new CairnError('disk_full', 'no room') : null,
+  );
+  await assert.rejects(world.run(world.leases().revoke({ ID })), { extra: { outcome: 'unknown' } });
+  await world.pass(1000);
+  mock.restore();
+  await world.pass(3000);
+  assert.deepEqual(await world.keys(), []);
+});
+
+test('an idle keyspace gets a heartbeat once a minute, or four in a short history window', async (t) => {
   for (const [historyWindowMs, idleMs] of [
     [600_000, 125_000],
     [8000, 5000],

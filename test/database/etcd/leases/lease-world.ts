@@ -26,7 +26,11 @@ export class LeaseWorld extends StagedCluster {
     t: TestContext,
     { nodes = 1, isEnabled = true, historyWindowMs = 600_000 } = {},
   ): Promise<LeaseWorld> {
-    const world = new LeaseWorld(1, { nodes, groups: 1, limits: { ...ROOMY, historyWindowMs } });
+    const world = new LeaseWorld(1, {
+      nodes,
+      groups: 1,
+      limits: { ...ROOMY, memtableSizeBytes: 1 << 20, historyWindowMs },
+    });
     t.after(() => world.cluster.stopAll());
     await world.start();
     await world.pass(500);

@@ -63,7 +63,7 @@ test('a grant beyond the limit of leases is rejected', async (t) => {
   await assert.rejects(world.grant(5), { code: 'too_large' });
 });
 
-test('before the keyspace is enabled, calls name the command, and keys that look like leases mean nothing', async (t) => {
+test('before `enable`, calls name the command, and keys that look like leases mean nothing', async (t) => {
   const world = await LeaseWorld.start(t, { isEnabled: false, historyWindowMs: 0 });
   for (const key of ['state{etcd}', 'leases{etcd}0000000000000007', 'leases{etcd}x']) {
     assert.equal(await world.run(world.put(world.leader, key, 'plain')), 'ok');
