@@ -20,7 +20,7 @@ export function reservedKindOf(line: Line): 'state' | 'lease' | null {
   if (line instanceof PlainLine && !mayBeReserved(line)) return null;
   const { operation } = line;
   if (!('bytes' in operation) || typeof operation.put !== 'string' || operation.put.indexOf('{etcd}') < 1) return null;
-  const text = `${operation.put} ${Buffer.from(operation.bytes).toString()}`;
+  const text = `${operation.put} ${Buffer.from(operation.bytes).toString().replaceAll(/\s/g, '')}`;
   if (STATE_LINE.test(text)) return 'state';
   return LEASE_LINE.test(text) ? 'lease' : null;
 }

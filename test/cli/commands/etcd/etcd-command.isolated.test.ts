@@ -76,10 +76,7 @@ test('reads, queries, indexes, watches and feeds show etcd keys of any bytes and
       ],
     );
     assert.equal((await fetch(`${api}/kv/%7Betcd%7Dgone`)).status, 404);
-    assert.deepEqual(
-      await (await fetch(`${api}/kv/%7Betcd%7Dlarge`)).text().then((body) => body.includes(values.large)),
-      true,
-    );
+    assert.ok((await (await fetch(`${api}/kv/%7Betcd%7Dlarge`)).text()).includes(values.large));
     assert.equal(Buffer.from((await client.getRaw('{etcd}large'))!.bytes).toString(), values.large);
     assert.match((await cairn('log', '{etcd}gone', '-o', 'json')).out, /"deleted":true[^]*"value":\{"n":3\}/);
     for (const each of [index, false]) {
@@ -126,7 +123,7 @@ test('an import of a whole store enables the keyspace, or says why it cannot', a
   const { out } = await source.cairn('export');
 
   await target.run(['import'], '{"key":"state{etcd}","value":"mine"}\n');
-  const blocked = await target.run(['import'], out);
+  const blocked = await target.run(['import'], out.replaceAll('":', '": '));
   assert.deepEqual([blocked.code, blocked.out], [0, '{"written":2,"failed":0}\n']);
   assert.match(blocked.err, /cannot be enabled here.*found "state\{etcd\}".*`cairn etcd enable` fails until/);
   await target.cairn('del', '--all', '--yes');
