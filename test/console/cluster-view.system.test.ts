@@ -103,12 +103,14 @@ test('the plots show this node, another one or the whole cluster, and say which'
   await page.getByRole('heading', { name: 'Latency (p99) slowest node' }).waitFor();
 });
 
-test('the page says how far the backup reaches', { skip: NO_BROWSER }, async (t) => {
+test('the page says how far the backup reaches, and where the etcd keyspace is', { skip: NO_BROWSER }, async (t) => {
   const { page, origin } = await openConsole(t, { view: '#/cluster' });
   await page.getByRole('heading', { name: 'All 16 partitions are on this one node' }).waitFor();
   await page.getByText('None yet. “cairn backup start').waitFor();
   const body = JSON.stringify({ address: temporaryDirectory(t) });
   const headers = { 'Content-Type': 'application/json' };
   assert.equal((await fetch(`${origin}/api/v1/backup`, { method: 'PUT', headers, body })).status, 200);
+  assert.equal((await fetch(`${origin}/api/v1/etcd/enable`, { method: 'POST' })).status, 200);
   await page.getByText(/^Everything up to .* can be restored\./).waitFor();
+  await page.getByText(/^The keys under \{etcd\} are at revision \d+, .* partition \d+, which n1 leads/).waitFor();
 });

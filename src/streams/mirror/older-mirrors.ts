@@ -1,6 +1,6 @@
-// A mirror below cluster version 14 would take a record with etcd's fields for damage. An edge never serves the etcd API,
-// so it gets such records without the fields. A standby would lose the keyspace at its promotion, so its stream ends
-// before the first such record, and continues there after the standby's upgrade.
+// A mirror below cluster version 14 would take a record with etcd's fields for damage. An edge never serves the etcd
+// API, so it gets such records without the fields. A standby would lose the keyspace at its promotion, so its stream
+// ends before the first such record, and continues there after the standby's upgrade.
 
 import { CairnError } from '../../base/errors.js';
 import { FEATURE_VERSIONS } from '../../base/versions.js';

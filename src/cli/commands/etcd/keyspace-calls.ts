@@ -1,5 +1,5 @@
-// The calls with which a restore or an import reaches the etcd keyspace. They use the binary protocol, so the nodes need
-// no etcd port, and the command needs no second address.
+// The calls with which a restore or an import reaches the etcd keyspace. They use the binary protocol, so the nodes
+// need no etcd port, and the command needs no second address.
 
 import { ETCD_STATE } from '../../../base/etcd-keys.js';
 import { CALLS_OF, NO_OPTIONS } from '../../../client/calls.js';

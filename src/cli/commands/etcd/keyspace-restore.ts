@@ -1,7 +1,7 @@
-// The part of a restore that concerns the etcd keyspace. Ordinary writes would lose etcd's fields, and may not touch the
-// leases. So the first line of the keyspace enables it, and each key is written with the fields of its line. The leases
-// come last, so that each has its full ttl however long the restore takes. A final Compact makes clients list again.
-// Every step is safe to repeat.
+// The part of a restore that concerns the etcd keyspace. Ordinary writes would lose etcd's fields, and may not touch
+// the leases. So the first line of the keyspace enables it, and each key is written with the fields of its line. The
+// leases come last, so that each has its full ttl however long the restore takes. A final Compact makes clients list
+// again. Every step is safe to repeat.
 
 import { startsWith } from '../../../base/bytes.js';
 import { ETCD_KEYS, ETCD_LEASES, etcdKindOf } from '../../../base/etcd-keys.js';

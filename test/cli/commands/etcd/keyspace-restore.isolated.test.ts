@@ -56,7 +56,7 @@ function revoke(client: CairnClient): Promise<EtcdResult> {
   return writeEtcd(client, { revoke: { ID: LEASE }, writable: [{ rangeEnd: Uint8Array.of(0) }] });
 }
 
-test('a backup restores the etcd keyspace', async (t) => {
+test('Rule backups-restore-what-was: a backup restores the etcd keyspace', async (t) => {
   const { folder, revision, past, newest } = await backUp(t);
   const { cairn, client, list } = await keyspaceNode(t);
   const restore = (...flags: string[]) => cairn('restore', folder, '--to', ...flags);
