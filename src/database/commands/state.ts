@@ -3,7 +3,6 @@ import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { recordPayloadStart } from '../../storage/lsm/record.js';
-import type { Expiry } from './command.js';
 import type { Index } from './index-rows.js';
 import type { Key } from './key.js';
 
@@ -109,7 +108,7 @@ export interface ValueToStore {
   readonly value: Uint8Array;
   readonly contentType: string;
   /** Null if the write keeps the key's expiry. */
-  readonly expiry?: Expiry | null;
+  readonly expiry?: object | null;
 }
 
 export interface Version {

@@ -8,6 +8,7 @@ import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import { Backoff } from '../../ports/backoff.js';
+import { nextTurn } from '../../ports/slice.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { jsonRpc, retry, RETRYABLE, type LeaderCalls, type LocalAnswer } from '../../replication/cluster/leader-rpc.js';
 import type { Settings } from '../../replication/cluster/settings.js';
@@ -59,6 +60,7 @@ export class EtcdKeyspace {
   readonly #options: EtcdKeyspaceOptions;
   /** The state that was parsed last, and the revision of its row. */
   #parsed = { revision: 0, compactRevision: 0 };
+  #positionOfTurn: Promise<Position> | null = null;
 
   constructor(options: EtcdKeyspaceOptions) {
     const { groups } = options.host;
@@ -95,11 +97,21 @@ export class EtcdKeyspace {
    * A position that includes every write which was acknowledged before this call. With `isStale`, the local replica
    * responds even if it lags or has no leader. Rejects with `not_enabled`, or with `unavailable` at the request timeout.
    */
-  async position(isStale = false): Promise<Position> {
+  position(isStale = false): Promise<Position> {
+    return isStale ? this.#stalePosition() : (this.#positionOfTurn ??= this.#positionAfterTurn());
+  }
+
+  async #stalePosition(): Promise<Position> {
     this.requireUsable();
-    const { group } = this;
-    const local = isStale && group.isPresent ? await this.localPosition() : null;
-    return local ?? this.#retried(() => (group.isCurrent ? this.#confirmedPosition() : this.#askLeader('position')));
+    return (this.group.isPresent ? await this.localPosition() : null) ?? this.position();
+  }
+
+  /** The round begins after all reads of this loop turn have arrived, so its position serves them all. */
+  async #positionAfterTurn(): Promise<Position> {
+    await nextTurn(this.#options.clock);
+    this.#positionOfTurn = null;
+    this.requireUsable();
+    return this.#retried(() => (this.group.isCurrent ? this.#confirmedPosition() : this.#askLeader('position')));
   }
 
   /** The position of the local replica, or null if the keyspace is not enabled there. */

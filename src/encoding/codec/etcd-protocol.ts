@@ -59,7 +59,8 @@ class EtcdReader extends protobuf.Reader {
 }
 
 export function encodeEtcd<Name extends MessageName>(name: Name, message: Fields<EtcdMessages[Name]>): Uint8Array {
-  return typeOf(name).encode(message).finish();
+  // The result is a view of the writer's buffer, which saves a copy.
+  return typeOf(name).encode(message).finish(true);
 }
 
 /** Throws `protocol_error`. */
