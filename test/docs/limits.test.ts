@@ -6,7 +6,16 @@ import { MAX_NODES, MAX_WEIGHT } from '../../src/replication/cluster/members/clu
 import { MAX_JSON_DEPTH } from '../../src/encoding/codec/json-scan.js';
 import { MAX_TTL_SECONDS } from '../../src/database/commands/command.js';
 import { MAX_READ_BYTES, MAX_PART_READ_BYTES } from '../../src/database/commands/effort.js';
-import { MAX_BATCH_KEYS } from '../../src/database/commands/write-limits.js';
+import { MAX_ETCD_KEY_BYTES } from '../../src/database/commands/etcd/layout.js';
+import { MAX_LEASE_SECONDS, MAX_LEASES } from '../../src/database/commands/etcd/leases.js';
+import { MAX_ETCD_REQUEST_BYTES } from '../../src/database/commands/etcd/spec.js';
+import { MAX_TXN_RESPONSE_BYTES } from '../../src/database/commands/etcd/txn-run.js';
+import { MAX_TXN_ACCESSES, MAX_TXN_OPERATIONS } from '../../src/database/commands/etcd/validate.js';
+import { MAX_OPEN_KEEP_ALIVES } from '../../src/database/etcd/leases/keep-alive-stream.js';
+import { MAX_RANGE_RESPONSE_BYTES } from '../../src/database/etcd/range-reads.js';
+import { MAX_LARGE_RESPONSES } from '../../src/database/etcd/watch/events.js';
+import { DEFAULT_GRPC_LIMITS } from '../../src/platform/grpc/limits.js';
+import { MAX_BATCH_KEYS, MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../../src/database/commands/write-limits.js';
 import { loadConfig } from '../../src/server/config/load.js';
 import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/streams/feeds/definition.js';
 import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/encoding/json/filter/parse-filter.js';
@@ -75,6 +84,25 @@ test('limits.md has the limits and defaults of the code', () => {
     'paths of `groupBy`': MAX_GROUP_PATHS,
     'results of `compute`': MAX_COMPUTED,
     '`timeout` of a query': MAX_TIMEOUT_SECONDS,
+    'etcd key': MAX_ETCD_KEY_BYTES,
+    'etcd request': MAX_ETCD_REQUEST_BYTES,
+    'entries in each list of a Txn': MAX_TXN_OPERATIONS,
+    'comparisons and operations per Txn': MAX_TXN_ACCESSES,
+    'keys in the ranges of a Txn or DeleteRange': MAX_RANGE_ROWS,
+    'data in the ranges of a Txn or DeleteRange': MAX_RANGE_BYTES,
+    'response to a Txn or DeleteRange': MAX_TXN_RESPONSE_BYTES,
+    'response to a Range': MAX_RANGE_RESPONSE_BYTES,
+    leases: MAX_LEASES,
+    'ttl of a lease': MAX_LEASE_SECONDS,
+    'concurrent keep-alives per stream': MAX_OPEN_KEEP_ALIVES,
+    'unread watch responses above 4 MiB per node': MAX_LARGE_RESPONSES,
+    'gRPC connections per node': DEFAULT_GRPC_LIMITS.maxConnections,
+    'open gRPC calls per connection': DEFAULT_GRPC_LIMITS.maxCallsOfConnection,
+    'open gRPC calls per node': DEFAULT_GRPC_LIMITS.maxCalls,
+    'headers of a gRPC call': DEFAULT_GRPC_LIMITS.maxHeaderBytes,
+    'cancelled gRPC calls per connection': DEFAULT_GRPC_LIMITS.resetsPerSecond,
+    'unread responses per gRPC stream': DEFAULT_GRPC_LIMITS.maxUnreadBytesOfCall,
+    'unread gRPC responses per node': DEFAULT_GRPC_LIMITS.maxUnreadBytes,
     feeds: MAX_FEEDS,
     'batch size of a feed': MAX_BATCH_BYTES,
     'concurrent calls per plugin': MAX_PLUGIN_CALLS,
