@@ -8,7 +8,7 @@ import { TLSSocket } from 'node:tls';
 import type { Grpc, GrpcListener, GrpcService } from '../../ports/grpc.js';
 import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
 import { portTaken } from '../http/port-taken.js';
-import { certified } from '../network/certified.js';
+import { certified } from '../network/certificates.js';
 import { secureServer, type NetworkTls } from '../network/secure-sockets.js';
 import { Http2Call, type CallHost } from './http2-call.js';
 import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from './limits.js';

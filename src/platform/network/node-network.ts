@@ -3,7 +3,7 @@
 // all writes of a connection in one callback leave together.
 
 import net from 'node:net';
-import { certified } from './certified.js';
+import { certified } from './certificates.js';
 import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
 import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
