@@ -138,6 +138,8 @@ class NodeGrpcListener implements GrpcListener, CallHost {
       } else {
         stream.respond({ ':status': 415, 'content-type': 'text/plain' });
         if (stream.writable) stream.end(this.service.description);
+        // The limits for calls do not cover such requests, so the connection takes no more of them.
+        session.close();
       }
     });
   }

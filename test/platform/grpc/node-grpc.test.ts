@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
@@ -66,7 +65,8 @@ test('a request that is not gRPC gets an explanation', async (t) => {
   const answer = await fetch(url);
   assert.deepEqual([answer.status, await answer.text()], [505, 'only gRPC']);
   assert.equal(await text(client.session.request({ ':method': 'HEAD' })), '');
-  assert.equal(await text(client.session.request()), 'only gRPC');
+  await until('GOAWAY arrives', () => client.session.closed);
+  assert.equal(await text((await connect(t, url)).session.request()), 'only gRPC');
 });
 
 test('a gRPC status follows the messages, and may have any text', async (t) => {
@@ -153,6 +153,6 @@ test('a gRPC connection is closed if its client sends nothing, or responds to no
   for (const sent of ['', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0']) {
     const socket = net.connect(port, '127.0.0.1').resume();
     socket.write(sent);
-    await once(socket, 'close');
+    await new Promise((resolve) => socket.on('error', resolve).on('close', resolve));
   }
 });

@@ -28,9 +28,10 @@ test('the etcd port of a node', async (t) => {
 
   await t.test('names the command that enables the keyspace, with a code that clients do not retry', async () => {
     const refusal = { code: CODES.failedPrecondition, message: /cairn etcd enable/ };
-    for (const name of ['Put', 'Range', 'Status', 'MemberList'] as const) {
+    for (const name of ['Put', 'Range', 'Status', 'MemberList', 'LeaseGrant', 'LeaseKeepAlive'] as const) {
       await assert.rejects(client.call(name, { key }), refusal);
     }
+    await assert.rejects(client.call('Watch', { createRequest: { key } }), refusal);
   });
   await enableKeyspace(management);
 
