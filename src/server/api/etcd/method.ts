@@ -58,5 +58,5 @@ export type Method = UnaryMethod | StreamMethod;
 export function method<In extends MessageName, Out extends MessageName>(
   definition: UnaryMethod<In, Out> | StreamMethod<In, Out>,
 ): Method {
-  return definition as unknown as Method;
+  return definition;
 }

@@ -31,9 +31,9 @@ export class UnaryCall extends AdmittedCall<UnaryMethod> {
       const request = decodeEtcd(method.request, message);
       if (host.admission.isAudited) this.names = method.audited?.(request) ?? null;
       throwIf(this.refusal() ?? this.rateRefusal(request));
-      const response = await method.call(request, host, this);
+      const response: object = await method.call(request, host, this);
       if (!this.isOpen) this.aborted();
-      else if (this.call.sendLast(this.encode(response as object))) this.count(OK);
+      else if (this.call.sendLast(this.encode(response))) this.count(OK);
       else this.end(responseDropped(method));
     } catch (error) {
       this.endWithThrown(error);

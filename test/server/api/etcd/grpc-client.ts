@@ -132,8 +132,7 @@ export class EtcdStream<Name extends MethodName> {
   }
 
   send(request: RequestOf<Name>): void {
-    if (this.raw.writable)
-      this.raw.write(withPrefix(encodeEtcd<MessageName>(METHODS[this.#name][1], request as object)));
+    if (this.raw.writable) this.raw.write(withPrefix(encodeEtcd<MessageName>(METHODS[this.#name][1], request)));
   }
 
   /** After the last response, rejects with the status of the call, whose code may be 0. */
