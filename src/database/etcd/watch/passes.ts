@@ -117,7 +117,7 @@ export class Passes {
   /** Resolves with the revision that the watchers have reached. */
   async #pass(): Promise<Revision> {
     const upTo = this.#watches.etcd.resolve();
-    const due = [...this.#behind].filter(({ after, watch }) => after < Math.min(upTo, watch.topic.newest));
+    const due = [...this.#behind].filter((watcher) => watcher.mayLackEvents(upTo));
     for (const batch of batchesOf(due)) await this.#advance(batch, upTo);
     for (const watcher of this.#behind) {
       const { topic } = watcher.watch;
@@ -133,7 +133,7 @@ export class Passes {
     const { etcd, clock } = this.#watches;
     const keys = keysOf(batch);
     for (const oldest of batch) {
-      while (oldest.after < upTo && this.#behind.has(oldest)) {
+      while (oldest.mayLackEvents(upTo) && this.#behind.has(oldest)) {
         const list = await etcd.read(keys, oldest.after, upTo).catch(errorOrThrow);
         if (!(list instanceof CairnError)) await this.#distribute(batch, keys, list.changes, list.to);
         else if (list.code === 'history_gone') await this.#listener.cancel(oldest, list);

@@ -30,6 +30,11 @@ export class Watcher implements TopicListener {
     this.allowsFragments = fragment;
   }
 
+  /** `upTo` is a resolved revision. */
+  mayLackEvents(upTo: Revision): boolean {
+    return this.after < Math.min(upTo, this.watch.topic.newest);
+  }
+
   changedAfter(revision: Revision): void {
     this.after = Math.max(this.after, revision);
     this.onChanged?.(this);
