@@ -112,6 +112,14 @@ export class ChangeReader {
       return { changes: [], to: request.upTo, within: null };
     }
     const checkReplicas = this.#replicaCheck(partitions);
+    if (isEtcd && asksOnlyForPrevious(request)) {
+      // A revision may delete 100,000 keys. Examining all of them for each part would take quadratic time.
+      const keys = request.ranges.map(({ startKey }) => startKey);
+      const found = await stored.versionsAt(partitions[0]!, keys, request.upTo);
+      const completed = await stored.withPrevious(found, maxBytes, true, true);
+      checkReplicas();
+      return completed;
+    }
     const inMemory = partitions.filter((partition) => recent.hasAllAfter(partition, after, request.recordedFrom));
     const others = without(partitions, inMemory);
     const lists: ChangeList[] = [];
@@ -152,7 +160,11 @@ export class ChangeReader {
     const { partition, revision } = changes[from]!;
     const isAlike = (change: Change): boolean =>
       change.partition === partition && change.revision === revision && change.previous === undefined;
-    const wanted = takeWhile(changes.slice(from, from + MAX_PREVIOUS), isAlike);
+    const alike = takeWhile(changes.slice(from, from + MAX_PREVIOUS), isAlike);
+    // Another node returns etcd keys in ascending order, which a Txn need not have.
+    const ascends = (change: Change, i: number): boolean =>
+      i === 0 || compareBytes(keyOf(alike[i - 1]!), keyOf(change)) < 0;
+    const wanted = isEtcd ? takeWhile(alike, ascends) : alike;
     if (groups[partition]!.appliedIndex < indexOf(partition)) return this.#previousElsewhere(wanted, indexOf, isEtcd);
     try {
       const checkReplicas = this.#replicaCheck([partition]);
@@ -197,6 +209,12 @@ export class ChangeReader {
       if (partitions.some((partition, i) => groups[partition]!.replicaId !== replicas[i])) throw replicaLeft();
     };
   }
+}
+
+/** Whether a request names a few single keys at one revision, as the requests of `previous` do. */
+function asksOnlyForPrevious({ withPrevious, partitions, ranges, after, upTo }: ChangesRequest): boolean {
+  if (!withPrevious || upTo !== after + 1 || partitions.length !== 1 || ranges.length > MAX_PREVIOUS) return false;
+  return ranges.every(({ startKey, endKey }) => endKey !== null && compareBytes(endKey, keyAfter(startKey)) === 0);
 }
 
 function takeWhile<T>(items: readonly T[], holds: (item: T, index: number) => boolean): readonly T[] {

@@ -1,8 +1,8 @@
 // The changes of the etcd keyspace, for the watches of the etcd API.
 //
 // An etcd key has no expiry and no intent, so each of its changes is an entry of one partition. For these keys, the
-// applied revision of the local replica is resolved without a round. Other keys share the partition, so this class keeps
-// its own resolved revision. The rounds of the change feed advance it if the local replica lags or is absent.
+// applied revision of the local replica is resolved without a round. Other keys share the partition, so this class
+// keeps its own resolved revision. The rounds of the change feed advance it if the local replica lags or is absent.
 
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { Revision } from '../../base/times.js';
@@ -42,8 +42,8 @@ export class EtcdChanges {
   }
 
   /**
-   * Advances the resolved revision and returns it. The result may be a closed timestamp above the last entry, so it must
-   * not reach a client. Do not call this while an entry is being applied.
+   * Advances the resolved revision and returns it. The result may be a closed timestamp above the last entry, so it
+   * must not reach a client. Do not call this while an entry is being applied.
    */
   resolve(): Revision {
     const { feed } = this.#options;

@@ -92,6 +92,33 @@ export class StoredChanges {
     });
   }
 
+  /** Lists the writes of one revision to these keys, with one lookup for each key. */
+  versionsAt(partition: number, keys: readonly Uint8Array[], revision: Revision): Promise<ChangeList> {
+    return this.#pinning(revision - 1, async () => {
+      const changes: Change[] = [];
+      for (const key of keys) {
+        const found = await this.#read(partition, key, revision);
+        if (found?.revision !== revision) continue;
+        const bytes = Buffer.concat([key, found.record]);
+        const layout = {
+          keyStart: 0,
+          keyLength: key.length,
+          recordStart: key.length,
+          recordLength: found.record.length,
+        };
+        changes.push({
+          kind: kindOfRecord(found.record, 0, revision),
+          revision,
+          partition,
+          bytes,
+          ...layout,
+          position: null,
+        });
+      }
+      return { changes, to: revision, within: null };
+    });
+  }
+
   async #addVersions(partition: number, index: VersionIndex, slice: Slice, pin: RevisionPin): Promise<void> {
     const { replicas, ranges, after } = index.scope;
     const space = spaceOf(replicas.get(partition)!, USER_DATA);

@@ -309,6 +309,18 @@ test('a large revision is one response, or consecutive fragments', () =>
     }
   }));
 
+test('a node without a replica gets the previous values of a revision without a scan for each part', (t) =>
+  WatchWorld.play(4, {}, async (world) => {
+    for (const i of numbers(20)) await world.write(put(`k${i}`, 'x'.repeat(5000)));
+    const startRevision = await world.write(remove('k', 'l'));
+    const scans = t.mock.method(nodeOf(world.leader).watches.stored, 'versions');
+    const client = world.connect(world.withoutReplica);
+    await client.create({ ...ALL, startRevision, prevKv: true });
+    await client.progress();
+    assert.equal(client.events().filter(({ prevKv }) => prevKv!.value.length === 5000).length, 20);
+    assert.equal(scans.mock.callCount(), 1);
+  }));
+
 test('a watcher needs the right to read its keys, and ends when the user loses that right', () =>
   WatchWorld.play(1, {}, async (world) => {
     const { known } = nodeOf(world.leader).access;
