@@ -7,10 +7,11 @@
  * - Bytes beyond ASCII in a request line are percent-encoded. The parser refuses them, but curl
  *   sends them.
  */
-import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { HTTP_TIMEOUT_MS, MAX_HEAD_BYTES, MAX_HEADERS, MIN_BODY_PROGRESS_BYTES } from '../../ports/http.js';
+import { STATUS_CODES } from './node-http-library.js';
 import { NodeRequest } from './node-request.js';
 import { NodeResponse } from './node-response.js';
 import type { Router } from './router.js';

@@ -1,10 +1,11 @@
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
 import { MAX_HEAD_BYTES, type Http, type HttpListener, type HttpRoute } from '../../ports/http.js';
 import { secureServer } from '../network/secure-sockets.js';
 import type { HttpOptions } from './http-options.js';
 import { NodeHttpConnection } from './node-http-connection.js';
+import { createServer } from './node-http-library.js';
 import { portTaken } from './port-taken.js';
 import { Router } from './router.js';
 
