@@ -11,6 +11,12 @@ export function nextTurn(clock: Pick<Clock, 'defer'>): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve));
 }
 
+/** Like `nextTurn`, but all callers of a turn share one promise, and so continue directly after each other. */
+export function sharedNextTurn(clock: Pick<Clock, 'defer'>): () => Promise<void> {
+  let turn: Promise<void> | null = null;
+  return () => (turn ??= nextTurn(clock).then(() => void (turn = null)));
+}
+
 /** The time slice of a long loop: `if (slice.step()) await slice.turn()`. */
 export interface TimeSlice {
   readonly startedMs: number;

@@ -22,6 +22,7 @@ export interface CallHost extends MethodHost {
   readonly budget: BodyBudget;
   readonly features: Features;
   readonly logger: Logger;
+  readonly nextTurn: () => Promise<void>;
 }
 
 /** What the calls of one connection share. */

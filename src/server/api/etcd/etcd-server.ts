@@ -3,6 +3,7 @@ import { MAX_ETCD_REQUEST_BYTES } from '../../../database/commands/etcd/spec.js'
 import { succeedsWithin } from '../../../ports/backoff.js';
 import type { Timer } from '../../../ports/clock.js';
 import type { Grpc, GrpcCall, GrpcClient, GrpcListener, GrpcReceiver } from '../../../ports/grpc.js';
+import { sharedNextTurn } from '../../../ports/slice.js';
 import type { Metrics } from '../../observability/metrics.js';
 import { UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
 import { Admission, MAX_AUDITED_ID_LENGTH, type AdmissionOptions } from '../admission.js';
@@ -52,6 +53,7 @@ export class EtcdServer {
       admission: new Admission(options),
       budget: new BodyBudget(MAX_REQUESTS_BYTES),
       members: new Members(options, options.etcd.keyspace),
+      nextTurn: sharedNextTurn(options.clock),
       streams: new Set(),
     };
     const metrics = options.metrics.addProtocol('etcd', statusOfOutcome);

@@ -8,7 +8,7 @@ import type { UnaryMethod } from './method.js';
 /** The memory of a running call beside its request. It bounds the calls that still run after they were cancelled. */
 const CALL_BYTES = 4 << 10;
 
-/** A call with one request and one response. It runs as soon as the request is complete. */
+/** A call with one request and one response. */
 export class UnaryCall extends AdmittedCall<UnaryMethod> {
   #hasRequest = false;
 
@@ -28,6 +28,8 @@ export class UnaryCall extends AdmittedCall<UnaryMethod> {
     const overload = host.budget.grow(0, bytes);
     if (overload !== null) return this.end(overload);
     try {
+      // The calls of a turn run together. Alternating with the code of HTTP/2 would empty the CPU's caches for each call.
+      await host.nextTurn();
       const request = decodeEtcd(method.request, message);
       if (host.admission.isAudited) this.names = method.audited?.(request) ?? null;
       throwIf(this.refusal() ?? this.rateRefusal(request));
