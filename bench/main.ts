@@ -24,7 +24,7 @@ const USAGE = `npm run bench [-- OPTION...]
                     files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
   --fill-gb N       GB that the row write-amplification writes (5; with --quick 0.05)
-  --keys N          keys of the rows large-* (3000000) and capacity (30000000)
+  --keys N          keys of the rows large-* (3000000), capacity (30000000) and etcd-kubernetes-* (10000)
   --seconds N       length of a round (3)
   --json FILE       write every round of every figure as JSON, after each row
   --chart FILE      draw the comparisons with etcd and MongoDB as SVG

@@ -27,6 +27,7 @@ export interface CairnCluster {
 export async function startCairnCluster(
   { folder, quick, say }: Pick<Bench, 'folder' | 'quick' | 'say'>,
   partitions = 64,
+  flags: readonly string[] = [],
 ): Promise<CairnCluster> {
   const firstPort = await localPort(NODES.length);
   const members = NODES.map((name, i) => `${name}=127.0.0.1:${firstPort + i}`).join(',');
@@ -37,6 +38,7 @@ export async function startCairnCluster(
         `--peer-port=${firstPort + i}`,
         `--cluster=${members}`,
         `--partitions=${partitions}`,
+        ...flags,
       ]),
     ),
   );

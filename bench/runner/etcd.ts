@@ -34,6 +34,10 @@ export class Etcd {
     this.#members = members;
   }
 
+  get endpoints(): string[] {
+    return this.#members.map(({ client }) => `http://${client}`);
+  }
+
   get leader(): Target {
     const cpuMs = (): number => this.#children.reduce((sum, child) => sum + child.cpuMs(), 0);
     return { protocol: 'grpc', port: this.#leaderPort, cpuMs };
@@ -90,16 +94,21 @@ export class Etcd {
   }
 
   async fill(items: readonly Item[]): Promise<void> {
-    const requests = Array.from({ length: Math.ceil(items.length / PUTS_PER_TRANSACTION) }, (_, i) =>
-      etcdTxn(items.slice(i * PUTS_PER_TRANSACTION, (i + 1) * PUTS_PER_TRANSACTION)),
-    );
-    await replayAll(this.leader, requests, FILL_CONNECTIONS);
+    await putAll(this.leader, items);
     await this.restart();
   }
 
   async stop(): Promise<void> {
     await Promise.all(this.#children.map((child) => child.stop('SIGKILL')));
   }
+}
+
+/** Stores the items through etcd's API, in transactions. */
+export async function putAll(target: Target, items: readonly Item[]): Promise<void> {
+  const requests = Array.from({ length: Math.ceil(items.length / PUTS_PER_TRANSACTION) }, (_, i) =>
+    etcdTxn(items.slice(i * PUTS_PER_TRANSACTION, (i + 1) * PUTS_PER_TRANSACTION)),
+  );
+  await replayAll(target, requests, FILL_CONNECTIONS);
 }
 
 interface EndpointStatus {

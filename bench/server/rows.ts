@@ -6,6 +6,9 @@ import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
 import { encryption } from './encryption.js';
 import { engine } from './engine.js';
+import { etcdCalls } from './etcd/calls.js';
+import { etcdGrowth } from './etcd/growth.js';
+import { kubernetes } from './etcd/kubernetes.js';
 import { feeds } from './feeds.js';
 import { httpGet } from './http-get.js';
 import { httpPut } from './http-put.js';
@@ -62,6 +65,9 @@ export const rows: readonly Row[] = [
   memory,
   ...threeNodes,
   ...transactions,
+  ...etcdCalls,
+  ...kubernetes,
+  etcdGrowth,
   ...autocannon,
   ...retries,
   ...watch,
