@@ -1,5 +1,6 @@
 import { revisionAtMs, revisionToMs } from '../../src/base/times.js';
 import { endOf } from '../../src/database/commands/content.js';
+import type { EtcdFields } from '../../src/storage/lsm/record.js';
 import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.js';
 import { shorten, type Operation } from './operation.js';
 import { isInRange, type Scan, type ScanItem } from './scan.js';
@@ -8,6 +9,7 @@ import type { Transaction } from './transaction.js';
 export interface RestoredItem extends ScanItem {
   /** 0: it never expires. */
   readonly expiresAtMs: number;
+  readonly etcd?: Omit<EtcdFields, 'position'> | undefined;
 }
 
 /** All keys that a backup restores at a revision, also those that have expired by then. */

@@ -66,6 +66,27 @@ export function valueText(json: unknown): string {
   return typeof json === 'string' ? json : JSON.stringify(json);
 }
 
+/** A client begins each value that is not JSON with this text. */
+export const RAW_PREFIX = 'raw ';
+
+/** As `valueText`, for a stored value. */
+export function storedText(bytes: Uint8Array): string {
+  const text = Buffer.from(bytes).toString();
+  return text.startsWith(RAW_PREFIX) ? text : valueText(JSON.parse(text));
+}
+
+/** The value in a line of an export or a feed. */
+export interface ValueJson {
+  readonly value?: unknown;
+  readonly valueBase64?: string | undefined;
+}
+
+/** As `valueText`, for a line. Null if the line has no value. */
+export function lineText({ value, valueBase64 }: ValueJson): string | null {
+  if (valueBase64 !== undefined) return Buffer.from(valueBase64, 'base64').toString();
+  return value === undefined || value === null ? null : valueText(value);
+}
+
 /** Shows only the begin of a long value. It is different for each value. */
 export function shorten(value: string): string {
   return value.length <= SHOWN_CHARACTERS ? value : `${value.slice(0, SHOWN_CHARACTERS)}... (${value.length})`;

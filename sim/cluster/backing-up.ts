@@ -17,7 +17,7 @@ import type { NodeJobs } from '../../src/server/node/node-jobs.js';
 import type { BackupTarget } from '../../src/ports/backup-target.js';
 import type { BackupClaim, Restored, RestoredItem } from '../checkers/backups.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
-import { valueText } from '../checkers/operation.js';
+import { storedText } from '../checkers/operation.js';
 import { checkRetention } from '../checkers/retention.js';
 import { JobOwners } from '../checkers/job-owners.js';
 import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
@@ -312,6 +312,8 @@ export class BackingUp {
 
 function shown({ key, revision, value }: PastItem): RestoredItem[] {
   if (value === null) return [];
-  const text = valueText(JSON.parse(Buffer.from(value.bytes).toString()));
-  return [{ key: key.toString(), value: text, revision, expiresAtMs: value.expiresAt?.getTime() ?? 0 }];
+  const text = storedText(value.bytes);
+  return [
+    { key: key.toString(), value: text, revision, expiresAtMs: value.expiresAt?.getTime() ?? 0, etcd: value.etcd },
+  ];
 }

@@ -1,5 +1,6 @@
 import type { AccessCall, AccessChange } from '../checkers/access.js';
 import type { Restored } from '../checkers/backups.js';
+import type { NativeViews } from '../checkers/etcd/native-views.js';
 import type { Call, Operation, Outcome } from '../checkers/operation.js';
 import type { Scan } from '../checkers/scan.js';
 import type { Sighting } from '../checkers/sighting.js';
@@ -37,6 +38,8 @@ export class ClientHistory {
   readonly accessChanges: AccessChange[] = [];
   readonly accessCalls: AccessCall[] = [];
   readonly restored: Restored[] = [];
+  /** In a run with the etcd keyspace, it takes the keys of the keyspace out of what the clients have seen. */
+  etcdViews: NativeViews | null = null;
   /** Answers that were neither 'failed' nor 'unknown'. */
   answered = 0;
   readonly #nowMs: () => number;
@@ -122,7 +125,12 @@ export class ClientHistory {
     const { at, items, coveredTo: endKey } = outcome;
     const isLatest = subject.at === null;
     const { startKey } = subject;
-    this.scans.push({ id, client, startKey, endKey, at, isLatest, items, invoked, returned: this.point() });
+    const scan = { id, client, startKey, endKey, at, isLatest, items, invoked, returned: this.point() };
+    this.scans.push(this.etcdViews?.scan(scan) ?? scan);
+  }
+
+  addWatches(watches: readonly Watched[]): void {
+    for (const watch of watches) this.watches.push(this.etcdViews?.watch(watch) ?? watch);
   }
 
   beginStaleRead(client: number, key: string): StartedStaleRead {

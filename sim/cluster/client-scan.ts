@@ -2,6 +2,7 @@ import { ByteWriter } from '../../src/encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../src/encoding/codec/items/item-line.js';
 import type { StoredItem as ServiceItem } from '../../src/encoding/codec/versions.js';
 import type { Scan, ScanOptions } from '../../src/database/reads/scan.js';
+import { lineText, storedText } from '../checkers/operation.js';
 import type { ScanItem } from '../checkers/scan.js';
 import type { ScanOutcome, ScanRange } from './cluster-client.js';
 import type { ClientCalls } from './front-door.js';
@@ -68,8 +69,8 @@ async function readExport(service: ClientCalls, range: ScanOptions): Promise<Pag
       .split('\n')
       .slice(0, -1)
       .map((line) => {
-        const { key, value, revision } = JSON.parse(line) as ScanItem;
-        return { key, value, revision };
+        const json = JSON.parse(line) as ScanItem;
+        return { key: json.key, value: lineText(json)!, revision: json.revision };
       });
     counting = await service.openScan({ ...range, at, keysOnly: true, countOnly: true });
     let keys = 0;
@@ -92,7 +93,7 @@ async function readPage(service: ClientCalls, range: ScanOptions, limit: number)
       found.push(...(await collectItems(scan, limit - found.length, MAX_PAGE_BYTES)));
     const items = found.map(({ key, value, revision }) => ({
       key: Buffer.from(key).toString(),
-      value: JSON.parse(Buffer.from(value).toString()) as string,
+      value: storedText(value),
       revision,
     }));
     return { at: scan.revision, items, done: scan.done };

@@ -87,8 +87,8 @@ export class RaftWatch {
   readonly #handedOver = new Map<number, number>();
   /** Called in the middle of the election. */
   onElection: (election: Election) => void = () => {};
-  onEntry: OnEntry = () => {};
-  onApplied: OnApplied = () => {};
+  readonly onEntry: OnEntry[] = [];
+  readonly onApplied: OnApplied[] = [];
   readonly #ceiling: ClockCeiling | null;
 
   constructor(reached: Reached, ceiling: ClockCeiling | null, fail: (error: unknown) => void, onNews: OnNews) {
@@ -134,7 +134,7 @@ export class RaftWatch {
       const { index, term, revision } = entry;
       const seen = this.#current.get(group);
       if (seen !== undefined) this.#check(() => this.#applied(seen, index, term, revision));
-      this.onApplied(group.groupId, index, term);
+      for (const hear of this.onApplied) hear(group.groupId, index, term);
       applied(entry);
     };
   }
@@ -188,7 +188,7 @@ export class RaftWatch {
     const entries: LogEntry[] = [];
     for (let index = base + 1; index <= raft.lastIndex; index++) {
       entries.push(entryAt(raft, index));
-      this.onEntry(group.groupId, raft.entry(index), raft.termAt(index - 1));
+      for (const hear of this.onEntry) hear(group.groupId, raft.entry(index), raft.termAt(index - 1));
     }
     this.#invariants?.recovered(group.groupId, name, {
       term,
@@ -334,7 +334,7 @@ export class RaftWatch {
     }
     for (let index = same + 1; index <= lastIndex; index++) {
       this.#invariants?.appended(group, name, entryAt(raft, index));
-      this.onEntry(group, raft.entry(index), raft.termAt(index - 1));
+      for (const hear of this.onEntry) hear(group, raft.entry(index), raft.termAt(index - 1));
       const { revision } = raft.entry(index);
       if (raft.role === 'leader') this.#ceiling?.check(revision, `group ${group}, ${name} appends: revision`);
       if (raft.role === 'leader' && revision <= seen.lowestRevision) {

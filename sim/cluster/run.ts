@@ -8,6 +8,7 @@ import { checkHistory } from './check-history.js';
 import { checkVersions } from './check-versions.js';
 import { ClientHistory } from './client-history.js';
 import type { KeyFault } from './encryption/encrypting.js';
+import { EtcdWorkload } from './etcd/etcd-workload.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
@@ -155,6 +156,9 @@ export async function runCluster({
   const setup = features.queries ? { queries: drawQuerySetup(queryDice) } : null;
   const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...setup });
   const queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
+  const etcdDice = diceOf('etcd', seed).fork();
+  const etcd = features.etcd ? new EtcdWorkload({ cluster, scheduler, prng: etcdDice, slowness: 1 }) : null;
+  history.etcdViews = etcd?.views ?? null;
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && !features.backups;
@@ -196,7 +200,7 @@ export async function runCluster({
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries };
+    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
@@ -279,6 +283,7 @@ interface Others {
   readonly keyReuse: KeyReuse | null;
   readonly hotKeys: HotKeys | null;
   readonly queries: QueryWorkload | null;
+  readonly etcd: EtcdWorkload | null;
 }
 
 interface Plan {
@@ -296,7 +301,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, attached, keyReuse, hotKeys, queries }: Others,
+  { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -307,6 +312,7 @@ async function live(
         () => void probes.push(workload.once(PROBE_CLIENT + i, client)),
       );
     }
+    etcd?.probe(node, withinMs);
   };
   const ambushes = new Ambushes(cluster, scheduler, reached);
   watchFailpoints(ambushes);
@@ -322,6 +328,7 @@ async function live(
   keyReuse?.start();
   hotKeys?.start();
   queries?.start();
+  etcd?.start();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
   const all = [...plan.faults, ...plan.keyFaults, ...plan.ambushes];
@@ -368,6 +375,7 @@ async function live(
   workload.stop();
   standing.stop();
   if (queries !== null) await scheduler.run(queries.stop(), STUCK_MS);
+  const lastEtcdWrite = etcd === null ? 0 : await scheduler.run(etcd.finish(), STUCK_MS);
   await scheduler.run(running, STUCK_MS);
   if (hotKeys !== null) await scheduler.run(hotKeys.check(), STUCK_MS);
   if (keyReuse !== null) await scheduler.run(keyReuse.check(), STUCK_MS);
@@ -376,13 +384,13 @@ async function live(
   const final = await scheduler.run(workload.readAll(cluster.client(), 20), STUCK_MS);
   if (final === undefined) throw new Error('liveness: not every key could be read after everything was healed');
   const reachedAt = (wallMs: number): number => cluster.clocks.reachedAtMs(wallMs) * 1000;
-  const newest = Math.max(0, ...[...final.values()].map((value) => value?.revision ?? 0));
+  const newest = Math.max(lastEtcdWrite, ...[...final.values()].map((value) => value?.revision ?? 0));
   for (const each of watchings) each.hurry();
   const areTold = await scheduler.runUntil(() => watchings.every(({ told }) => told >= newest), REPLACE_MS);
   for (const each of watchings) each.stop();
   if (!areTold) throw new Error(`liveness: not every watch has told the last write ${REPLACE_MS} ms after it`);
   await scheduler.run(watching, STUCK_MS);
-  for (const { stories } of watchings) history.watches.push(...stories);
+  for (const { stories } of watchings) history.addWatches(stories);
   const clockSlack = faults.has('clock-drift') ? SLOWEST_CLOCK : 1;
   const authMaxAgeMs = (cluster.authMaxAgeMs + AUTH_AGE_POLL_MS) * clockSlack;
   checkHistory(history, final, clockSlack, reachedAt, authMaxAgeMs);
@@ -410,6 +418,7 @@ async function live(
   const isQuiet = (): boolean => !cluster.hosts.some(({ isLeaving }) => isLeaving) && areLevel(cluster) && knowRights();
   await scheduler.runUntil(isQuiet, REPLACE_MS);
   await scheduler.run(checkSameState(cluster, workload.keys), STUCK_MS);
+  if (etcd !== null) await scheduler.run(etcd.checkCopies(), STUCK_MS);
   await scheduler.run(checkVersions(cluster, history.operations, reached), STUCK_MS);
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   await checkLogsShrink(cluster, scheduler);

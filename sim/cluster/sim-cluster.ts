@@ -196,7 +196,7 @@ export class SimCluster {
       wallMs: () => new Map(this.hosts.map(({ name, machine }) => [name, machine.clock.wallMs()])),
       groups: this.#clockVoters(),
       nowMs: () => scheduler.nowMs,
-      fastestRate: swarm.faults.has('clock-drift') ? FASTEST_CLOCK : 1,
+      fastestRate: this.fastestClock,
     });
     this.#watch = new RaftWatch(
       reached,
@@ -283,11 +283,11 @@ export class SimCluster {
   }
 
   watchEntries(hear: OnEntry): void {
-    this.#watch.onEntry = hear;
+    this.#watch.onEntry.push(hear);
   }
 
   watchApplied(hear: OnApplied): void {
-    this.#watch.onApplied = hear;
+    this.#watch.onApplied.push(hear);
   }
 
   /** Where a range of ordinary clients begins on the wire, if they ask for one from `startKey` on. */
@@ -297,6 +297,11 @@ export class SimCluster {
 
   get groups(): number {
     return this.#swarm.groups;
+  }
+
+  /** How many times faster than the simulated time a node's clock may run. */
+  get fastestClock(): number {
+    return this.#swarm.faults.has('clock-drift') ? FASTEST_CLOCK : 1;
   }
 
   /** Of the logs. */

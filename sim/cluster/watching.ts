@@ -5,6 +5,7 @@ import { recordExpiresAt } from '../../src/storage/lsm/record.js';
 import { RecordView } from '../../src/database/reads/record-view.js';
 import type { Change } from '../../src/database/watch/change.js';
 import type { WatchEvent } from '../../src/database/watch/watch.js';
+import { storedText } from '../checkers/operation.js';
 import { compareKeys, type ScanItem } from '../checkers/scan.js';
 import type { Watched, WatchedEvent } from '../checkers/watched.js';
 import type { Scheduler } from '../ports/scheduler.js';
@@ -212,5 +213,5 @@ export function eventOf(change: Change, toldBefore: number): WatchedEvent {
 }
 
 function valueOf({ bytes, start, length }: VersionView): string {
-  return JSON.parse(Buffer.from(bytes.subarray(start, start + length)).toString()) as string;
+  return storedText(bytes.subarray(start, start + length));
 }

@@ -6,12 +6,14 @@ import { modelMatches } from '../queries/filter-model.js';
 import type { BackupClaim, Restored } from '../backups.js';
 import type { FeedFolder } from '../feed-files.js';
 import { receive, type FeedRun } from '../feeds.js';
-import { shorten } from '../operation.js';
+import { RAW_PREFIX, shorten } from '../operation.js';
 import type { RowHistory } from '../queries/row-history.js';
 import type { Row } from '../queries/written-entries.js';
 import { isInRange } from '../scan.js';
 import type { Watched } from '../watched.js';
 import { eventsOf } from './source-history.js';
+
+const ETCD_FIELDS = ['createRevision', 'version', 'lease'] as const;
 
 type Range = Pick<Watched, 'startKey' | 'endKey'>;
 
@@ -25,8 +27,12 @@ interface Fact {
 
 export function findInFeedRun(run: FeedRun, history: RowHistory): string | null {
   const { story, problem } = receive(run);
-  const found = problem ?? (story && (findInState(story, history) ?? findInEvents(story, history)));
+  const found = problem ?? (story && findInStory(story, history));
   return found && `${run.name}: ${found}`;
+}
+
+export function findInStory(story: Watched, history: RowHistory): string | null {
+  return findInState(story, history) ?? findInEvents(story, history);
 }
 
 function findInState(story: Watched, history: RowHistory): string | null {
@@ -82,7 +88,10 @@ export function findInRestore({ at, items }: Restored, history: RowHistory): str
   const problem = difference(`the restore @${at}`, rows.map(factOf), items, isLive);
   if (problem !== null) return problem;
   for (const item of items) {
-    const { expiresAt } = history.newest(item.key, at)!;
+    const { expiresAt, etcd } = history.newest(item.key, at)!;
+    const field = ETCD_FIELDS.find((name) => item.etcd?.[name] !== etcd?.[name]);
+    if (field !== undefined)
+      return `${describe(item)} has the ${field} ${item.etcd?.[field]}, expected ${etcd?.[field]}`;
     const expectedMs = expiresAt === Infinity ? 0 : revisionToMs(expiresAt);
     if (item.expiresAtMs !== expectedMs)
       return `${describe(item)} expires at ${item.expiresAtMs} ms, expected ${expectedMs}`;
@@ -116,7 +125,7 @@ function difference(
 }
 
 function matches({ filter }: Watched, value: string | null): boolean {
-  return filter === undefined || (value !== null && modelMatches(filter, value));
+  return filter === undefined || (value !== null && !value.startsWith(RAW_PREFIX) && modelMatches(filter, value));
 }
 
 function keysIn(range: Range, history: RowHistory): string[] {

@@ -1,10 +1,13 @@
 import { assert } from '../../../src/base/assert.js';
 import { RowReader } from '../../../src/replication/groups/rows.js';
 import {
+  hasEtcdFields,
   isTombstone,
   recordContentType,
+  recordEtcdFields,
   recordExpiresAt,
   recordPayloadStart,
+  type EtcdFields,
 } from '../../../src/storage/lsm/record.js';
 import type { Entry } from '../../../src/replication/raft/entry.js';
 
@@ -19,6 +22,7 @@ export interface Row {
   readonly isJson: boolean;
   /** Infinity if it never expires. */
   readonly expiresAt: number;
+  readonly etcd?: EtcdFields;
 }
 
 export interface WrittenEntry {
@@ -81,6 +85,7 @@ function rowsOf(data: Uint8Array, entryRevision: number): Row[] {
       payload: isTombstone(data, recordStart) ? null : bytes.toString('utf8', payloadStart, recordStart + recordLength),
       isJson: recordContentType(data, recordStart) === '',
       expiresAt: recordExpiresAt(data, recordStart) || Infinity,
+      ...(hasEtcdFields(data, recordStart) && { etcd: recordEtcdFields(data, recordStart) }),
     });
   }
   return rows;

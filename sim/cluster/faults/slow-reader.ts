@@ -2,6 +2,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../prng.js';
 import { collectItems } from '../../../src/database/reads/scan-items.js';
 import type { Scan } from '../../../src/database/reads/scan.js';
+import { storedText } from '../../checkers/operation.js';
 import type { ScanItem } from '../../checkers/scan.js';
 import type { ScanRange } from '../cluster-client.js';
 import type { PlannedFault } from '../fault-plan.js';
@@ -103,8 +104,7 @@ async function readSome(
     arriving(running, () => collectItems(scan, limit, MAX_BYTES)),
   );
   for (const { key, value, revision } of found ?? []) {
-    const text = JSON.parse(Buffer.from(value).toString()) as string;
-    items.push({ key: Buffer.from(key).toString(), value: text, revision });
+    items.push({ key: Buffer.from(key).toString(), value: storedText(value), revision });
   }
   return found !== null;
 }

@@ -37,14 +37,19 @@ export class ClientOracle implements Oracle {
     return this.#history.scans.map(({ at }) => at);
   }
 
-  checkFeeds(runs: readonly FeedRun[], folders: readonly FeedFolder[]): void {
-    const { operations, scans, transactions, watches } = this.#history;
+  checkFeeds(wholeRuns: readonly FeedRun[], wholeFolders: readonly FeedFolder[]): void {
+    const { operations, scans, transactions, watches, etcdViews } = this.#history;
+    const runs = wholeRuns.map((run) => etcdViews?.feedRun(run) ?? run);
+    const folders = wholeFolders.map((folder) => etcdViews?.feedFolder(folder) ?? folder);
     const calls = { operations, scans, transactions };
     const problem = checkFeeds(runs, watches, calls) ?? checkFeedFolders(folders, calls);
     if (problem !== null) throw new HistoryViolation('feed', problem);
   }
 
-  async checkBackup(restored: readonly Restored[], claims: readonly BackupClaim[]): Promise<void> {
+  async checkBackup(wholeStates: readonly Restored[], claims: readonly BackupClaim[]): Promise<void> {
+    const { etcdViews } = this.#history;
+    const restored = wholeStates.map((state) => etcdViews?.restore(state) ?? state);
+    etcdViews?.backupClaims(claims);
     this.#history.restored.push(...restored);
     for (const { at } of restored) await this.#scanAt(at);
     const { operations, scans, transactions } = this.#history;

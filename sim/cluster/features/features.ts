@@ -3,7 +3,7 @@
 
 import { Prng } from '../../prng.js';
 
-export const FEATURES = ['zones', 'queries', 'feeds', 'encryption', 'backups', 'mirrors'] as const;
+export const FEATURES = ['zones', 'queries', 'feeds', 'encryption', 'backups', 'mirrors', 'etcd'] as const;
 
 export type Feature = (typeof FEATURES)[number];
 export type Features = Readonly<Record<Feature, boolean>>;
@@ -18,8 +18,9 @@ const SHARES: Readonly<Record<Feature, number>> = {
   encryption: 0.25,
   backups: 0.3,
   mirrors: 0.15,
+  etcd: 0.25,
 };
-/** With those shares all features would meet in one seed of 30,000. So one seed in six has most of them. */
+/** With those shares all features would meet in one seed of 120,000. So one seed in six has most of them. */
 const CROWDED_EVERY = 6;
 const CROWDED_SHARE = 0.75;
 const CROWDED_SEEDS = 2 ** 38;
@@ -31,6 +32,7 @@ const FIRST_SEEDS: Readonly<Record<Feature, number>> = {
   encryption: 2 ** 50,
   backups: 2 ** 45,
   mirrors: 2 ** 48,
+  etcd: 2 ** 36,
 };
 
 /** The generator for all choices of one feature in one run. */

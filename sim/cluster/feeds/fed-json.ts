@@ -2,17 +2,17 @@
 import { gunzipSync } from 'node:zlib';
 import type { FedFile } from '../../checkers/feed-files.js';
 import type { FedBatch, FedChange } from '../../checkers/feeds.js';
-import { valueText } from '../../checkers/operation.js';
+import { lineText, type ValueJson } from '../../checkers/operation.js';
 
-interface ChangeJson {
+interface ChangeJson extends ValueJson {
   readonly type: FedChange['kind'];
   readonly key?: string;
   /** The key of a delete in a file. */
   readonly delete?: string;
-  readonly value?: unknown;
   readonly revision: number;
   readonly expiresAt?: string;
-  readonly previous?: unknown;
+  /** A JSON value, or an object with `valueBase64` for a raw value. */
+  readonly previous?: ValueJson | null;
 }
 
 /** Whether the checkers know this key. They know no documents. */
@@ -24,11 +24,13 @@ export interface Message extends Omit<FedBatch, 'claimedBefore'> {
 
 export function messageOf(body: string, hasPrevious: boolean, isChecked: IsChecked): Message {
   const { data } = JSON.parse(body) as { data: { run: number; revision: number; changes: ChangeJson[] } };
-  const changes = data.changes.flatMap(({ type: kind, key, value, revision, expiresAt, previous }) => {
+  const changes = data.changes.flatMap((json) => {
+    const { type: kind, key, revision, expiresAt } = json;
     if (key === undefined || !isChecked(key)) return [];
     const expiresAtMs = expiresAt === undefined ? 0 : Date.parse(expiresAt);
-    const before = hasPrevious && kind !== 'state' && { previous: textOf(previous) };
-    return [{ kind, key, value: textOf(value), revision, expiresAtMs, ...before }];
+    const previous = lineText({ value: json.previous, valueBase64: json.previous?.valueBase64 });
+    const before = hasPrevious && kind !== 'state' && { previous };
+    return [{ kind, key, value: lineText(json), revision, expiresAtMs, ...before }];
   });
   return { run: data.run, revision: data.revision, changes };
 }
@@ -42,12 +44,8 @@ export function filesOf(folder: ReadonlyMap<string, Uint8Array>, isChecked: IsCh
     const changes = lines.flatMap((line) => {
       const json = JSON.parse(line) as ChangeJson;
       const key = json.key ?? json.delete;
-      return key !== undefined && isChecked(key) ? [{ key, value: textOf(json.value), revision: json.revision }] : [];
+      return key !== undefined && isChecked(key) ? [{ key, value: lineText(json), revision: json.revision }] : [];
     });
     return [{ from: Number(from), to: Number(to), changes }];
   });
-}
-
-function textOf(value: unknown): string | null {
-  return value === undefined || value === null ? null : valueText(value);
 }

@@ -162,6 +162,11 @@ export class MirrorWorld implements ClientWorld {
     return this.#pastEras.length;
   }
 
+  /** The last revision of the old source, for each promotion. */
+  get promotionRevisions(): number[] {
+    return this.#pastEras.map(({ lastRevision }) => lastRevision);
+  }
+
   get hasDamage(): boolean {
     return this.sites.some(({ cluster }) => cluster.damaged !== null);
   }

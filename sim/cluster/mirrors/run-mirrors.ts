@@ -8,6 +8,7 @@
 import { watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../prng.js';
 import type { KeyFault } from '../encryption/encrypting.js';
+import { EtcdWorkload } from '../etcd/etcd-workload.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { AttachedFeatures } from '../features/attached-features.js';
 import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
@@ -76,6 +77,9 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   );
   const world = new MirrorWorld(shape);
   const workload = new MirrorWorkload(world, prng.fork(), load);
+  // The checkers of the etcd keyspace know only one branch.
+  features.etcd &&= !hasRewind && promotions.every(({ fault }) => fault === 'planned-promotion');
+  const etcd = features.etcd ? etcdWorkloadOf(world, seed) : null;
   const ofSites = world.sites.map((site, i): SitePlan => {
     const dice = prng.fork();
     // The faults that damage a disk keep track of it, and could not follow a rewind.
@@ -105,7 +109,7 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   );
   let failure: Error | null = null;
   try {
-    await live(world, workload, { faults, switches, ofSites, zoneLosses }, untilMs);
+    await live(world, workload, etcd, { faults, switches, ofSites, zoneLosses }, untilMs);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
   } finally {
@@ -131,6 +135,13 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
     ...counts,
     failure,
   };
+}
+
+function etcdWorkloadOf(world: MirrorWorld, seed: number): EtcdWorkload {
+  const { a, b, scheduler, zones } = world;
+  const standby = { cluster: b.cluster, promotions: () => world.promotionRevisions };
+  const slowness = zones === undefined ? SLOWNESS : ZONE_SLOWNESS;
+  return new EtcdWorkload({ cluster: a.cluster, standby, scheduler, prng: diceOf('etcd', seed).fork(), slowness });
 }
 
 /** These features take much CPU time, so their runs have slower clients and the ticks of production. */
@@ -171,6 +182,7 @@ function describe({ kind, mirrorNodes, hasEdge, skewMs, roundTripMs, historyWind
 async function live(
   world: MirrorWorld,
   workload: MirrorWorkload,
+  etcd: EtcdWorkload | null,
   { faults, switches, ofSites, zoneLosses }: Plan,
   untilMs: number,
 ): Promise<void> {
@@ -182,6 +194,7 @@ async function live(
   const fail = (error: unknown): void => scheduler.fail(error);
   for (const site of world.mirrors) site.start().catch(fail);
   const working = workload.run().catch(fail);
+  etcd?.start();
   const switching = switchOver(world, switches).catch(fail);
   for (const site of world.sites) watchMarks(world, site);
   const inflicted = faults.map((fault) => new Infliction(world, fault).run());
@@ -202,6 +215,7 @@ async function live(
   await world.pass(CALM_MS);
   workload.stop();
   await world.run(working);
+  if (etcd !== null) await world.run(etcd.finish());
   await world.catchUp();
   await checkDiverged(world);
   await workload.users?.check();

@@ -3,11 +3,12 @@ import { MARK } from '../../checkers/encrypted-disks.js';
 import { Scheduler } from '../../ports/scheduler.js';
 import { checkHistory } from '../check-history.js';
 import { ClientHistory } from '../client-history.js';
+import { EtcdWorkload } from '../etcd/etcd-workload.js';
 import { drawFaultPlan, type PlannedFault } from '../fault-plan.js';
 import { inflict } from '../faults.js';
 import { AttachedFeatures } from '../features/attached-features.js';
 import { ClientOracle } from '../features/client-oracle.js';
-import { NO_FEATURES, type Features } from '../features/features.js';
+import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
 import { drawQuerySetup, QueryWorkload } from '../queries/query-workload.js';
 import { Reached } from '../reached.js';
 import { FAULTS_MS, FIRST_FEATURE_FAULT, shortened, type RunOptions, type RunResult } from '../run.js';
@@ -66,6 +67,7 @@ class ZoneRun {
   readonly #check: ZoneLossCheck;
   readonly #watching: Watching;
   readonly #queries: QueryWorkload | null;
+  readonly #etcd: EtcdWorkload | null;
   /** A loss is added when it comes, as its time is not known before. */
   readonly #plan: PlannedFault[] = [];
   /** Ends the long pauses of clients, which can last a minute. */
@@ -86,6 +88,9 @@ class ZoneRun {
     const oracle = new ClientOracle(cluster, scheduler, this.#history);
     const { seed } = options;
     this.#attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: ZONE_SLOWNESS });
+    const etcd = { cluster, scheduler, prng: diceOf('etcd', seed).fork(), slowness: ZONE_SLOWNESS };
+    this.#etcd = features.etcd ? new EtcdWorkload(etcd) : null;
+    this.#history.etcdViews = this.#etcd?.views ?? null;
     this.#zones = new ZonedCluster(cluster, scheduler, layout);
     const stopped = new Promise<void>((resolve) => (this.#wakeClients = resolve));
     this.#workload = new Workload({
@@ -113,6 +118,7 @@ class ZoneRun {
     const watching = this.#watching.run();
     this.#attached.start();
     this.#queries?.start(QUERY_SLOWNESS);
+    this.#etcd?.start();
     await this.#run(Promise.all([this.#inflictFaults(), this.#arrange()]));
     await this.#run(this.#loseZones());
     this.#attached.heal();
@@ -173,18 +179,20 @@ class ZoneRun {
 
   async #checkEnd(watching: Promise<void>): Promise<void> {
     const cluster = this.#cluster;
+    const lastEtcdWrite = this.#etcd === null ? 0 : await this.#run(this.#etcd.finish());
     const final = await this.#run(this.#workload.readAll(cluster.client(), 20));
     if (final === undefined) throw new Error('liveness: not every key could be read after all zones were back');
-    const newest = Math.max(0, ...[...final.values()].map((value) => value?.revision ?? 0));
+    const newest = Math.max(lastEtcdWrite, ...[...final.values()].map((value) => value?.revision ?? 0));
     this.#watching.hurry();
     await this.#until('the watch tells the last write', () => this.#watching.told >= newest);
     this.#watching.stop();
     await this.#run(watching);
-    this.#history.watches.push(...this.#watching.stories);
+    this.#history.addWatches(this.#watching.stories);
     checkHistory(this.#history, final, 1, (wallMs) => cluster.clocks.reachedAtMs(wallMs) * 1000);
     await this.#attached.finish(newest);
     await this.#until('every replica applies everything', () => areLevel(cluster));
     await this.#run(checkSameState(cluster, this.#workload.keys));
+    if (this.#etcd !== null) await this.#run(this.#etcd.checkCopies());
     if (this.#queries !== null) await this.#run(this.#queries.checks.checkAll());
   }
 

@@ -3,16 +3,18 @@ import { LOWEST_VERSION, versionOfFormat } from '../../../src/base/versions.js';
 import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { RowReader } from '../../../src/replication/groups/rows.js';
-import { CLUSTER_DATA, INDEXES, RETRIES } from '../../../src/storage/lsm/row-key.js';
+import { CLUSTER_DATA, INDEXES, RETRIES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { nodeOf, versionOf, type ClusterMap } from '../../../src/replication/cluster/members/cluster-map.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
 import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
+import { STATE_KEY } from '../../../sim/checkers/etcd/timeline.js';
 import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
 
 const RULE = 'nothing-new-before-the-version';
 
 function isOfLaterVersion(namespace: number, key: string, entry: string): boolean {
   if (namespace === CLUSTER_DATA) return key === 'schemas' && entry.includes('"indexes":');
+  if (namespace === USER_DATA) return key === STATE_KEY;
   return namespace === INDEXES || (namespace === RETRIES && key.startsWith('claim'));
 }
 
@@ -24,7 +26,8 @@ export function storedIdentity({ machine }: Host): NodeIdentity {
  * Checks rule nothing-new-before-the-version in a cluster that began at the lowest version, and whose clients write
  * single keys. It judges by logs, maps and disks, not by what a node takes for its version.
  *
- * - Before a map with a higher version is in a log, no entry has a claim, an index or the begin of the store.
+ * - Before a map with a higher version is in a log, no entry has a claim, an index or the begin of the store, and
+ *   no entry enables the etcd keyspace.
  * - Before somebody asks for an upgrade, the oldest release can open every data directory.
  * - No node of a map runs, or can start, a release below the version of that map.
  */

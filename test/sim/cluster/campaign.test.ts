@@ -17,9 +17,9 @@ function totalsWith(answered: number): Totals {
 
 test('seeds choose every set of features, and more than one in fifty has them all', () => {
   const meetings = new Meetings();
-  for (let seed = 1; seed <= 5000; seed++) meetings.add(featuresOf(seed));
-  assert.match(meetings.table(), /^64 of the 64 sets/m);
-  assert.ok(meetings.count(...FEATURES) > 100);
+  for (let seed = 1; seed <= 20_000; seed++) meetings.add(featuresOf(seed));
+  assert.match(meetings.table(), /^128 of the 128 sets/m);
+  assert.ok(meetings.count(...FEATURES) > 400);
 });
 
 test('a campaign reports the unreached marks of its features, and does not fail for them', () => {

@@ -21,9 +21,14 @@ test('upgrades hold among crashes, joins and nodes that go back (rule nothing-ne
   reached.assertAll();
 });
 
-test('queries hold during an upgrade, and indexes come only after it (rule nothing-new-before-the-version)', async () => {
-  const reached = new Reached(['queries answered by a scan', 'answers of an index compared with a scan']);
-  await runUpgrade(2, reached, new Prng(2));
+test('queries hold in an upgrade, and indexes and etcd wait for it (rule nothing-new-before-the-version)', async () => {
+  const reached = new Reached([
+    'queries answered by a scan',
+    'answers of an index compared with a scan',
+    'etcd enable not_implemented',
+    'etcd txn response',
+  ]);
+  await runUpgrade(2, reached, new Prng(2), new Prng(3));
   reached.assertAll();
 });
 

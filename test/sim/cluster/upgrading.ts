@@ -6,6 +6,7 @@ import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { putOf, write } from '../../../sim/writing.js';
 import { ClusterVersionChecker } from '../checkers/cluster-version.js';
+import { EtcdWorkload } from '../../../sim/cluster/etcd/etcd-workload.js';
 import { OperatorCalls } from '../../../sim/cluster/operator-calls.js';
 import { drawQuerySetup, QueryWorkload } from '../../../sim/cluster/queries/query-workload.js';
 import type { Reached } from '../../../sim/cluster/reached.js';
@@ -29,9 +30,10 @@ const LIMIT_MS = 300_000;
  * nodes with either release, and then upgrades, while nodes crash, go back or join. A client writes all the time.
  * Throws if rule nothing-new-before-the-version is broken, an answered write is lost, or the upgrade never succeeds.
  * With `queryDice`, others write documents and ask about them, and try to create indexes from the start.
+ * With `etcdDice`, others try to enable the etcd keyspace from the start, and then use it.
  */
-export async function runUpgrade(seed: number, reached: Reached, queryDice?: Prng): Promise<void> {
-  const run = new UpgradeRun(seed, queryDice);
+export async function runUpgrade(seed: number, reached: Reached, queryDice?: Prng, etcdDice?: Prng): Promise<void> {
+  const run = new UpgradeRun(seed, queryDice, etcdDice);
   try {
     await run.check();
   } finally {
@@ -47,15 +49,17 @@ class UpgradeRun {
   readonly #checker = new ClusterVersionChecker();
   readonly #answered: string[] = [];
   readonly #queries: QueryWorkload | undefined;
+  readonly #etcd: EtcdWorkload | undefined;
   #isUpgraded = false;
 
-  constructor(seed: number, queryDice: Prng | undefined) {
+  constructor(seed: number, queryDice: Prng | undefined, etcdDice: Prng | undefined) {
     this.#prng = new Prng(seed);
     const setup = queryDice && drawQuerySetup(queryDice);
     this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 }, undefined, setup);
     const { cluster, scheduler } = this.world;
     this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), timeoutMs: TIMEOUT_MS });
     this.#queries = queryDice && new QueryWorkload({ cluster, scheduler, prng: queryDice });
+    this.#etcd = etcdDice && new EtcdWorkload({ cluster, scheduler, prng: etcdDice, slowness: 4 });
   }
 
   async check(): Promise<void> {
@@ -64,6 +68,7 @@ class UpgradeRun {
     for (const host of hosts) host.highestVersion = this.#anyRelease();
     this.#prng.pick([...hosts]).highestVersion = LOWEST_VERSION;
     this.#queries?.start(QUERY_SLOWNESS);
+    this.#etcd?.start();
     let isOver = false;
     const work = Promise.all([this.#operate(), this.#write()]).finally(() => (isOver = true));
     // A failure is thrown below.
@@ -78,6 +83,7 @@ class UpgradeRun {
       assert.equal(value, key);
     }
     world.cluster.reached.count('writes answered', this.#answered.length);
+    if (this.#etcd !== undefined) await world.run(this.#etcd.finish());
     if (this.#queries === undefined) return;
     await world.run(this.#queries.stop());
     await world.run(this.#queries.checks.checkAll());

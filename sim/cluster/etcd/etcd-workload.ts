@@ -1,0 +1,150 @@
+// The feature `etcd`: clients of the etcd keyspace, beside the other clients of a run. A run creates the workload
+// before its nodes start. It then calls `start`, and after the faults `finish`.
+
+import { show, type Request, type Response } from '../../checkers/etcd/calls.js';
+import { LeaseDeadlines } from '../../checkers/etcd/leases.js';
+import { NativeViews } from '../../checkers/etcd/native-views.js';
+import { checkResponses } from '../../checkers/etcd/responses.js';
+import type { Timeline } from '../../checkers/etcd/timeline.js';
+import { checkWatch } from '../../checkers/etcd/watches.js';
+import { checkWrites } from '../../checkers/etcd/writes.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import type { Host } from '../host.js';
+import { checkSameState } from '../same-state.js';
+import { EtcdWorld, type EtcdWorldOptions } from './etcd-world.js';
+import { KeyClients, linearizableRead } from './key-clients.js';
+import { LeaseHolder, LONG_TTL_SECONDS } from './lease-holder.js';
+import { ALL_KEYS, Requests } from './requests.js';
+import { WatchClient } from './watch-client.js';
+
+/** The longest pause of all key clients together. It keeps a run short. */
+const KEY_PAUSE_MS = 50;
+const LEASE_PAUSE_MS = 250;
+/** Between two Compacts, and between two flushes. */
+const LONG_PAUSES_MS = [500, 2000, 10_000];
+/** Each wait in a healed cluster ends within this time. It allows for new leaders, which restart all ttls. */
+const FINISH_MS = 20_000;
+const POLL_MS = 200;
+
+export class EtcdWorkload {
+  readonly views: NativeViews = new NativeViews();
+  readonly #world: EtcdWorld;
+  readonly #requests: Requests;
+  readonly #keys: KeyClients;
+  readonly #holders: readonly LeaseHolder[];
+  readonly #watchers: readonly WatchClient[];
+  #isEnabled = false;
+  #isStopped = false;
+  #busyClients = 0;
+
+  constructor(options: EtcdWorldOptions) {
+    const { prng } = options;
+    const world = (this.#world = new EtcdWorld(options));
+    const requests = (this.#requests = new Requests(world));
+    this.#keys = new KeyClients(world, requests);
+    this.#holders = Array.from({ length: prng.pick([2, 4]) }, () => new LeaseHolder(world, requests));
+    this.#watchers = Array.from({ length: prng.pick([1, 3]) }, () => new WatchClient(world, requests));
+  }
+
+  start(): void {
+    this.#run().catch((error: unknown) => this.#world.scheduler.fail(error));
+  }
+
+  /** Sends requests to a node that has just been elected, or has just woken and may still believe that it leads. */
+  probe(node: string, withinMs: number): void {
+    const { cluster, scheduler, prng } = this.#world;
+    const host = cluster.hosts.find(({ name }) => name === node);
+    if (host === undefined || !this.#isEnabled || this.#isStopped) return;
+    scheduler.schedule(prng.unit() * withinMs, () => {
+      void this.#keys.readLatest(host);
+      void prng.pick(this.#holders).keepAlive(host);
+    });
+  }
+
+  /**
+   * Stops the clients, waits for leases and watches, and checks everything that the clients have received. Resolves
+   * with the revision of the last write. The keyspace does not change afterwards.
+   */
+  async finish(): Promise<number> {
+    const world = this.#world;
+    this.#isStopped = true;
+    await this.#until('liveness', 'the keyspace is enabled', () => this.#isEnabled);
+    await this.#until('liveness', 'all clients stop', () => this.#busyClients === 0);
+    await this.#until('leases-expire', 'all short leases expire', () => {
+      return [...world.timeline().at(Infinity).leases.values()].every((ttl) => ttl === LONG_TTL_SECONDS);
+    });
+    const { revision } = await this.#insist(() => this.#requests.put(this.#requests.key(), 0n));
+    for (const watcher of this.#watchers) watcher.finishAt(revision);
+    for (const host of world.cluster.hosts.filter(({ isLeaving }) => !isLeaving)) {
+      await this.#insist(() => linearizableRead({ kind: 'range', ...ALL_KEYS }), host);
+    }
+    await this.#until('liveness', `all watches reach ${revision}`, () =>
+      this.#watchers.every((each) => each.isFinished),
+    );
+    this.#check(world.timeline());
+    return revision;
+  }
+
+  /** Checks the keyspace in the results of Cairn's own reads, and on its replicas. All replicas must be level. */
+  async checkCopies(): Promise<void> {
+    const { rows } = this.#world.timeline();
+    this.views.check(rows);
+    await checkSameState(this.#world.cluster, rows.keysUnder(''));
+  }
+
+  async #run(): Promise<void> {
+    const { prng } = this.#world;
+    await this.#keys.enable();
+    this.#isEnabled = true;
+    const clients = prng.pick([3, 6]);
+    await Promise.all([
+      ...Array.from({ length: clients }, () => this.#repeat(clients * KEY_PAUSE_MS, () => this.#keys.act())),
+      this.#repeat(prng.pick(LONG_PAUSES_MS), () => this.#keys.compact()),
+      this.#repeat(prng.pick(LONG_PAUSES_MS), () => this.#keys.deleteFromDisk()),
+      ...this.#holders.map((holder) => this.#repeat(LEASE_PAUSE_MS, () => holder.act())),
+      ...this.#watchers.map((watcher) => watcher.run()),
+    ]);
+  }
+
+  async #repeat(longestPauseMs: number, act: () => Promise<unknown>): Promise<void> {
+    while (!this.#isStopped) {
+      this.#busyClients++;
+      await act();
+      this.#busyClients--;
+      await this.#world.pause(longestPauseMs);
+    }
+  }
+
+  #check(timeline: Timeline): void {
+    const world = this.#world;
+    const deadlines = new LeaseDeadlines(timeline, world.calls, world.cluster.fastestClock);
+    const { expiries, unacknowledged } = checkWrites(timeline, world.calls, deadlines);
+    checkResponses(timeline, world.calls);
+    for (const watch of world.watches) checkWatch(watch, timeline);
+    world.count('leases expired', expiries);
+    world.count('writes committed without a response', unacknowledged);
+  }
+
+  async #insist(requestOf: () => Request, host?: Host): Promise<Response> {
+    let response: Response | null = null;
+    await this.#until('liveness', `${host?.name ?? 'a node'} responds`, async () => {
+      response = await this.#world.ask(requestOf(), host);
+      return response !== null;
+    });
+    return response!;
+  }
+
+  async #until(rule: string, what: string, isSo: () => Promise<boolean> | boolean): Promise<void> {
+    const { scheduler, calls } = this.#world;
+    const endMs = scheduler.nowMs + FINISH_MS;
+    while (!(await isSo())) {
+      if (scheduler.nowMs > endMs) {
+        // A wrong response is often the cause, and has the clearer message.
+        this.#check(this.#world.timeline());
+        const problem = `expected within ${FINISH_MS} ms that ${what}; the last etcd call was ${show(calls.at(-1))}`;
+        throw new InvariantViolation(rule, problem);
+      }
+      await scheduler.sleep(POLL_MS);
+    }
+  }
+}

@@ -1,0 +1,59 @@
+import { etcdPartition } from '../../../src/base/etcd-keys.js';
+import { partitionOfGroup } from '../../../src/replication/groups/group-ids.js';
+import type { CommittedEntry } from '../../checkers/etcd/timeline.js';
+import { WrittenEntries } from '../../checkers/queries/written-entries.js';
+import type { Scheduler } from '../../ports/scheduler.js';
+import type { Running } from '../host.js';
+import type { SimCluster } from '../sim-cluster.js';
+
+/** Records the log of the keyspace's partition in one cluster. It must exist before the first node starts. */
+export class KeyspaceLog {
+  /** The highest revision of any entry, committed or not. */
+  ceiling = 0;
+  readonly #cluster: SimCluster;
+  readonly #entries = new WrittenEntries();
+  /** By term and revision. */
+  readonly #appendedMs = new Map<string, number>();
+  /** The last process of each node. A response can outlive the process whose history floor has caused it. */
+  readonly #processes = new Map<string, Running>();
+  #applied = { group: 0, index: 0, term: 0 };
+  #historyFloor = 0;
+
+  constructor(cluster: SimCluster, scheduler: Scheduler) {
+    this.#cluster = cluster;
+    const partition = etcdPartition(cluster.groups);
+    cluster.watchEntries((group, entry, previousTerm) => {
+      if (partitionOfGroup(group) !== partition) return;
+      this.#entries.add(group, entry, previousTerm);
+      this.ceiling = Math.max(this.ceiling, entry.revision);
+      const name = `${entry.term} ${entry.revision}`;
+      if (!this.#appendedMs.has(name)) this.#appendedMs.set(name, scheduler.nowMs);
+    });
+    cluster.watchApplied((group, index, term) => {
+      if (partitionOfGroup(group) === partition && index > this.#applied.index) this.#applied = { group, index, term };
+    });
+  }
+
+  /** The highest history floor that any node has had. */
+  historyFloor(): number {
+    const earlier = [...this.#processes.values()];
+    for (const { name, running } of this.#cluster.hosts) if (running !== null) this.#processes.set(name, running);
+    for (const { node } of [...earlier, ...this.#processes.values()]) {
+      this.#historyFloor = Math.max(this.#historyFloor, node.engine.historyFloor);
+    }
+    return this.#historyFloor;
+  }
+
+  /** The committed entries between two revisions. An entry in which a mirror has copied older rows counts as empty. */
+  committed(after: number, upTo: number): CommittedEntry[] {
+    const applied = this.#applied;
+    return this.#entries
+      .upTo(applied.group, applied.index, applied.term)
+      .filter(({ revision }) => revision > after && revision <= upTo)
+      .map(({ term, revision, rows }) => ({
+        revision,
+        rows: rows.some((row) => row.revision <= after) ? [] : rows,
+        appendedMs: this.#appendedMs.get(`${term} ${revision}`)!,
+      }));
+  }
+}
