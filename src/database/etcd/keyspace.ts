@@ -147,6 +147,11 @@ export class EtcdKeyspace {
     return this.#retried(() => calls.ask(this.group.partition, rpc, request, local, clock.monotonicMs() + ATTEMPT_MS));
   }
 
+  /** Paces the attempts of one request, until the request timeout. */
+  backoff(): Backoff {
+    return new Backoff(this.#options.clock, this.#options.requestTimeoutMs, ...PAUSES_MS);
+  }
+
   async #confirmedPosition(): Promise<Position> {
     const { host } = this.#options;
     const { group } = this;
@@ -178,9 +183,7 @@ export class EtcdKeyspace {
   }
 
   async #retried<T>(attempt: () => Promise<T>): Promise<T> {
-    const { clock, requestTimeoutMs } = this.#options;
-    const backoff = new Backoff(clock, requestTimeoutMs, ...PAUSES_MS);
-    const result = await retry(backoff, attempt, ({ code }) => RETRYABLE.has(code));
+    const result = await retry(this.backoff(), attempt, ({ code }) => RETRYABLE.has(code));
     if (result instanceof CairnError) throw new CairnError('unavailable', result.message, { cause: result });
     return result;
   }

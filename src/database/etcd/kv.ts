@@ -14,9 +14,11 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../../encoding/codec/etcd-messages.js';
+import type { Backoff } from '../../ports/backoff.js';
 import type { UserRights } from '../access/guarded-service.js';
+import type { EtcdCommand, Outcome } from '../commands/command.js';
 import { spanRefusal } from '../commands/etcd/spec.js';
-import { rangeProblem } from '../commands/etcd/validate.js';
+import { rangeProblem, txnProblem } from '../commands/etcd/validate.js';
 import type { Caller } from '../reads/scan.js';
 import type { Service } from '../service/service.js';
 import type { EtcdKeyspace } from './keyspace.js';
@@ -55,6 +57,9 @@ export class EtcdKv {
   }
 
   async txn(txn: TxnRequest): Promise<TxnResponse> {
+    // The leader checks this too, but a Txn that is nested too deeply could not be encoded for the leader.
+    const problem = txnProblem(txn);
+    if (problem !== null) throw problem;
     return (await this.write({ txn })).txn!;
   }
 
@@ -63,14 +68,16 @@ export class EtcdKv {
     return { header: { revision } };
   }
 
-  write(write: EtcdWrite): Promise<EtcdResult> {
-    return new Promise((resolve, reject) => {
+  /** Clients of etcd never repeat a write, so a write that finds the queues full waits here until the request timeout. */
+  async write(write: EtcdWrite): Promise<EtcdResult> {
+    const command: EtcdCommand = { kind: 'etcd', partition: this.#keyspace.group.partition, write };
+    for (let backoff: Backoff | null = null; ; await backoff.pause()) {
       this.#keyspace.requireUsable();
-      this.#service.write({ kind: 'etcd', partition: this.#keyspace.group.partition, write }, (outcome) => {
-        if (outcome instanceof CairnError) reject(outcome);
-        else resolve(outcome);
-      });
-    });
+      const outcome = await new Promise<Outcome>((resolve) => this.#service.write(command, resolve));
+      if (!(outcome instanceof CairnError)) return outcome;
+      backoff ??= this.#keyspace.backoff();
+      if (outcome.code !== 'overloaded' || outcome.extra?.['outcome'] === 'unknown' || backoff.areOver) throw outcome;
+    }
   }
 }
 

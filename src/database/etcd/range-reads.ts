@@ -3,7 +3,7 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Principal } from '../../base/principal.js';
 import type { Revision } from '../../base/times.js';
-import type { RangeRequest, RangeResponse } from '../../encoding/codec/etcd-messages.js';
+import type { KeyValue, RangeRequest, RangeResponse } from '../../encoding/codec/etcd-messages.js';
 import type { PartRange } from '../../encoding/codec/part-protocol.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -75,8 +75,10 @@ export class RangeReads {
         if (code !== 'history_gone') throw error;
         if (request.revision > 0) throw etcdError('compacted', extra);
         if (restarts === MAX_RESTARTS) throw new CairnError('unavailable', message, { cause: error });
-        position = await this.#keyspace.heartbeat();
+      } finally {
+        this.#collectedBytes -= selection.bytes;
       }
+      position = await this.#keyspace.heartbeat();
     }
   }
 
@@ -90,7 +92,7 @@ export class RangeReads {
       if (group.generation === generation) {
         // The newest version of a key never leaves with the history.
         if (snapshot.revision < group.appliedRevision) mustBeKept(this.#engine, snapshot.revision);
-        if (stored !== null) selection.add(keyValueOf(request.key, stored));
+        if (stored !== null && !this.#add(selection, keyValueOf(request.key, stored))) throw memoryRefusal(selection);
         return selection.count;
       }
     }
@@ -111,24 +113,34 @@ export class RangeReads {
   /** Adds keys for as long as the selection wants them. Resolves with true if it has added the whole range. */
   async #collect(range: KeyRange, snapshot: Snapshot, selection: Selection): Promise<boolean> {
     const source = this.#open({ ...range, reverse: false, keysOnly: false, stored: true }, snapshot);
+    let hasRoom = true;
     const add = ({ key, keyStart, keyLength, bytes, start, length, revision }: ItemView): void => {
       const etcdKey = etcdKeyOf(key.subarray(keyStart, keyStart + keyLength));
-      const before = selection.bytes;
-      selection.add(keyValueOf(etcdKey, { bytes, recordStart: start, recordLength: length, revision }));
-      this.#collectedBytes += selection.bytes - before;
+      hasRoom &&= this.#add(
+        selection,
+        keyValueOf(etcdKey, { bytes, recordStart: start, recordLength: length, revision }),
+      );
     };
     try {
       while (!source.done && selection.wanted > 0) {
         mustBeWanted(snapshot);
         // Pages grow while a filter removes keys.
         await source.read(Math.min(Math.max(selection.wanted, selection.removed), PAGE_ITEMS), PAGE_BYTES, add);
-        if (this.#collectedBytes > MAX_RANGE_RESPONSE_BYTES) throw memoryRefusal(selection.bytes);
+        if (!hasRoom) throw memoryRefusal(selection);
       }
       return source.done;
     } finally {
-      this.#collectedBytes -= selection.bytes;
       source.close();
     }
+  }
+
+  /** Returns false if the node has no room. The check precedes the copy, as the reads of a turn advance in lockstep. */
+  #add(selection: Selection, found: KeyValue): boolean {
+    if (this.#collectedBytes > MAX_RANGE_RESPONSE_BYTES) return false;
+    const before = selection.bytes;
+    selection.add(found);
+    this.#collectedBytes += selection.bytes - before;
+    return true;
   }
 
   async #count(range: KeyRange, snapshot: Snapshot): Promise<number> {
@@ -163,8 +175,8 @@ function mustBeWanted({ reader }: Snapshot): void {
   if (reader.caller?.isOpen === false) throw new CairnError('deadline_exceeded', 'the client no longer waits');
 }
 
-function memoryRefusal(ownBytes: number): CairnError {
-  if (ownBytes <= MAX_RANGE_RESPONSE_BYTES) return new CairnError('overloaded', 'too many large ranges at once; retry');
+function memoryRefusal({ bytes }: Selection): CairnError {
+  if (bytes <= MAX_RANGE_RESPONSE_BYTES) return new CairnError('overloaded', 'too many large ranges at once; retry');
   const expected = `expected a range of at most ${MAX_RANGE_RESPONSE_BYTES} bytes`;
   return new CairnError('too_large', `${expected}, found more; read it in pages, with a limit`);
 }

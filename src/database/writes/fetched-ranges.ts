@@ -6,6 +6,7 @@
 import { compareBytes } from '../../base/bytes.js';
 import { covers, type KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
+import type { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import { Slice } from '../../ports/slice.js';
@@ -21,16 +22,36 @@ import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../commands/write-limits.js';
 
 const reader = new RowReader();
 
+/** The rows that all ranges of a write have copied. */
+class Budget {
+  #rowCount = 0;
+  #bytes = 0;
+
+  get isExceeded(): boolean {
+    return this.#rowCount > MAX_RANGE_ROWS || this.#bytes > MAX_RANGE_BYTES;
+  }
+
+  charge({ bytes }: RangeRow): void {
+    this.#rowCount++;
+    this.#bytes += bytes.length;
+  }
+}
+
+/** A range whose changes have exceeded their budget. Its scanned rows may be outdated. */
+const UNKNOWN_ROWS: RangeRows = { rows: [], isWhole: false };
+
 class FetchedRange implements TrackedRange {
   readonly scanned: RangeRow[] = [];
   isWhole = true;
   isCurrent = true;
   readonly #wanted: WantedRange;
+  readonly #changes: Budget;
   readonly #bounds: readonly KeyRange[];
   /** The newest row of each key that has changed since the scan began, tombstones included. */
   readonly #applied = new Map<string, RangeRow>();
 
-  constructor(wanted: WantedRange) {
+  constructor(wanted: WantedRange, changes: Budget) {
+    this.#changes = changes;
     this.#wanted = wanted;
     this.#bounds = [wanted];
   }
@@ -39,22 +60,26 @@ class FetchedRange implements TrackedRange {
     if (!bugPlanted('store-range-misses-applied')) this.#record(row, this.#applied);
   }
 
-  currentRows(group: Group, timestamp: Revision): RangeRow[] {
+  currentRows(group: Group, timestamp: Revision): RangeRows {
     const changed = new Map(this.#applied);
     for (let i = 0; i < group.pendingCount; i++) {
       const { data, revision } = group.pendingAt(i).entry;
       for (reader.open(data, 0, data.length, revision); reader.next();) this.#record(reader, changed);
     }
+    if (this.#changes.isExceeded) return UNKNOWN_ROWS;
     const newer = [...changed.values()].sort((a, b) => compareBytes(a.key, b.key));
-    return mergeRows(this.scanned, newer).filter((row) => !isAbsentAt(row.bytes, row.recordStart, timestamp));
+    const rows = mergeRows(this.scanned, newer).filter((row) => !isAbsentAt(row.bytes, row.recordStart, timestamp));
+    return { rows, isWhole: this.isWhole };
   }
 
   #record(row: RowReader, rows: Map<string, RangeRow>): void {
-    if (row.namespace !== this.#wanted.namespace) return;
+    if (row.namespace !== this.#wanted.namespace || this.#changes.isExceeded) return;
     const key = row.bytes.subarray(row.keyStart, row.recordStart);
     if (!covers(this.#bounds, key)) return;
     const record = row.bytes.subarray(row.recordStart, row.recordStart + row.recordLength);
-    rows.set(keyName(key), copyRow(key, record, row.revision, this.#wanted));
+    const copy = copyRow(key, record, row.revision, this.#wanted);
+    this.#changes.charge(copy);
+    rows.set(keyName(key), copy);
   }
 }
 
@@ -62,11 +87,19 @@ class FetchedRange implements TrackedRange {
 export class FetchedRanges {
   readonly #group: Group;
   readonly #byName = new Map<string, FetchedRange>();
-  #rowCount = 0;
-  #bytes = 0;
+  readonly #permits: Semaphore;
+  readonly #scanned = new Budget();
+  readonly #changes = new Budget();
 
-  constructor(group: Group) {
+  private constructor(group: Group, permits: Semaphore) {
     this.#group = group;
+    this.#permits = permits;
+  }
+
+  /** Holds a permit until `close`, which bounds the memory of all writes together. */
+  static async open(group: Group, permits: Semaphore): Promise<FetchedRanges> {
+    await permits.acquire();
+    return new FetchedRanges(group, permits);
   }
 
   get count(): number {
@@ -76,15 +109,14 @@ export class FetchedRanges {
   /** The rows that an entry with the revision `timestamp` finds, or null if the range must be fetched first. */
   find(wanted: WantedRange, timestamp: Revision): RangeRows | null {
     const range = this.#byName.get(nameOf(wanted));
-    if (range?.isCurrent !== true) return null;
-    return { rows: range.currentRows(this.#group, timestamp), isWhole: range.isWhole };
+    return range?.isCurrent === true ? range.currentRows(this.#group, timestamp) : null;
   }
 
   async fetch(wanted: WantedRange, engine: Pick<Engine, 'scan'>, clock: Clock): Promise<void> {
     if (this.#byName.get(nameOf(wanted))?.isCurrent === true) return;
     const { replicaId, appliedRevision, trackedReads } = this.#group;
     const { namespace, startKey, endKey } = wanted;
-    const range = new FetchedRange(wanted);
+    const range = new FetchedRange(wanted, this.#changes);
     this.#byName.set(nameOf(wanted), range);
     if (endKey !== null && compareBytes(startKey, endKey) >= 0) return;
     trackedReads.ranges.add(range);
@@ -109,13 +141,14 @@ export class FetchedRanges {
   }
 
   #add(range: FetchedRange, row: RangeRow): void {
-    this.#bytes += row.bytes.length;
-    if (++this.#rowCount > MAX_RANGE_ROWS || this.#bytes > MAX_RANGE_BYTES) range.isWhole = false;
+    this.#scanned.charge(row);
+    if (this.#scanned.isExceeded) range.isWhole = false;
     else range.scanned.push(row);
   }
 
   close(): void {
     for (const range of this.#byName.values()) this.#group.trackedReads.ranges.delete(range);
+    this.#permits.release();
   }
 }
 

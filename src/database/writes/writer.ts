@@ -41,8 +41,8 @@ import type { ValueValidator } from './value-validator.js';
  * not loop for ever.
  */
 const MAX_REPEATS = 16;
-/** This many writes may scan their ranges at the same time, which bounds the memory for their rows. */
-const MAX_RANGE_SCANS = 4;
+/** This many writes may hold the rows of their ranges at the same time. */
+const MAX_RANGE_WRITES = 4;
 
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;
@@ -65,7 +65,7 @@ export class Writer {
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #clock: Clock;
-  readonly #rangeScans = new Semaphore(MAX_RANGE_SCANS);
+  readonly #rangePermits = new Semaphore(MAX_RANGE_WRITES);
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
   readonly #checkLatches: CheckLatches;
@@ -292,8 +292,8 @@ export class Writer {
       }),
     );
     for (const range of ranges) {
-      const ofWrite = (fetched.ranges ??= new FetchedRanges(group));
-      await this.#rangeScans.run(() => ofWrite.fetch(range, this.#engine, this.#clock));
+      fetched.ranges ??= await FetchedRanges.open(group, this.#rangePermits);
+      await fetched.ranges.fetch(range, this.#engine, this.#clock);
     }
     failpoint('store-condition-read');
   }

@@ -2,6 +2,7 @@
 
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError, invalidRequest } from '../../../base/errors.js';
+import { covers, disjoint } from '../../../base/key-ranges.js';
 import type { KeySpan, LeaseGrantRequest, LeaseId } from '../../../encoding/codec/etcd-messages.js';
 import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.js';
 import { ATTACHMENTS } from '../../../storage/lsm/row-key.js';
@@ -10,8 +11,7 @@ import { systemKey } from '../key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch } from '../state.js';
 import { reservedChange, type EtcdChange } from './change.js';
 import { etcdError } from './errors.js';
-import { attachmentsOf, etcdKeyOf, isOpenEnded, leaseKeyOf, leaseValue, NO_LEASE } from './layout.js';
-import { spanHas } from './validate.js';
+import { attachmentsOf, isOpenEnded, leaseKeyOf, leaseValue, NO_LEASE, userRangeOf } from './layout.js';
 import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
 
 /** A shorter lease could expire during an ordinary election. etcd has the same limits by default. */
@@ -55,7 +55,8 @@ export function revokeLease(
   const attachments = state.readRange({ namespace: ATTACHMENTS, ...attachmentsOf(id), withValues: true });
   if (lease === NOT_HERE || attachments === 'needs-fetch') return 'needs-fetch';
   const keys = attachments.rows.map(payloadOf).sort(compareBytes);
-  if (!keys.every((key) => writable.some((span) => spanHas(span, etcdKeyOf(key))))) {
+  const ranges = disjoint(writable.map(userRangeOf));
+  if (!keys.every((key) => covers(ranges, key))) {
     return new CairnError('forbidden', 'the lease has a key that this user may not write');
   }
   const changes = keys.map((key): EtcdChange => ({

@@ -15,6 +15,9 @@ const ORDERS: Readonly<Record<number, Order>> = {
 /** A KeyValue takes at most this much in a response, beside its key and value. */
 const OVERHEAD_BYTES = 48;
 
+/** A page in key order ends after this size, and reports `more`. Kubernetes asks for 10,000 objects of any size. */
+const MAX_PAGE_BYTES = 64 << 20;
+
 export function keyValueBytes({ key, value }: KeyValue): number {
   return OVERHEAD_BYTES + key.length + value.length;
 }
@@ -34,7 +37,7 @@ export class Selection {
   /** The size of the keys and values that it holds. */
   bytes = 0;
   readonly #request: RangeRequest;
-  readonly #limit: number;
+  #limit: number;
   /** Null if the keys are added in the requested order. */
   readonly #order: Order | null;
   readonly #kvs: KeyValue[] = [];
@@ -65,21 +68,26 @@ export class Selection {
     this.count++;
     if (this.wanted === 0 || !passesFilters(found, this.#request)) return;
     this.#matches++;
+    const isPage = this.#order === null && this.#request.limit > 0;
+    if (isPage && this.bytes >= MAX_PAGE_BYTES) this.#limit = this.#kvs.length;
     const copy = copyKeyValue(found, needsValues(this.#request));
     this.bytes += keyValueBytes(copy);
     if (this.#kvs.push(copy) >= 2 * this.#limit) this.#keepFirst();
   }
 
   finish(): { readonly kvs: readonly KeyValue[]; readonly more: boolean } {
-    this.#keepFirst();
+    const first = this.#sorted().slice(0, this.#limit);
     const dropsValues = this.#request.keysOnly && needsValues(this.#request);
-    const kvs = dropsValues ? this.#kvs.map((each) => copyKeyValue(each, false)) : this.#kvs;
+    const kvs = dropsValues ? first.map((each) => copyKeyValue(each, false)) : first;
     return { kvs, more: this.#matches > this.#limit };
   }
 
+  #sorted(): KeyValue[] {
+    return this.#order === null ? this.#kvs : this.#kvs.sort(this.#order);
+  }
+
   #keepFirst(): void {
-    if (this.#order !== null) this.#kvs.sort(this.#order);
-    while (this.#kvs.length > this.#limit) this.bytes -= keyValueBytes(this.#kvs.pop()!);
+    for (const dropped of this.#sorted().splice(this.#limit)) this.bytes -= keyValueBytes(dropped);
   }
 }
 

@@ -25,7 +25,7 @@ import {
 import { grantLease, grantProblem, revokeLease } from './leases.js';
 import { restoreKey, restoreProblem, restoreRefusal } from './restore.js';
 import { TxnRun } from './txn-run.js';
-import { accessesOf, txnProblem, type Access } from './validate.js';
+import { accessesOf, countPresent, txnProblem, type Access } from './validate.js';
 import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
 
 /** The default of etcd. `--max-value-mb` does not apply, because a Secret of Kubernetes can exceed 1 MiB. */
@@ -51,13 +51,11 @@ export const ETCD: CommandSpec<EtcdCommand> = {
 
   validate({ write }, { maxValueBytes }) {
     const { txn, grant, revoke, compact, restore } = write;
-    if (txn)
-      return txnProblem(txn) ?? (bytesOf(write) > MAX_ETCD_REQUEST_BYTES ? etcdError('request_too_large') : null);
+    const count = countPresent(txn, grant, revoke, compact, restore);
+    if (count !== 1) return invalidRequest(`expected one of txn, grant, revoke, compact and restore, found ${count}`);
     if (restore) return restoreProblem(restore, Math.max(MAX_ETCD_REQUEST_BYTES, maxValueBytes));
-    if (grant) return grantProblem(grant);
-    return revoke || compact
-      ? null
-      : invalidRequest('etcd: expected txn, grant, revoke, compact or restore, found none of them');
+    const problem = (txn && txnProblem(txn)) ?? (grant && grantProblem(grant));
+    return problem ?? (bytesOf(write) > MAX_ETCD_REQUEST_BYTES ? etcdError('request_too_large') : null);
   },
 
   evaluate({ write: { txn, grant, revoke, compact, restore, writable = [] } }, state, limits, revision, rows) {
@@ -97,6 +95,7 @@ function accessesIn({ txn, restore }: EtcdWrite): readonly Access[] {
 function bytesOf(write: EtcdWrite): number {
   let bytes = 0;
   for (const { key, rangeEnd, valueBytes } of accessesIn(write)) bytes += key.length + rangeEnd.length + valueBytes;
+  for (const { key, rangeEnd } of write.writable ?? []) bytes += key.length + rangeEnd.length;
   return bytes;
 }
 

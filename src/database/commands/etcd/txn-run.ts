@@ -103,7 +103,7 @@ export class TxnRun {
     const selection = new Selection(request);
     for (const found of this.#current(request, needsValues(request))) selection.add(found);
     const { kvs, more } = selection.finish();
-    this.#respondWith(selection.bytes);
+    for (const each of kvs) this.#respondWith(keyValueBytes(each));
     return { header: this.#header(), kvs, more, count: selection.count };
   }
 

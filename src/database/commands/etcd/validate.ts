@@ -23,6 +23,9 @@ export const MAX_TXN_OPERATIONS = 128;
 /** The limit for all comparisons and operations of a Txn together, nested ones included. */
 export const MAX_TXN_ACCESSES = 1024;
 
+/** The codec encodes 100 levels of messages, and each Txn takes two levels. */
+const MAX_TXN_DEPTH = 32;
+
 /** How a comparison or an operation uses a span of keys. */
 export interface Access extends KeySpan {
   readonly kind: 'read' | 'put' | 'delete';
@@ -57,16 +60,16 @@ export function rangeProblem(request: RangeRequest): CairnError | null {
 }
 
 export function txnProblem(txn: TxnRequest): CairnError | null {
-  const problem = listsProblem(txn, MAX_TXN_OPERATIONS);
+  const problem = listsProblem(txn, MAX_TXN_OPERATIONS, 1);
   if (problem !== null) return problem;
   if (accessesOf(txn).length > MAX_TXN_ACCESSES) return etcdError('too_many_operations');
   return changesKeyTwice(txn) ? etcdError('duplicate_key') : null;
 }
 
-function listsProblem({ compare, success, failure }: TxnRequest, maxLength: number): CairnError | null {
+function listsProblem({ compare, success, failure }: TxnRequest, maxLength: number, depth: number): CairnError | null {
   const left = maxLength - Math.max(compare.length, success.length, failure.length);
-  if (left < 0) return etcdError('too_many_operations');
-  const problemOf = (operation: RequestOp): CairnError | null => operationProblem(operation, left);
+  if (left < 0 || depth > MAX_TXN_DEPTH) return etcdError('too_many_operations');
+  const problemOf = (operation: RequestOp): CairnError | null => operationProblem(operation, left, depth);
   return firstProblem(compare, compareProblem) ?? firstProblem(success, problemOf) ?? firstProblem(failure, problemOf);
 }
 
@@ -77,8 +80,10 @@ function compareProblem(compare: Compare): CairnError | null {
   return invalidRequest(`expected a known comparison, found the result ${result} with the target ${target}`);
 }
 
-function operationProblem(operation: RequestOp, maxLength: number): CairnError | null {
+function operationProblem(operation: RequestOp, maxLength: number, depth: number): CairnError | null {
   const { requestRange: range, requestPut: put, requestDeleteRange: deletion, requestTxn: txn } = operation;
+  if (countPresent(range, put, deletion, txn) > 1)
+    return invalidRequest('expected one request in an operation, found more');
   if (range && range.revision > 0) {
     return new CairnError('not_implemented', 'a Range inside a Txn cannot name a revision; send the Range by itself');
   }
@@ -86,7 +91,12 @@ function operationProblem(operation: RequestOp, maxLength: number): CairnError |
   if (put) return putProblem(put);
   if (deletion) return emptyKeyProblem(deletion);
   // etcd reports an empty operation with this text.
-  return txn ? listsProblem(txn, maxLength) : etcdError('key_not_found');
+  return txn ? listsProblem(txn, maxLength, depth + 1) : etcdError('key_not_found');
+}
+
+/** The decoder does not enforce a `oneof`. A second member would escape the checks of rights and limits. */
+export function countPresent(...members: readonly unknown[]): number {
+  return members.reduce<number>((count, member) => (member ? count + 1 : count), 0);
 }
 
 function putProblem({ key, value, lease, ignoreValue, ignoreLease }: PutRequest): CairnError | null {

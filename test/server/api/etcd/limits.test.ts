@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { afterwards, temporaryDirectory } from '../../../integration/data-directory.js';
+import { startInProcess } from '../../../integration/node-in-process.js';
+import { connect, enableKeyspace } from './etcd-node.js';
+
+const keyOf = (i: number) => Buffer.from(`/${String(i).padStart(3, '0')}`);
+const ALL = { key: Buffer.from('/'), rangeEnd: Buffer.from('0') };
+const KEYS = 70;
+
+test('large requests to the etcd port', async (t) => {
+  const node = await startInProcess(temporaryDirectory(t), ['--partitions', '1', '--etcd-port', '0']);
+  afterwards(t, () => node.stop());
+  await enableKeyspace(`http://127.0.0.1:${node.managementPort}`);
+  const client = await connect(t, `http://127.0.0.1:${node.etcdPort}`);
+  const value = Buffer.alloc(1 << 20, 'x');
+  for (let i = 0; i < KEYS; i++) await client.call('Put', { key: keyOf(i), value });
+
+  await t.test('a page of large values ends early, and the next page has the rest', async () => {
+    const first = await client.call('Range', { ...ALL, limit: 10_000 });
+    assert.deepEqual([first.kvs.length, first.more, first.count], [64, true, KEYS]);
+    const rest = await client.call('Range', { ...ALL, key: keyOf(64), limit: 10_000 });
+    assert.deepEqual([rest.kvs.length, rest.more], [KEYS - 64, false]);
+  });
+
+  await t.test('a Txn that is nested too deeply, or hides a second request in an operation, is rejected', async () => {
+    const nested = (depth: number): object => (depth === 1 ? {} : { success: [{ requestTxn: nested(depth - 1) }] });
+    assert.ok((await client.call('Txn', nested(32))).succeeded);
+    await assert.rejects(client.call('Txn', nested(33)), /too many operations/);
+    await assert.rejects(client.call('Txn', { success: [{ requestRange: ALL, requestTxn: {} }] }), /one request/);
+  });
+
+  await t.test('a deletion that would return too much deletes nothing, and releases its permit', async () => {
+    for (let i = 0; i < 5; i++) await assert.rejects(client.call('DeleteRange', { ...ALL, prevKv: true }), /smaller/);
+    assert.equal((await client.call('DeleteRange', ALL)).deleted, KEYS);
+  });
+});
