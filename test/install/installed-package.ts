@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
 import { startServer } from '../integration/server-process.js';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
 import { projectRoot } from '../tidy/source-tree.js';
 
 const run = promisify(execFile);
@@ -31,7 +32,7 @@ const SHARED = /^node_modules\/cairn-kv\/dist\/src\/(?:base|client|encoding|plat
  * have the client. The package is in the node_modules of `folder`.
  */
 export async function checkInstalled(t: TestContext, command: string, folder: string): Promise<void> {
-  const node = await startServer(temporaryDirectory(t), [], {}, '127.0.0.1', command);
+  const node = await startServer(temporaryDirectory(t), ['--etcd-port', '0'], {}, '127.0.0.1', command);
   afterwards(t, () => node.stop('SIGTERM'));
   await checkConsole(`http://${node.host}:${node.managementPort}`);
 
@@ -46,6 +47,7 @@ export async function checkInstalled(t: TestContext, command: string, folder: st
     assert.deepEqual((JSON.parse(stdout) as { value: unknown }).value, { from: program });
   }
 
+  await checkEtcd(t, node.host, node.managementPort);
   await checkEntries(folder);
   write('typed.mts', TYPED);
   write('typed.cts', TYPED);
@@ -67,6 +69,15 @@ async function checkConsole(origin: string): Promise<void> {
   const answer = await fetch(origin + script);
   assert.equal(answer.status, 200);
   assert.notEqual(await answer.text(), '');
+}
+
+/** A node loads the code of etcd's messages only with the first call. */
+async function checkEtcd(t: TestContext, host: string, managementPort: number): Promise<void> {
+  const origin = `http://${host}:${managementPort}`;
+  await enableKeyspace(origin);
+  const { etcd } = (await (await fetch(`${origin}/api/v1/ports`)).json()) as { etcd: number };
+  const client = await connect(t, `http://${host}:${etcd}`);
+  await client.call('Put', { key: Buffer.from('greeting') });
 }
 
 /** Also checks that the client loads nothing of the server. */
