@@ -80,6 +80,10 @@ export interface GrpcCall {
 
 /** No method is called after the call has ended. */
 export interface GrpcReceiver {
+  /** Anybody may make this call, so it has the small limits of public calls. */
+  readonly isPublic: boolean;
+  /** The call must send one message in time. Whatever follows that message is discarded. */
+  readonly isUnary: boolean;
   /** The call is within the limits of the server, and its messages follow. */
   begin(): void;
   /** The bytes never change. */

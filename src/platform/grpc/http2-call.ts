@@ -4,12 +4,16 @@ import { GRPC_CODES, type GrpcCall, type GrpcFailure, type GrpcReceiver, type Gr
 import { MessageSplitter, timeoutMsOf, trailersOf, withPrefix } from './framing.js';
 import type { GrpcLimits } from './limits.js';
 
+/** The limit that a call counts against until its stream closes. */
+type Quota = 'maxCalls' | 'maxPublicCalls' | 'maxRejectedCalls';
+
 /** What the calls of one server share. */
 export interface CallHost {
   readonly service: GrpcService;
   readonly limits: GrpcLimits;
   /** The calls whose streams are open. The outdated tables of a `Set` would move each call to the old generation. */
   readonly calls: Http2Call[];
+  readonly usedQuotas: Record<Quota, number>;
   unreadBytes: number;
 }
 
@@ -32,6 +36,8 @@ export class Http2Call implements GrpcCall {
   #receiver!: GrpcReceiver;
   /** The position in the host's `calls`. */
   #index = 0;
+  #quota: Quota = 'maxCalls';
+  #hasUnaryMessage = false;
   /** Null until the call has ended. */
   #trailers: Record<string, string> | null = null;
   #isPaused = false;
@@ -54,14 +60,13 @@ export class Http2Call implements GrpcCall {
   }
 
   start(receiver: GrpcReceiver): void {
-    const { calls, limits } = this.#host;
     const stream = this.#stream;
     this.#receiver = receiver;
-    this.#index = calls.push(this) - 1;
+    this.#index = this.#host.calls.push(this) - 1;
     stream.on('close', () => this.#closed());
     stream.on('wantTrailers', () => stream.sendTrailers(this.#trailers!));
     stream.on('data', (chunk: Buffer) => {
-      if (!this.isOpen) return;
+      if (!this.isOpen || this.#hasUnaryMessage) return;
       this.#splitter.push(chunk);
       this.#deliver();
     });
@@ -69,8 +74,22 @@ export class Http2Call implements GrpcCall {
       this.#isEndPending = true;
       this.#deliver();
     });
-    if (calls.length <= limits.maxCalls) receiver.begin();
-    else receiver.fail(new CairnError('overloaded', `expected at most ${limits.maxCalls} open calls, found one more`));
+    this.#admit();
+  }
+
+  #admit(): void {
+    const { limits, usedQuotas } = this.#host;
+    const receiver = this.#receiver;
+    const quota = receiver.isPublic ? 'maxPublicCalls' : 'maxCalls';
+    if (usedQuotas[quota] < limits[quota]) receiver.begin();
+    else receiver.fail(new CairnError('overloaded', `expected at most ${limits[quota]} open calls, found one more`));
+    this.#quota = this.isOpen ? quota : 'maxRejectedCalls';
+    if (++usedQuotas[this.#quota] <= limits[this.#quota]) return;
+    // The status is sent first, unless the connection is congested.
+    setImmediate(() => {
+      this.#stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      this.#stream.destroy();
+    });
   }
 
   get id(): number {
@@ -98,11 +117,16 @@ export class Http2Call implements GrpcCall {
   }
 
   #deliver(): void {
+    const { service, limits } = this.#host;
+    const { isPublic, isUnary } = this.#receiver;
     const splitter = this.#splitter;
     while (this.isOpen && !this.#isPaused) {
-      const message = splitter.next(this.#host.service.maxMessageBytes);
+      const message = splitter.next(isPublic ? limits.maxPublicMessageBytes : service.maxMessageBytes);
       if (message === null) break;
       this.#incompleteSinceMs = null;
+      // An error in later bytes would report a failure for a request that is being executed.
+      this.#hasUnaryMessage = isUnary;
+      if (isUnary) splitter.clear();
       if (message instanceof CairnError) this.#receiver.fail(message);
       else this.#receiver.receive(message);
     }
@@ -203,12 +227,17 @@ export class Http2Call implements GrpcCall {
   }
 
   #closed(): void {
-    const { calls } = this.#host;
+    const { calls, usedQuotas } = this.#host;
+    usedQuotas[this.#quota]--;
     const last = calls.pop()!;
     last.#index = this.#index;
     if (last !== this) calls[this.#index] = last;
     this.#wasRead(this.#unreadBytes);
     this.#abort(null);
+  }
+
+  get #isMessageDue(): boolean {
+    return this.#receiver.isUnary ? !this.#hasUnaryMessage : this.#splitter.pendingBytes > 0;
   }
 
   /** Checks all timeouts. */
@@ -226,9 +255,9 @@ export class Http2Call implements GrpcCall {
       if (stream.state.localClose === 1) stream.close();
     } else if (nowMs >= (this.#deadlineMs ??= nowMs + timeoutMsOf(this.header('grpc-timeout')))) {
       this.#abort(DEADLINE_EXCEEDED);
-    } else if (this.#splitter.pendingBytes > 0 && !this.#isPaused) {
+    } else if (this.#isMessageDue && !this.#isPaused) {
       if (nowMs - (this.#incompleteSinceMs ??= nowMs) <= limits.messageTimeoutMs) return;
-      const problem = `expected the rest of a message within ${limits.messageTimeoutMs} ms`;
+      const problem = `expected a complete message within ${limits.messageTimeoutMs} ms`;
       this.#receiver.fail(new CairnError('protocol_error', problem));
     }
   }

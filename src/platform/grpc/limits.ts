@@ -2,6 +2,11 @@ export const DEFAULT_GRPC_LIMITS = {
   maxConnections: 10_000,
   /** The limit for open calls on all connections. */
   maxCalls: 30_000,
+  /** Public calls and rejected calls need no credentials, so they do not count against `maxCalls`. */
+  maxPublicCalls: 1000,
+  maxPublicMessageBytes: 1 << 10,
+  /** This many rejected calls may wait for their streams to close. Further streams are reset at once. */
+  maxRejectedCalls: 1000,
   /** Clients learn this limit from HTTP/2, and queue further calls. */
   maxCallsOfConnection: 10_000,
   maxHeaderBytes: 16 << 10,
@@ -23,7 +28,7 @@ export const DEFAULT_GRPC_LIMITS = {
   unreadTimeoutMs: 10_000,
   /** How long a new connection may send nothing. */
   prefaceTimeoutMs: 10_000,
-  /** How long a message may take, from its first byte to its last. */
+  /** How long a message may take, from its first byte to its last. For a unary call, the headers start this time. */
   messageTimeoutMs: 60_000,
   /** A connection is closed if its last ping has no response when the next ping is due. */
   pingIntervalMs: 30_000,

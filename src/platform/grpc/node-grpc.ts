@@ -58,6 +58,7 @@ class NodeGrpcListener implements GrpcListener, CallHost {
   readonly service: GrpcService;
   readonly limits: GrpcLimits;
   readonly calls: Http2Call[] = [];
+  readonly usedQuotas = { maxCalls: 0, maxPublicCalls: 0, maxRejectedCalls: 0 };
   unreadBytes = 0;
   port = 0;
   readonly #options: NodeGrpcOptions;
@@ -180,10 +181,15 @@ function sessionOptions(limits: GrpcLimits): http2.ServerOptions {
 /** Closes the connection of a dead client. TCP's keep-alive notices neither a hanging process nor a proxy's client. */
 function startPings(session: http2.Http2Session, socket: net.Socket, intervalMs: number): NodeJS.Timeout {
   let isWaiting = false;
+  const responded = (error: Error | null): void => {
+    if (error === null) isWaiting = false;
+  };
   const ping = (): void => {
     if (isWaiting || session.destroyed) return void socket.destroy();
     isWaiting = true;
-    session.ping(() => (isWaiting = false));
+    // After GOAWAY, Node.js sends no PING, but calls may stay open. A client must acknowledge SETTINGS too.
+    if (session.closed) session.settings({}, responded);
+    else session.ping(responded);
   };
   return setInterval(ping, intervalMs).unref();
 }

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import http2 from 'node:http2';
 import net from 'node:net';
+import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { encodeEtcd } from '../../../src/encoding/codec/etcd-protocol.js';
@@ -12,6 +15,7 @@ import { afterwards, until } from '../../integration/data-directory.js';
 import { connect } from '../../server/api/etcd/etcd-node.js';
 
 const BUDGET_BYTES = 8 << 20;
+const CALL_HEADERS = { ':method': 'POST', 'content-type': 'application/grpc' };
 const LARGE = encodeEtcd('RangeResponse', { kvs: [{ value: Buffer.alloc(1 << 20) }] });
 
 /** A server that only records the events of its calls, so that the test can respond. */
@@ -26,7 +30,11 @@ async function start(t: TestContext, limits: Partial<GrpcLimits> = {}) {
       const events: string[] = [];
       calls.set(call.id, { call, events });
       return {
-        begin: () => undefined,
+        isPublic: call.header('kind') === 'public',
+        isUnary: call.header('kind') === 'unary',
+        begin() {
+          if (call.header('kind') === 'rejected') call.end({ code: GRPC_CODES.unauthenticated, message: 'no user' });
+        },
         receive: () => events.push('message'),
         requestsEnded: () => events.push('end'),
         fail: ({ code }) => call.end({ code: GRPC_CODES.internal, message: code }),
@@ -155,4 +163,46 @@ test('a gRPC connection is closed if its client sends nothing, or responds to no
     socket.write(sent);
     await new Promise((resolve) => socket.on('error', resolve).on('close', resolve));
   }
+});
+
+test('public and rejected gRPC calls have limits of their own', async (t) => {
+  const { open, client } = await start(t, { maxCalls: 1, maxPublicCalls: 1, maxRejectedCalls: 1, sweepMs: 1e6 });
+  const reject = () => client.session.request({ ...CALL_HEADERS, kind: 'rejected' }).on('error', () => undefined);
+  const [kept, reset] = [reject(), reject()];
+  await until('the second rejected call is reset', () => reset.closed);
+  assert.ok(!kept.closed);
+  const { stream } = await open({ kind: 'public' });
+  assert.ok(!(await open({ kind: 'public' })).call.isOpen);
+  assert.ok((await open()).call.isOpen);
+  stream.send({ key: Buffer.alloc(1 << 10) });
+  await assert.rejects(stream.next(), { message: 'too_large' });
+  await until('the quota is free again', async () => (await open({ kind: 'public' })).call.isOpen);
+});
+
+test('a unary gRPC call without a message times out, but an idle stream does not', async (t) => {
+  const { open } = await start(t, { messageTimeoutMs: 1 });
+  const idle = await open();
+  await assert.rejects((await open({ kind: 'unary' })).stream.next(), { message: 'protocol_error' });
+  assert.ok(idle.call.isOpen);
+});
+
+test('after GOAWAY, a gRPC connection stays open only while its client responds', async (t) => {
+  const { port, url } = await start(t, { pingIntervalMs: 300 });
+  const socket = net.connect(port, '127.0.0.1');
+  let isHanging = false;
+  const link = new Duplex({
+    read: () => undefined,
+    write: (chunk: Buffer, _, done) => (isHanging ? done() : void socket.write(chunk, done)),
+  });
+  socket.on('data', (chunk) => link.push(chunk));
+  const session = http2.connect(url, { createConnection: () => link });
+  afterwards(t, () => session.destroy());
+  session.request(CALL_HEADERS);
+  session.request().resume();
+  await once(session, 'goaway');
+  let probes = 0;
+  session.on('remoteSettings', () => probes++);
+  await until('the server has accepted the response to a probe', () => probes >= 2);
+  isHanging = true;
+  await until('the server closes the connection', () => socket.destroyed);
 });

@@ -41,6 +41,7 @@ export const NO_LEADER = new CairnError('not_leader', 'this node knows no leader
 export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = CallHost>
   implements GrpcReceiver, AdmittedRequest, MethodCaller
 {
+  abstract readonly isUnary: boolean;
   readonly series: RequestSeries;
   identity: Identity | null = null;
   protected readonly host: Host;
@@ -65,6 +66,10 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
 
   get isOpen(): boolean {
     return this.call.isOpen;
+  }
+
+  get isPublic(): boolean {
+    return this.method.right === 'anybody';
   }
 
   get authority(): string {
@@ -95,7 +100,7 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   /** Checks the headers, so that the request of a rejected client is never buffered. */
   begin(): void {
     const { admission, features, etcd } = this.host;
-    if (this.method.right === 'anybody') return;
+    if (this.isPublic) return;
     try {
       if (admission.needsUser(this.method)) this.identity = this.#identify();
       if (!features.has('etcd')) throw needsUpgrade();
@@ -131,7 +136,7 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   protected rateRefusal(request: object): CairnError | null {
     const { admission, clock } = this.host;
     const allowance = admission.allowance(this.identity, this.#connection.network);
-    if (allowance === null || this.method.right === 'anybody') return null;
+    if (allowance === null || this.isPublic) return null;
     const refusal = allowance.take(clock.monotonicMs());
     if (refusal === null) allowance.charge(this.method.cost?.(request) ?? 1);
     return refusal;

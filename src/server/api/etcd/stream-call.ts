@@ -19,6 +19,7 @@ const RATE_LIMIT_PAUSE_MS = 100;
 
 /** A call with any number of messages. It is counted when it opens, so a long stream is not a slow request. */
 export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implements ResponseStream<object> {
+  readonly isUnary = false;
   #handler: RequestHandler<object> | null = null;
 
   get isClosed(): boolean {

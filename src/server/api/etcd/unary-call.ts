@@ -10,10 +10,10 @@ const CALL_BYTES = 4 << 10;
 
 /** A call with one request and one response. */
 export class UnaryCall extends AdmittedCall<UnaryMethod> {
+  readonly isUnary = true;
   #hasRequest = false;
 
   receive(message: Uint8Array): void {
-    if (this.#hasRequest) return;
     this.#hasRequest = true;
     void this.#run(message);
   }
@@ -24,12 +24,15 @@ export class UnaryCall extends AdmittedCall<UnaryMethod> {
 
   async #run(message: Uint8Array): Promise<void> {
     const { host, method } = this;
-    const bytes = message.length + CALL_BYTES;
+    // A public call is small and ends in the next turn. It must not use up the budget of the users.
+    const bytes = this.isPublic ? 0 : message.length + CALL_BYTES;
     const overload = host.budget.grow(0, bytes);
     if (overload !== null) return this.end(overload);
     try {
       // The calls of a turn run together. Alternating with the code of HTTP/2 would empty the CPU's caches for each call.
       await host.nextTurn();
+      // The audit line of a cancelled call may be written already, without a key.
+      if (!this.isOpen) return this.aborted();
       const request = decodeEtcd(method.request, message);
       if (host.admission.isAudited) this.names = method.audited?.(request) ?? null;
       throwIf(this.refusal() ?? this.rateRefusal(request));

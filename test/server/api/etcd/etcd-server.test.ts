@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import net from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -10,12 +11,34 @@ import { GRPC_CODES as CODES } from '../../../../src/ports/grpc.js';
 import { failureOf } from '../../../../src/server/api/etcd/failures.js';
 import { ETCD_WRITE } from '../../../../src/server/api/operations/etcd-write.js';
 import { configWarnings, loadConfig } from '../../../../src/server/config/load.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
+import { afterwards, SMALL, temporaryDirectory, until } from '../../../integration/data-directory.js';
 import { startInProcess } from '../../../integration/node-in-process.js';
 import { connect, enableKeyspace } from './etcd-node.js';
 
 const key = Buffer.from('/a');
 const value = Buffer.from('a secret');
+
+/** All frames of a connection. A client of `node:http2` cannot send them in one write. */
+function cancelledPut(message: Uint8Array): Buffer {
+  const types = { data: 0, headers: 1, reset: 3, settings: 4 };
+  const endOfHeaders = 4;
+  const frame = (type: number, flags: number, stream: number, payload: Buffer): Buffer =>
+    Buffer.of(0, 0, payload.length, type, flags, 0, 0, 0, stream, ...payload);
+  const literal = (text: string): string => String.fromCharCode(text.length) + text;
+  const headers = Object.entries({
+    ':method': 'POST',
+    ':scheme': 'http',
+    ':authority': 'node',
+    ':path': '/etcdserverpb.KV/Put',
+    'content-type': 'application/grpc',
+  }).map(([name, text]) => `\0${literal(name)}${literal(text)}`);
+  return Buffer.concat([
+    frame(types.settings, 0, 0, Buffer.of()),
+    frame(types.headers, endOfHeaders, 1, Buffer.from(headers.join(''))),
+    frame(types.data, 0, 1, withPrefix(message)),
+    frame(types.reset, 0, 1, Buffer.of(0, 0, 0, 8)),
+  ]);
+}
 
 test('the etcd port of a node', async (t) => {
   const auditFile = join(temporaryDirectory(t), 'audit.log');
@@ -64,6 +87,7 @@ test('the etcd port of a node', async (t) => {
     await client.call('Alarm', {});
     assert.equal((await client.call('HealthCheck', {})).status, 1);
     await assert.rejects(client.call('HealthCheck', { service: 'other' }), { code: CODES.notFound });
+    await assert.rejects(client.call('HealthCheck', { service: 'x'.repeat(1 << 10) }), /too large/);
     assert.match(await (await fetch(`${management}/api/v1/ports`)).text(), new RegExp(`"etcd":${node.etcdPort}`));
   });
 
@@ -86,6 +110,27 @@ test('the etcd port of a node', async (t) => {
     const metrics = await (await fetch(`${management}/metrics`)).text();
     assert.match(metrics, /cairn_etcd_requests_total\{kind="put",code="ok"\} 2\n/);
     assert.match(metrics, /cairn_etcd_requests_total\{kind="other",code="not_implemented"\} 1\n/);
+  });
+
+  await t.test('reports the outcome of a write, whatever follows its message', async () => {
+    for (const rest of [Buffer.of(0, 255, 0, 0, 0), Buffer.of(0, 0)]) {
+      const call = client.stream('Put');
+      call.raw.end(Buffer.concat([withPrefix(encodeEtcd('PutRequest', { key, value })), rest]));
+      assert.equal((await call.status).code, CODES.ok);
+    }
+  });
+
+  await t.test('does not execute a call whose cancellation arrives with its message', async () => {
+    const cancelled = { key: Buffer.from('/cancelled') };
+    const socket = net.connect(node.etcdPort!, '127.0.0.1').resume();
+    afterwards(t, () => void socket.destroy());
+    socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+    await once(socket, 'data');
+    socket.write(cancelledPut(encodeEtcd('PutRequest', cancelled)));
+    const metrics = async (): Promise<string> => (await fetch(`${management}/metrics`)).text();
+    await until('the call is counted', async () => (await metrics()).includes('cairn_etcd_aborted_total 1'));
+    await client.call('Put', { key, value });
+    assert.equal((await client.call('Range', cancelled)).count, 0);
   });
 
   await t.test('sends GOAWAY when the node stops, ends streams, and finishes calls', async () => {
