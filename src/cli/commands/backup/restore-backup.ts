@@ -16,7 +16,7 @@ import { missingRight, NotServingError, UsageError } from '../../exit-code.js';
 import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { keyspaceRevision } from '../etcd/keyspace-calls.js';
-import { KeyspaceRestore } from '../etcd/keyspace-restore.js';
+import { checkKeyspaceRights, KeyspaceRestore } from '../etcd/keyspace-restore.js';
 import { openBackup, targetText, type OpenOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow } from './present-keys.js';
@@ -38,7 +38,7 @@ import {
   type SettingsOptions,
 } from './restore-settings.js';
 import { SchemaGate } from './schema-gate.js';
-import { firstToWrite, writePast, type Past, type WriteOptions, type Written } from './write-past.js';
+import { firstToWrite, writePast, type WriteOptions, type Written } from './write-past.js';
 import { WriteProbe } from './write-probe.js';
 
 export type RestoreBackupOptions = OpenOptions &
@@ -91,7 +91,14 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const changes = { setsSchemas: hasSchemas, createsIndexes: indexes.length > 0, others };
     let obstacle: Error | null = null;
     try {
-      await checkRestoreRights(client, { span, beganAt, isSameCluster, ...changes, open });
+      await checkRestoreRights(client, {
+        span,
+        isWhole: prefix === undefined,
+        beganAt,
+        isSameCluster,
+        ...changes,
+        open,
+      });
       await checkSettings(settings, changes, options);
     } catch (error) {
       if (!isDry) throw error;
@@ -217,11 +224,12 @@ async function hasNoKeys(client: CairnClient): Promise<boolean> {
 
 interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {
   readonly span: KeyRange;
+  readonly isWhole: boolean;
   readonly setsSchemas: boolean;
   readonly createsIndexes: boolean;
   /** The names of the other cluster settings that the restore replaces. */
   readonly others: readonly string[];
-  readonly open: (span: KeyRange) => Promise<Past>;
+  readonly open: (span: KeyRange) => Promise<PastState>;
 }
 
 /**
@@ -233,6 +241,7 @@ async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Pro
   if (needs.setsSchemas && !isAdmin) throw missingRight('admin', 'set schemas (--no-schemas leaves them out)');
   if (needs.createsIndexes && !isAdmin) throw missingRight('admin', 'create indexes (--no-indexes leaves them out)');
   if (needs.others.length > 0 && !isAdmin) throw missingRight('admin', `set ${needs.others.join(', ')}`);
+  await checkKeyspaceRights(client, { write, isAdmin }, needs);
   for (const forbidden of without(needs.span, write)) {
     const key = await firstToWrite(client, await needs.open(forbidden), needs);
     if (key !== null) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);

@@ -4,8 +4,8 @@
 // again. Every step is safe to repeat.
 
 import { startsWith } from '../../../base/bytes.js';
-import { ETCD_KEYS, ETCD_LEASES, etcdKindOf } from '../../../base/etcd-keys.js';
-import type { KeyRange } from '../../../base/key-ranges.js';
+import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE, etcdKindOf } from '../../../base/etcd-keys.js';
+import { ALL_KEYS, keyBehind, without, type KeyRange } from '../../../base/key-ranges.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
 import type { CairnClient } from '../../../client/index.js';
 import { etcdKeyOf, leaseIdOf, NO_LEASE } from '../../../database/commands/etcd/layout.js';
@@ -15,6 +15,7 @@ import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
 import type { PastItem, PastValue } from '../../../streams/backup/format/file-reader.js';
 import type { Difference } from '../../../streams/backup/restore/differences.js';
 import type { PastState } from '../../../streams/backup/restore/past-state.js';
+import { missingRight } from '../../exit-code.js';
 import { revisionNow } from '../backup/present-keys.js';
 import { enableKeyspace, keyspaceRevision, throwUnless, writeEtcd } from './keyspace-calls.js';
 
@@ -59,7 +60,7 @@ export class KeyspaceRestore {
       const isReserved = etcdKindOf(key) === 'reserved' && (value === null ? this.#isEnabled : 'etcd' in value);
       if (!isReserved) admitted.push(difference);
       if (value?.etcd === undefined || (isReserved && !this.#options.isWhole)) continue;
-      if (!this.hasBegun) await this.#begin();
+      if (!this.hasBegun) await this.#begin(key);
       if (!startsWith(key, ETCD_LEASES.startKey)) continue;
       this.#noteTtl(difference.past);
       if (difference.nowRevision === 0) this.#leasesToGrant.add(leaseIdOf(key));
@@ -67,7 +68,8 @@ export class KeyspaceRestore {
     return admitted;
   }
 
-  async #begin(): Promise<void> {
+  /** `key` is in the partition of the keyspace, and the user may read it. */
+  async #begin(key: Uint8Array): Promise<void> {
     const { revision, isDry, say } = this.#options;
     this.hasBegun = true;
     if (!this.#isEnabled && isDry) return say('would enable the etcd keyspace');
@@ -78,7 +80,7 @@ export class KeyspaceRestore {
       });
       this.#isEnabled = true;
     }
-    this.#lag = Math.max(0, revision - (await revisionNow(this.#client, ETCD_KEYS.startKey)));
+    this.#lag = Math.max(0, revision - (await revisionNow(this.#client, key)));
     if (this.#lag === 0) return;
     const found = `the revisions of this cluster are ${Math.ceil(this.#lag / REVISIONS_PER_MS)} ms behind the backup`;
     say(`${found}, so each create_revision moves back by as much; restart the clients of the etcd API`);
@@ -124,16 +126,40 @@ export class KeyspaceRestore {
   }
 
   async #readTtls(): Promise<void> {
-    for (let past: PastState | null = await this.#options.open(ETCD_LEASES); past !== null; past = await past.rest()) {
-      for (const pages of [past.unchanged(), past.lastChanges()]) {
-        for await (const page of pages) for (const lease of page) this.#noteTtl(lease);
-      }
-    }
+    for await (const lease of itemsOf(await this.#options.open(ETCD_LEASES))) this.#noteTtl(lease);
   }
 
   #noteTtl({ key, value }: PastItem): void {
     if (value === null) return;
     const { ttl } = JSON.parse(Buffer.from(value.bytes).toString()) as { ttl: number };
     this.#ttlSeconds.set(leaseIdOf(key), ttl);
+  }
+}
+
+type Scope = Pick<KeyspaceRestoreOptions, 'isWhole' | 'open'> & { readonly span: KeyRange };
+
+/** Rejects if the restore includes the keyspace, and the user lacks the right for one of its steps. */
+export async function checkKeyspaceRights(
+  client: CairnClient,
+  { write, isAdmin }: { readonly write: readonly KeyRange[]; readonly isAdmin: boolean },
+  scope: Scope,
+): Promise<void> {
+  const mayWrite = without(ETCD_KEYS, write).length === 0;
+  if ((mayWrite && isAdmin) || !(await includesKeyspace(scope))) return;
+  if (!mayWrite) throw missingRight('write', 'write all keys under "{etcd}", which a restore of any etcd key needs');
+  if ((await keyspaceRevision(client)) === null) throw missingRight('admin', 'enable the etcd keyspace');
+}
+
+async function includesKeyspace({ span, isWhole, open }: Scope): Promise<boolean> {
+  const state = { startKey: ETCD_STATE, endKey: keyBehind(ETCD_STATE) };
+  const keys = isWhole ? state : without(span, without(ALL_KEYS, [ETCD_KEYS]))[0];
+  if (keys === undefined) return false;
+  for await (const { value } of itemsOf(await open(keys))) if (value?.etcd !== undefined) return true;
+  return false;
+}
+
+async function* itemsOf(first: PastState): AsyncGenerator<PastItem> {
+  for (let past: PastState | null = first; past !== null; past = await past.rest()) {
+    for (const pages of [past.unchanged(), past.lastChanges()]) for await (const page of pages) yield* page;
   }
 }

@@ -8,6 +8,8 @@ import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
 import type { CairnClient } from '../../../../src/client/index.js';
 import type { EtcdResult, EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.js';
 import { sleep } from '../../../../src/ports/backoff.js';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
+import { startServer } from '../../../integration/server-process.js';
 import { SimNode } from '../../../server/node/sim-node.js';
 import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
 import { runCli } from '../../run-cli.js';
@@ -144,4 +146,43 @@ test('a cluster whose clock is behind keeps the order of create_revisions, and t
   assert.match((await cairn('restore', folderOf(t, backup), '--to', 'newest')).err, /ms behind the backup/);
   const { a, b } = await list();
   assert.deepEqual([a!.createRevision - b!.createRevision, a!.value], [1, `"${value}"`]);
+});
+
+test('a restore changes nothing if its user lacks a right for the etcd keyspace', async (t) => {
+  const { folder } = await backUp(t);
+  const data = temporaryDirectory(t);
+  const node = await startServer(data, [...SMALL, '--partitions', '1']);
+  afterwards(t, () => node.stop('SIGKILL'));
+  const run = (token: string, words: readonly string[]) =>
+    runCli([...words, '--url', `http://127.0.0.1:${node.httpPort}`], 'a long password\n', { CAIRN_TOKEN: token });
+  const cairn = async (token: string, ...words: string[]): Promise<string> => {
+    const { code, out, err } = await run(token, words);
+    assert.equal(code, 0, err);
+    return out.trim();
+  };
+  await cairn('', 'init', '--data-dir', data);
+  const admin = await cairn('', 'auth', 'login', '--user', 'admin');
+  await cairn(admin, 'auth', 'enable');
+  const tokenOf = async (name: string, prefix: string): Promise<string> => {
+    await cairn(admin, 'role', 'set', name, '--read', prefix, '--write', prefix);
+    await cairn(admin, 'user', 'set', name, '--roles', name);
+    return cairn(admin, 'token', 'create', '--user', name, '--ttl', '1h');
+  };
+  const [narrow, wide] = [await tokenOf('narrow', '{etcd}lock/'), await tokenOf('wide', '{etcd}')];
+  const restore = ['restore', folder, '--to', 'newest', '--prefix', '{etcd}lock/'];
+  const assertRefused = async (token: string, reason: RegExp): Promise<void> => {
+    const before = await cairn(admin, 'range');
+    for (const words of [[...restore, '--dry-run'], restore]) {
+      const { code, err } = await run(token, words);
+      assert.match(err, reason);
+      assert.equal(code === 0, words.includes('--dry-run'));
+    }
+    assert.equal(await cairn(admin, 'range'), before);
+  };
+
+  await assertRefused(wide, /may not enable the etcd keyspace/);
+  await cairn(admin, 'etcd', 'enable');
+  await cairn(narrow, 'put', '{etcd}lock/newer', '1');
+  await assertRefused(narrow, /may not write all keys under "\{etcd\}"/);
+  assert.match(await cairn(wide, ...restore), /"written":2,"deleted":1,/);
 });
