@@ -150,7 +150,7 @@ function Progress({ text, share }: { readonly text: string; readonly share: numb
 }
 
 function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix: string }): JSX.Element {
-  const { keys, outside, expired, first } = plan;
+  const { keys, outside, expired, reserved, first } = plan;
   return (
     <>
       <p role="status">
@@ -162,6 +162,13 @@ function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix:
         <p class="warning">
           Left out: {count(outside, 'key')} without the prefix <code>{visible(prefix)}</code>. To keep their names,
           import the file in “All keys”.
+        </p>
+      )}
+      {reserved > 0 && (
+        <p class="warning">
+          Left out: {count(reserved, 'key')} with the state and the leases of an etcd keyspace. Run{' '}
+          <code>cairn etcd enable</code> before the import, or the keys under <code>{'{etcd}'}</code> become ordinary
+          keys.
         </p>
       )}
       {keys > 0 && (

@@ -1,6 +1,7 @@
 // An import reads its file twice. The first pass checks all of it and tells what would be written,
 // so a file with a mistake writes nothing. The second one writes. Neither keeps the file in memory.
 
+import { reservedKind } from '../../encoding/import/reserved-keys.js';
 import { onlyByCommand, type Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
 import { FileError, fileText } from './file-text.js';
@@ -18,6 +19,8 @@ export interface ImportPlan {
   readonly outside: number;
   /** Left out, as their expiry has passed. */
   readonly expired: number;
+  /** Left out, as they are the state or the leases of the etcd keyspace. */
+  readonly reserved: number;
   readonly first: readonly { readonly key: string; readonly preview: string }[];
 }
 
@@ -34,11 +37,12 @@ export async function planImport(
   onRead: (share: number) => void,
   signal: AbortSignal,
 ): Promise<ImportPlan> {
-  const plan = { keys: 0, outside: 0, expired: 0, first: [] as ImportPlan['first'][number][] };
+  const plan = { keys: 0, outside: 0, expired: 0, reserved: 0, first: [] as ImportPlan['first'][number][] };
   for await (const found of fileEntries(fileText(file, onRead))) {
     signal.throwIfAborted();
     const entry = withTargetKey(found, destination);
     if (entry === null) plan.outside++;
+    else if (reservedKind(entry.key, entry.value) !== null) plan.reserved++;
     else if (hasExpired(entry, nowMs)) plan.expired++;
     else if (plan.keys++ < SHOWN_KEYS) plan.first.push({ key: entry.key, preview: previewOf(entry) });
   }

@@ -1,3 +1,4 @@
+import { reservedKind } from '../../encoding/import/reserved-keys.js';
 import { clusterNow } from '../api/cluster-time.js';
 import { writeKey } from '../api/keys.js';
 import { ApiError, requestJson } from '../api/request.js';
@@ -39,7 +40,7 @@ export class ImportWriter {
     let length = 0;
     for await (const found of fileEntries(fileText(file, () => {}))) {
       const entry = withTargetKey(found, destination);
-      if (entry === null) continue;
+      if (entry === null || reservedKind(entry.key, entry.value) !== null) continue;
       // The keys of a chunk are written in any order. A repeated key starts a new chunk, so that its last line wins.
       if (chunk.has(entry.key) || chunk.size === CHUNK_KEYS || length + entry.value.length > CHUNK_LENGTH) {
         await this.#writeChunk([...chunk.values()]);

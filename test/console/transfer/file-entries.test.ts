@@ -122,10 +122,22 @@ test('a plan leaves out what has expired or lacks the prefix, unless the prefix 
     keys: 1,
     outside: 1,
     expired: 1,
+    reserved: 0,
     first: [{ key: 'p/b', preview: '[1, 2]' }],
   });
   assert.deepEqual(
     (await plan(file, 'p/', true)).first.map(({ key }) => key),
     ['p/a', 'p/p/b'],
   );
+});
+
+test('the state and the leases of the etcd keyspace are left out, but similar keys of a user are not', async () => {
+  const file = {
+    'leases{etcd}00000000000000ff': { ttl: 60 },
+    'leases{etcd}mine': 1,
+    'state{etcd}': { compactRevision: 0 },
+    '{etcd}/a': 1,
+  };
+  const { reserved, first } = await plan(JSON.stringify(file, null, 2));
+  assert.deepEqual([reserved, first.map(({ key }) => key)], [2, ['leases{etcd}mine', '{etcd}/a']]);
 });

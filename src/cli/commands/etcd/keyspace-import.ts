@@ -1,9 +1,9 @@
-// An export of all keys includes the state and the leases of the etcd keyspace. An enabled keyspace rejects those keys,
-// and anywhere else they would block `cairn etcd enable`. So an import skips them. The line of the state sorts before
-// all etcd keys, which lets the import enable the keyspace in time.
+// An import skips the state and the leases of the etcd keyspace. The line of the state sorts before all etcd keys,
+// which lets the import enable the keyspace in time.
 
 import { ClientError } from '../../../client/errors.js';
 import type { CairnClient } from '../../../client/index.js';
+import { reservedKind } from '../../../encoding/import/reserved-keys.js';
 import { messageOf } from '../../exit-code.js';
 import { say, warn, type Terminal } from '../../terminal/output.js';
 import type { Line } from '../transfer/operation-sender.js';
@@ -11,18 +11,13 @@ import { PlainLine } from '../transfer/plain-line.js';
 import { enableKeyspace, keyspaceRevision } from './keyspace-calls.js';
 
 const OPEN_BRACE = 0x7b;
-/** The values are part of the patterns, because a user may own such keys in a cluster without the keyspace. */
-const STATE_LINE = /^state\{etcd\} \{"compactRevision":\d+\}$/;
-const LEASE_LINE = /^leases\{etcd\}[\da-f]{16} \{"ttl":\d+\}$/;
 
 /** Returns null for a line that the import must write. */
 export function reservedKindOf(line: Line): 'state' | 'lease' | null {
   if (line instanceof PlainLine && !mayBeReserved(line)) return null;
   const { operation } = line;
-  if (!('bytes' in operation) || typeof operation.put !== 'string' || operation.put.indexOf('{etcd}') < 1) return null;
-  const text = `${operation.put} ${Buffer.from(operation.bytes).toString().replaceAll(/\s/g, '')}`;
-  if (STATE_LINE.test(text)) return 'state';
-  return LEASE_LINE.test(text) ? 'lease' : null;
+  if (!('bytes' in operation) || typeof operation.put !== 'string') return null;
+  return reservedKind(operation.put, operation.bytes);
 }
 
 /** This test allocates nothing, and excludes nearly all lines. */
