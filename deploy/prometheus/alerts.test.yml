@@ -26,6 +26,8 @@ tests:
       - { series: 'cairn_http_requests_total{instance="n1:8081",route="get",status="200"}', values: '0+1000x80' }
       - { series: 'cairn_http_requests_total{instance="n1:8081",route="get",status="503"}', values: '0+1x80' }
       - { series: 'cairn_http_requests_total{instance="n1:8081",route="management",status="503"}', values: '0+900x80' }
+      - { series: 'cairn_etcd_requests_total{instance="n1:8081",kind="txn",code="ok"}', values: '0+1000x80' }
+      - { series: 'cairn_etcd_requests_total{instance="n1:8081",kind="txn",code="forbidden"}', values: '0+900x80' }
       - { series: 'cairn_tcp_requests_total{instance="n1:8081",kind="get",code="ok"}', values: '0+1000x80' }
       - {
           series: 'cairn_tcp_requests_total{instance="n1:8081",kind="put",code="precondition_failed"}',
@@ -181,6 +183,8 @@ tests:
       - { series: 'cairn_backup_restorable_timestamp_seconds{instance="m1:8081",cluster_id="c2"}', values: '0+15x80' }
       - { series: 'cairn_http_requests_total{instance="n1:8081",route="get",status="200"}', values: '0+90x80' }
       - { series: 'cairn_http_requests_total{instance="n1:8081",route="get",status="503"}', values: '0+10x80' }
+      - { series: 'cairn_etcd_requests_total{instance="n1:8081",kind="txn",code="ok"}', values: '0+90x80' }
+      - { series: 'cairn_etcd_requests_total{instance="n1:8081",kind="txn",code="unavailable"}', values: '0+10x80' }
       - { series: 'cairn_tcp_requests_total{instance="n1:8081",kind="get",code="ok"}', values: '0+90x80' }
       - { series: 'cairn_tcp_requests_total{instance="n1:8081",kind="put",code="unavailable"}', values: '0+10x80' }
     promql_expr_test:
@@ -203,3 +207,4 @@ tests:
           - { labels: '{alertname="CairnBackupBehind"}', value: 1 }
           - { labels: '{alertname="CairnErrors",instance="n1:8081"}', value: 1 }
           - { labels: '{alertname="CairnBinaryErrors",instance="n1:8081"}', value: 1 }
+          - { labels: '{alertname="CairnEtcdErrors",instance="n1:8081"}', value: 1 }

@@ -132,6 +132,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests over the binary protocol with an error of the node.'
 
+      - alert: CairnEtcdErrors
+        expr: |
+          sum by (instance) (rate(cairn_etcd_requests_total{code=~"internal|disk_.*|corruption|overloaded|unavailable|shutting_down|not_leader|not_ready|deadline_exceeded"}[5m]))
+            / sum by (instance) (rate(cairn_etcd_requests_total[5m])) > 0.01
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its calls of the etcd API with an error of the node.'
+
       # Only the node that keeps the backup knows how far it reaches. The first copy may take a while.
       - alert: CairnBackupBehind
         expr: |

@@ -59,6 +59,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
   const receiver = await startReceiver();
   t.after(() => receiver.close());
   const cluster = await DeployedCluster.start(t, directory, {
+    CAIRN_ETCD_PORT: '0',
     CAIRN_FEED_ALLOW: receiver.origin,
     CAIRN_MEMTABLE_SIZE_MB: '1',
     CAIRN_PARTITIONS: '8',
