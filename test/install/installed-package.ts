@@ -75,8 +75,8 @@ async function checkConsole(origin: string): Promise<void> {
 async function checkEtcd(t: TestContext, host: string, managementPort: number): Promise<void> {
   const origin = `http://${host}:${managementPort}`;
   await enableKeyspace(origin);
-  const { etcd } = (await (await fetch(`${origin}/api/v1/ports`)).json()) as { etcd: number };
-  const client = await connect(t, `http://${host}:${etcd}`);
+  const { ports } = (await (await fetch(`${origin}/api/v1/ports`)).json()) as { ports: { etcd: number } };
+  const client = await connect(t, `http://${host}:${ports.etcd}`);
   await client.call('Put', { key: Buffer.from('greeting') });
 }
 
