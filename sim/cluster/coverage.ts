@@ -214,6 +214,8 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'etcd native invalid_request',
       'etcd compare-and-swap conflicts',
       'etcd later pages of lists',
+      'etcd put forbidden',
+      'etcd put schema_violation',
       'etcd read compacted',
       'etcd read future_revision',
       'etcd writes committed without a response',

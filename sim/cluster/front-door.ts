@@ -35,7 +35,7 @@ export interface FrontDoorOptions {
   readonly record: (call: AccessCall) => void;
 }
 
-const MISSING_RIGHTS: ReadonlySet<string> = new Set(['forbidden', 'unauthenticated']);
+export const MISSING_RIGHTS: ReadonlySet<string> = new Set(['forbidden', 'unauthenticated']);
 
 /**
  * Where a client comes in: it needs a token or a certificate once authentication is on, as over HTTP and TCP.

@@ -157,7 +157,7 @@ export async function runCluster({
   const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...setup });
   const queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
   const etcdDice = diceOf('etcd', seed).fork();
-  const etcd = features.etcd ? new EtcdWorkload({ cluster, scheduler, prng: etcdDice, slowness: 1 }) : null;
+  const etcd = features.etcd ? new EtcdWorkload({ cluster, scheduler, history, prng: etcdDice, slowness: 1 }) : null;
   history.etcdViews = etcd?.views ?? null;
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
@@ -329,6 +329,7 @@ async function live(
   hotKeys?.start();
   queries?.start();
   etcd?.start();
+  if (schemas !== null) etcd?.addSchema();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
   const all = [...plan.faults, ...plan.keyFaults, ...plan.ambushes];

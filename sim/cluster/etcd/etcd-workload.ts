@@ -14,6 +14,7 @@ import { checkSameState } from '../same-state.js';
 import { EtcdWorld, type EtcdWorldOptions } from './etcd-world.js';
 import { KeyClients, linearizableRead } from './key-clients.js';
 import { LeaseHolder, LONG_TTL_SECONDS } from './lease-holder.js';
+import { PodSchema } from './pod-schema.js';
 import { ALL_KEYS, Requests } from './requests.js';
 import { WatchClient } from './watch-client.js';
 
@@ -24,6 +25,7 @@ const LEASE_PAUSE_MS = 250;
 const LONG_PAUSES_MS = [500, 2000, 10_000];
 /** Each wait in a healed cluster ends within this time. It allows for new leaders, which restart all ttls. */
 const FINISH_MS = 20_000;
+const SCHEMA_PAUSE_MS = 2000;
 const POLL_MS = 200;
 
 export class EtcdWorkload {
@@ -33,6 +35,7 @@ export class EtcdWorkload {
   readonly #keys: KeyClients;
   readonly #holders: readonly LeaseHolder[];
   readonly #watchers: readonly WatchClient[];
+  readonly #schema: PodSchema;
   #isEnabled = false;
   #isStopped = false;
   #busyClients = 0;
@@ -42,12 +45,20 @@ export class EtcdWorkload {
     const world = (this.#world = new EtcdWorld(options));
     const requests = (this.#requests = new Requests(world));
     this.#keys = new KeyClients(world, requests);
+    this.#schema = new PodSchema(world);
     this.#holders = Array.from({ length: prng.pick([2, 4]) }, () => new LeaseHolder(world, requests));
     this.#watchers = Array.from({ length: prng.pick([1, 3]) }, () => new WatchClient(world, requests));
   }
 
   start(): void {
     this.#run().catch((error: unknown) => this.#world.scheduler.fail(error));
+  }
+
+  /** Gives some keys a schema while the clients write them. */
+  addSchema(): void {
+    const world = this.#world;
+    const attempts = world.pause(SCHEMA_PAUSE_MS).then(() => this.#repeat(SCHEMA_PAUSE_MS, () => this.#schema.set()));
+    attempts.catch((error: unknown) => world.scheduler.fail(error));
   }
 
   /** Sends requests to a node that has just been elected, or has just woken and may still believe that it leads. */
@@ -121,6 +132,7 @@ export class EtcdWorkload {
     const { expiries, unacknowledged } = checkWrites(timeline, world.calls, deadlines);
     checkResponses(timeline, world.calls);
     for (const watch of world.watches) checkWatch(watch, timeline);
+    this.#schema.check(timeline);
     world.count('leases expired', expiries);
     world.count('writes committed without a response', unacknowledged);
   }

@@ -1,5 +1,4 @@
 import { CairnError } from '../../../src/base/errors.js';
-import type { Identity } from '../../../src/database/access/identity.js';
 import { etcdReasonOf } from '../../../src/database/commands/etcd/errors.js';
 import { show, type Call, type Outcome, type Receipt, type Request, type Response } from '../../checkers/etcd/calls.js';
 import { hasKeyspaceRevision } from '../../checkers/etcd/responses.js';
@@ -8,11 +7,13 @@ import type { WatchRecord } from '../../checkers/etcd/watches.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import type { Prng } from '../../prng.js';
+import type { ClientHistory } from '../client-history.js';
 import type { Host, Running } from '../host.js';
 import { arriving } from '../sim-client.js';
-import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
+import type { SimCluster } from '../sim-cluster.js';
 import { KeyspaceLog } from './keyspace-log.js';
 import { perform } from './messages.js';
+import { identityAt, performAsUser } from './users.js';
 
 /** A client that gives up early keeps the keyspace busy while a node hangs. Its call is still recorded when it ends. */
 const TIMEOUTS_MS = [200, 200, 2500];
@@ -22,6 +23,7 @@ const REMEMBERED_REVISIONS = 60;
 const NEVER_RIGHT: ReadonlySet<string> = new Set(['internal', 'protocol_error', 'invalid_key', 'duplicate_key']);
 /** The share of requests that may go to a standby, which must reject them until its promotion. */
 const ANY_CLUSTER_SHARE = 0.3;
+const USER_SHARE = 0.2;
 const UNKNOWN: Outcome = { kind: 'unknown' };
 
 /** A second cluster. Both clusters swap their roles with each planned promotion. */
@@ -38,6 +40,8 @@ export interface EtcdWorldOptions {
   /** Stretches the pauses of the clients, for a run that is longer or has slower links than an ordinary run. */
   readonly slowness: number;
   readonly standby?: Standby;
+  /** Records the calls of a user, if the run changes rights. */
+  readonly history?: ClientHistory;
 }
 
 /** What the clients of the keyspace share: a way to call any node, and the record of everything that they received. */
@@ -52,11 +56,13 @@ export class EtcdWorld {
   readonly #clusters: readonly SimCluster[];
   readonly #logs: readonly KeyspaceLog[];
   readonly #promotions: Standby['promotions'];
+  readonly #history: ClientHistory | undefined;
 
-  constructor({ cluster, scheduler, prng, slowness, standby }: EtcdWorldOptions) {
+  constructor({ cluster, scheduler, prng, slowness, standby, history }: EtcdWorldOptions) {
     this.scheduler = scheduler;
     this.prng = prng;
     this.slowness = slowness;
+    this.#history = history;
     this.#clusters = standby === undefined ? [cluster] : [cluster, standby.cluster];
     this.#logs = this.#clusters.map((each) => new KeyspaceLog(each, scheduler));
     this.#promotions = () => standby?.promotions() ?? [];
@@ -118,7 +124,7 @@ export class EtcdWorld {
     if (running === null) return scheduler.sleep(REFUSED_MS).then(() => ({ kind: 'rejected', reason: 'unavailable' }));
     const sent = { node: name, request, sentMs: scheduler.nowMs, floor: this.newestRevision };
     const index = calls.push({ ...sent, outcome: UNKNOWN, ...this.receipt() }) - 1;
-    const ended = arriving(running, async () => perform(running.node, administratorAt(running), request))
+    const ended = arriving(running, () => this.#perform(running, request))
       .catch((error: unknown) => this.#outcomeOf(error, request))
       .then((outcome) => {
         calls[index] = { ...sent, outcome, ...this.receipt() };
@@ -132,6 +138,12 @@ export class EtcdWorld {
     ]);
   }
 
+  async #perform(running: Running, request: Request): Promise<Response> {
+    const history = this.#history;
+    const isOfUser = history !== undefined && this.cluster.hasUsers && this.prng.chance(USER_SHARE);
+    return isOfUser ? performAsUser(running, request, history) : perform(running.node, identityAt(running), request);
+  }
+
   #outcomeOf(error: unknown, request: Request): Outcome {
     if (!(error instanceof CairnError)) {
       this.scheduler.fail(error);
@@ -143,8 +155,4 @@ export class EtcdWorld {
     }
     return reason === 'deadline_exceeded' ? UNKNOWN : { kind: 'rejected', reason };
   }
-}
-
-export function administratorAt({ node: { access } }: Running): Identity | null {
-  return access.known.isRequired ? access.known.ofUser(ADMINISTRATOR) : null;
 }

@@ -4,8 +4,9 @@ import type { WatchRequest, WatchResponse } from '../../../src/encoding/codec/et
 import type { Fields } from '../../../src/encoding/codec/etcd-protocol.js';
 import type { Running } from '../host.js';
 import { arriving } from '../sim-client.js';
-import { administratorAt, type EtcdWorld } from './etcd-world.js';
+import type { EtcdWorld } from './etcd-world.js';
 import { transmitted } from './messages.js';
+import { identityAt } from './users.js';
 
 /** One Watch call to one node. It takes the place of the gRPC stream, including its flow control. */
 export class WatchConnection implements ResponseStream<WatchResponse> {
@@ -31,7 +32,7 @@ export class WatchConnection implements ResponseStream<WatchResponse> {
       this.#atNode(async () => {
         if (!this.isOpen) return;
         try {
-          this.#handler ??= this.#running.node.etcd.watchStream(administratorAt(this.#running), this);
+          this.#handler ??= this.#running.node.etcd.watchStream(identityAt(this.#running), this);
           await this.#handler.receive(transmitted('WatchRequest', fields));
         } catch (error) {
           errorOrThrow(error);
