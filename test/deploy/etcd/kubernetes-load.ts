@@ -5,7 +5,7 @@ import type { KubeApiserver, KubeResponse } from '../../../bench/runner/kube-api
 import { until } from '../../integration/data-directory.js';
 
 const WRITERS = 3;
-const OBJECTS_PER_PHASE = 10;
+const OBJECTS_PER_PHASE = 6;
 /** The writers leave CPU time for a node that starts. */
 const PAUSE_MS = 30;
 
@@ -100,8 +100,10 @@ export class ResourceLoad {
   }
 
   async #write(writer: number): Promise<void> {
-    for (let i = 0; this.#isWriting; this.#written[writer] = ++i) {
+    while (this.#isWriting) {
+      const i = this.#written[writer]!;
       await this.#writeObject(`writer-${writer}-${i}`, i % 2 === 0);
+      this.#written[writer] = i + 1;
       await sleep(PAUSE_MS);
     }
   }

@@ -13,7 +13,7 @@ export async function runSeed(stores: StorePair, seed: number): Promise<number> 
   const streams = stores.nodes.map((_, node) => new WatchPair(stores, node, random.keys));
 
   const compareEvents = async (): Promise<void> => {
-    for (const stream of streams) for (const watchId of stream.watchers.keys()) await stream.compareEvents(watchId);
+    for (const stream of streams) await stream.catchUp();
   };
   const range = async (): Promise<void> => {
     const [request, node] = [random.range(), prng.below(stores.nodes.length)];

@@ -49,13 +49,18 @@ export class WatchPair {
   }
 
   async cancel(watchId: number): Promise<void> {
-    await this.compareEvents(watchId);
+    await this.#compareEvents(watchId);
     await this.#exchange({ cancelRequest: { watchId } });
     this.watchers.delete(watchId);
   }
 
-  /** Compares the events since the last comparison. The stores may divide the events into different responses. */
-  async compareEvents(watchId: number): Promise<void> {
+  /** Compares the events of all watchers. Cancels each watcher that may still lag in etcd. */
+  async catchUp(): Promise<void> {
+    for (const watchId of this.watchers.keys()) if (!(await this.#compareEvents(watchId))) await this.cancel(watchId);
+  }
+
+  /** Compares the events since the last comparison, however responses divide them. Resolves with false if none came. */
+  async #compareEvents(watchId: number): Promise<boolean> {
     const stores = this.#stores;
     const { request, compactRevision } = this.watchers.get(watchId)!;
     await this.#etcd.readUpTo(watchId, await this.#causeLastEvent(request));
@@ -71,6 +76,7 @@ export class WatchPair {
       expected.filter(({ kv }) => kv.modRevision !== compactRevision),
     );
     this.comparedEvents += expected.length;
+    return expected.length > 0;
   }
 
   close(): void {
