@@ -15,7 +15,7 @@ import {
 import { AuthError, CairnClient } from '../../src/client/index.js';
 import { GRPC_CODES as CODES } from '../../src/ports/grpc.js';
 import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import type { EtcdClient, EtcdStream } from '../server/api/etcd/grpc-client.js';
+import type { EtcdClient, EtcdStream } from '../../bench/runner/etcd-client.js';
 import { GuardedNode } from '../server/node/guarded-node.js';
 import { CertificateFolder } from './certificate-folder.js';
 import { Cluster } from './cluster-processes.js';

@@ -1,6 +1,6 @@
 // Lists, watches and leases at two sizes. A rate that stays level shows that the work is linear.
 import assert from 'node:assert/strict';
-import { EtcdClient } from '../../../test/server/api/etcd/grpc-client.js';
+import { EtcdClient } from '../../runner/etcd-client.js';
 import { VALUE_TEXT } from '../../runner/data-set.js';
 import type { Item } from '../../runner/etcd-requests.js';
 import { putAll } from '../../runner/etcd.js';

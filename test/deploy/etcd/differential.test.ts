@@ -14,7 +14,7 @@ import { read, tableRows } from '../../docs/pages.js';
 import { Cluster } from '../../integration/cluster-processes.js';
 import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
 import { call, member } from '../../integration/http-call.js';
-import { EtcdClient } from '../../server/api/etcd/grpc-client.js';
+import { EtcdClient } from '../../../bench/runner/etcd-client.js';
 import { projectRoot } from '../../tidy/source-tree.js';
 import { missing, startTool } from '../tool.js';
 import { bytes } from './random-requests.js';

@@ -9,7 +9,7 @@ import {
   type MethodName,
   type RequestOf,
   type ResponseOf,
-} from '../../server/api/etcd/grpc-client.js';
+} from '../../../bench/runner/etcd-client.js';
 import { bytes } from './random-requests.js';
 import { RevisionMap } from './revision-map.js';
 

@@ -7,7 +7,7 @@ import {
   type WatchResponse,
 } from '../../../src/encoding/codec/etcd-messages.js';
 import { TIMEOUT_MS } from '../../integration/data-directory.js';
-import type { EtcdClient, EtcdStream, RequestOf } from '../../server/api/etcd/grpc-client.js';
+import type { EtcdClient, EtcdStream, RequestOf } from '../../../bench/runner/etcd-client.js';
 import { bytes } from './random-requests.js';
 import { FAR_FUTURE } from './revision-map.js';
 import type { StorePair } from './store-pair.js';

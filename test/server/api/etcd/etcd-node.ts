@@ -3,7 +3,7 @@ import type { TestContext } from 'node:test';
 import type { ConnectionOptions } from 'node:tls';
 import { fetchNode } from '../../../../src/cli/connect/fetch-node.js';
 import { afterwards } from '../../../integration/data-directory.js';
-import { EtcdClient } from './grpc-client.js';
+import { EtcdClient } from '../../../../bench/runner/etcd-client.js';
 
 /** `origin` is that of a management port. */
 export async function enableKeyspace(origin: string, token = '', tlsCa?: string): Promise<void> {

@@ -3,10 +3,10 @@
 import { once } from 'node:events';
 import http2 from 'node:http2';
 import type { ConnectionOptions } from 'node:tls';
-import type { EtcdMessages } from '../../../../src/encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../../../src/encoding/codec/etcd-protocol.js';
-import { MessageSplitter, withPrefix } from '../../../../src/platform/grpc/framing.js';
-import { GRPC_CODES } from '../../../../src/ports/grpc.js';
+import type { EtcdMessages } from '../../src/encoding/codec/etcd-messages.js';
+import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../src/encoding/codec/etcd-protocol.js';
+import { MessageSplitter, withPrefix } from '../../src/platform/grpc/framing.js';
+import { GRPC_CODES } from '../../src/ports/grpc.js';
 
 const METHODS = {
   Range: ['/etcdserverpb.KV/Range', 'RangeRequest', 'RangeResponse'],
