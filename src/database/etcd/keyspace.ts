@@ -95,7 +95,7 @@ export class EtcdKeyspace {
 
   /**
    * A position that includes every write which was acknowledged before this call. With `isStale`, the local replica
-   * responds even if it lags or has no leader. Rejects with `not_enabled`, or with `unavailable` at the request timeout.
+   * responds even if it lags or has no leader. Rejects with `not_enabled`, or `unavailable` at the request timeout.
    */
   position(isStale = false): Promise<Position> {
     return isStale ? this.#stalePosition() : (this.#positionOfTurn ??= this.#positionAfterTurn());
@@ -103,7 +103,9 @@ export class EtcdKeyspace {
 
   async #stalePosition(): Promise<Position> {
     this.requireUsable();
-    return (this.group.isPresent ? await this.localPosition() : null) ?? this.position();
+    const local = this.group.isPresent ? await this.localPosition() : null;
+    const isUsable = local !== null && (await this.#options.settings.role.isSourceAt(this.group, local.revision));
+    return isUsable ? local : this.position();
   }
 
   /** The round begins after all reads of this loop turn have arrived, so its position serves them all. */

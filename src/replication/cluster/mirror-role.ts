@@ -34,6 +34,11 @@ export interface MirrorRole {
    * while the bound is unknown, for example on a former source that is still being fenced.
    */
   highestRevision(group: Group): Promise<Revision | null>;
+  /**
+   * Whether the local replica's applied entry with this revision was written by a source. A replica can lag behind the
+   * promotion of its cluster, and the revision of a mirror's entry does not tell which changes the replica has.
+   */
+  isSourceAt(group: Group, revision: Revision): Promise<boolean>;
 }
 
 export const NO_MIRROR: MirrorRole = {
@@ -45,4 +50,5 @@ export const NO_MIRROR: MirrorRole = {
   confirm: () => null,
   changeRefusal: () => null,
   highestRevision: () => Promise.resolve(null),
+  isSourceAt: () => Promise.resolve(true),
 };

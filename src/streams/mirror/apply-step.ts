@@ -98,6 +98,17 @@ export async function highestRevisionIn(engine: Pick<Engine, 'read'>, { replicaI
   return found === null ? 0 : readUint53(found.record, recordPayloadStart(found.record, 0, found.record.length) + 8);
 }
 
+/** The generation and the entry's revision of the last step that a replica has applied. Both are 0 before any step. */
+export async function lastStepIn(
+  engine: Pick<Engine, 'read'>,
+  { replicaId }: Group,
+): Promise<{ generation: number; revision: Revision }> {
+  const found = await engine.read(spaceOf(replicaId, CLUSTER_DATA), PARTITION_ROW.bytes, PARTITION_ROW.hash, LATEST);
+  if (found === null) return { generation: 0, revision: 0 };
+  const { record, revision } = found;
+  return { generation: readUint53(record, recordPayloadStart(record, 0, record.length)), revision };
+}
+
 /** Returns the highest revision of the rows that have a record. Throws a CorruptionError. */
 export function checkRows(bytes: Uint8Array): Revision {
   let highest = 0;

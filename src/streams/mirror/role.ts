@@ -13,7 +13,7 @@ import type { MirrorView } from '../../database/reads/mirror-view.js';
 import type { Writer } from '../../database/writes/writer.js';
 import type { MirrorFrom } from './link.js';
 import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState, servedPrefixes } from './state.js';
-import { highestRevisionIn } from './apply-step.js';
+import { highestRevisionIn, lastStepIn } from './apply-step.js';
 import type { Group } from '../../replication/groups/group.js';
 
 export interface RoleOptions extends ClusterContext {
@@ -131,6 +131,13 @@ export class Role implements MirrorRole {
     if (this.state.mark === null && this.state.copy === null) return null;
     // A compaction here may have dropped values that expired before the watermark, which other replicas still have.
     return Math.max(await highestRevisionIn(this.#options.engine, group), this.state.mark?.revision ?? 0);
+  }
+
+  async isSourceAt(group: Group, revision: Revision): Promise<boolean> {
+    if (this.state.epoch === 0) return this.isSource;
+    // A promotion and a fence both seal each partition with a new generation.
+    const step = await lastStepIn(this.#options.engine, group);
+    return this.isSource && step.generation === this.state.generation && step.revision <= revision;
   }
 
   async #settle(): Promise<void> {

@@ -134,6 +134,22 @@ test('a lease does not run on a standby, and has its full ttl after the promotio
   assert.ok(!('brief' in listed(await write(world, LIST))));
 });
 
+test('a replica serves serializable reads only once it has applied the promotion', async (t) => {
+  const world = await standby(t, { mirrorNodes: 3 });
+  await world.catchUp();
+  const { etcd, mirror } = world.b.nodes.find((node) => node !== world.b.node && !node.etcd.keyspace.group.isServing)!;
+  const { keyspace } = etcd;
+  const dropsMessages = t.mock.method(keyspace.group.raft, 'step', () => {});
+  await changeLeases(world);
+  await world.promote();
+  await world.until('the lagging node knows its role', () => mirror.role.isSource);
+  await assert.rejects(world.run(keyspace.position(true)), { code: 'unavailable' });
+  dropsMessages.mock.restore();
+  const { revision } = await world.run(keyspace.position());
+  t.mock.method(keyspace.group.raft, 'step', () => {});
+  assert.equal((await world.run(keyspace.position(true))).revision, revision);
+});
+
 test('a node that does not know its role serves no etcd call', async (t) => {
   const { node } = (await standby(t)).a;
   node.mirror.role.isKnown = false;
