@@ -68,7 +68,7 @@ export interface GrpcCall {
   /** Holds back further messages until `resume`. */
   pause(): void;
   resume(): void;
-  /** Returns false and sends nothing if the server already holds too many unread responses. */
+  /** Copies the message. Returns false and sends nothing if the server already holds too many unread responses. */
   send(message: Uint8Array): boolean;
   /** Like `send`, but also ends the call successfully. */
   sendLast(message: Uint8Array): boolean;

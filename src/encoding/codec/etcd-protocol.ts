@@ -12,7 +12,7 @@ export type MessageName = keyof EtcdMessages;
 export type Fields<T> = T extends Uint8Array ? T : { readonly [Name in keyof T]?: Fields<T[Name]> };
 
 interface GeneratedType {
-  encode(message: unknown): protobuf.Writer;
+  encode(message: unknown, writer?: protobuf.Writer): protobuf.Writer;
   decode(reader: protobuf.Reader): unknown;
 }
 
@@ -22,7 +22,10 @@ type GeneratedTypes = Readonly<Record<MessageName, GeneratedType>>;
 const MAX_REQUEST_FIELDS = 50_000;
 const TWO_32 = 0x1_0000_0000;
 
+const MAX_REUSED_BYTES = 4 << 20;
+
 let generated: GeneratedTypes | null = null;
+let spareWriter: protobuf.Writer | undefined;
 
 function typeOf(name: MessageName): GeneratedType {
   generated ??= (createRequire(import.meta.url)('./generated/etcd.cjs') as { etcdserverpb: GeneratedTypes })
@@ -61,6 +64,18 @@ class EtcdReader extends protobuf.Reader {
 export function encodeEtcd<Name extends MessageName>(name: Name, message: Fields<EtcdMessages[Name]>): Uint8Array {
   // The result is a view of the writer's buffer, which saves a copy.
   return typeOf(name).encode(message).finish(true);
+}
+
+/**
+ * Like `encodeEtcd`, but the next call overwrites the result. A new writer grows by doubling, and for the pages of a list
+ * these discarded buffers would keep the garbage collector busy.
+ */
+export function encodeEtcdView<Name extends MessageName>(name: Name, message: Fields<EtcdMessages[Name]>): Uint8Array {
+  const reused = spareWriter?.reset();
+  spareWriter = undefined;
+  const writer = typeOf(name).encode(message, reused);
+  if (writer.len <= MAX_REUSED_BYTES) spareWriter = writer;
+  return writer.finish(true);
 }
 
 /** Throws `protocol_error`. */

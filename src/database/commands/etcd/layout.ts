@@ -3,6 +3,8 @@
 import { createHash } from 'node:crypto';
 import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.js';
 import { keyBehind, successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
+import { PayloadSlabs } from '../../../base/payload-slabs.js';
+import { copyShared } from '../../../base/shared-copy.js';
 import type { Revision } from '../../../base/times.js';
 import type { KeySpan, KeyValue, LeaseId } from '../../../encoding/codec/etcd-messages.js';
 import { jsonProblem } from '../../../encoding/codec/json-scan.js';
@@ -72,8 +74,18 @@ export function keyValueOf(etcdKey: Uint8Array, stored: Version): KeyValue {
 /** Returns a copy that owns its bytes. */
 export function copyKeyValue(found: KeyValue, withValue: boolean): KeyValue {
   const { createRevision, modRevision, version, lease } = found;
-  const value = withValue ? Buffer.from(found.value) : NO_VALUE;
-  return { key: Buffer.from(found.key), createRevision, modRevision, version, value, lease };
+  const value = withValue ? copyToSlab(found.value) : NO_VALUE;
+  return { key: copyToSlab(found.key), createRevision, modRevision, version, value, lease };
+}
+
+/** The copies live only until their response is encoded, so large slabs retain little memory. */
+const slabs = new PayloadSlabs(128 << 10);
+
+function copyToSlab(bytes: Uint8Array): Uint8Array {
+  const copy = slabs.view(slabs.reserve(bytes.length), bytes.length);
+  slabs.take(bytes.length);
+  copyShared(copy, 0, bytes);
+  return copy;
 }
 
 /** Takes the version of STATE_KEY. A user may have written that key too, but only without etcd's fields. */

@@ -10,6 +10,7 @@
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
+import { partitionOfRange } from '../../../base/placement.js';
 import type { Revision } from '../../../base/times.js';
 import type { PartRange } from '../../../encoding/codec/part-protocol.js';
 import { DiskError } from '../../../ports/disk.js';
@@ -30,6 +31,8 @@ const WORKER_TIMEOUT_MS = 4000;
 const SHORT_WORKER_TIMEOUT_MS = 1000;
 /** After a late piece of a query, the main thread reads this many times more keys than before it. */
 const LATE_PIECE_FACTOR = 8;
+/** Counting the keys of one placement key merges no partitions, and is often done before a worker has started. */
+const ONE_PARTITION_FACTOR = 8;
 /** Larger values cost little but their copy, and each piece would read many of them twice. */
 const MAX_MEAN_VALUE_BYTES = 16 << 10;
 /** Pieces are sized to fill this part of their output, so that few of them overflow. */
@@ -50,6 +53,10 @@ export function scanReplicas(pool: ScanPool | undefined, options: PooledScanOpti
   if (countOnly) return new PooledScan(pool, options, { kind: 'count' });
   if (options.isLines !== true) return new NodeScan(options);
   return new PooledScan(pool, options, { kind: 'lines', keysOnly, summaryBytes: pool.limits.summaryBytes });
+}
+
+function isInOnePartition({ startKey, endKey }: PartRange): boolean {
+  return partitionOfRange(startKey, endKey, 1) >= 0;
 }
 
 /** Keys that one thread reads in a row. */
@@ -84,7 +91,8 @@ export class PooledScan implements ItemSource {
     this.#options = options;
     this.#reduction = reduction;
     this.#rest = options.scan;
-    this.#ownKeys = pool.limits.ownKeys;
+    const isCheap = options.scan.countOnly === true && isInOnePartition(options.scan);
+    this.#ownKeys = pool.limits.ownKeys * (isCheap ? ONE_PARTITION_FACTOR : 1);
     this.#pieceBytes = pool.limits.maxPieceBytes / (options.isLaterPage === true ? 4 : 8);
     if (options.isLaterPage !== true) this.#leavePool();
   }

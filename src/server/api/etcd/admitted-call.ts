@@ -7,7 +7,7 @@ import { featureMissing, type Features } from '../../../base/versions.js';
 import type { Identity } from '../../../database/access/identity.js';
 import { etcdError } from '../../../database/commands/etcd/errors.js';
 import type { HasHeader } from '../../../encoding/codec/etcd-messages.js';
-import { encodeEtcd, type Fields } from '../../../encoding/codec/etcd-protocol.js';
+import { encodeEtcdView, type Fields } from '../../../encoding/codec/etcd-protocol.js';
 import type { GrpcCall, GrpcClient, GrpcReceiver } from '../../../ports/grpc.js';
 import type { RequestOutcome, RequestSeries } from '../../observability/request-metrics.js';
 import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
@@ -142,9 +142,10 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
     return refusal;
   }
 
+  /** The transport must copy the result before another response is encoded. */
   protected encode(response: Fields<HasHeader>): Uint8Array {
     const header = this.host.members.header(response.header?.revision ?? 0);
-    return encodeEtcd(this.method.response, { ...response, header });
+    return encodeEtcdView(this.method.response, { ...response, header });
   }
 
   fail(error: CairnError): void {
