@@ -1,6 +1,8 @@
 // The types of proto/etcd.proto. A decoded message inherits its default values from a prototype, so an object spread
 // loses them. Its bytes are views of the encoded message.
 
+import type { AuthMessages } from './etcd-auth-messages.js';
+
 export interface ResponseHeader {
   readonly clusterId?: bigint;
   readonly memberId?: bigint;
@@ -216,7 +218,7 @@ export interface EtcdResult {
 }
 
 /** The type of each message that is encoded by itself. */
-export interface EtcdMessages {
+export interface EtcdMessages extends AuthMessages<HasHeader> {
   Empty: object;
   RangeRequest: RangeRequest;
   RangeResponse: RangeResponse;
