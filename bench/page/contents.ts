@@ -15,6 +15,10 @@ const PAGE_ROWS = [
   'three-nodes-http-get',
   'three-nodes-single-put',
   'transactions-three-nodes',
+  'etcd-calls-1',
+  'etcd-calls-3',
+  'etcd-kubernetes-1',
+  'etcd-kubernetes-3',
 ];
 
 export interface PageTable {
@@ -73,6 +77,21 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['one node: HTTP range of 100, 8 in flight', 'range-http-tables'],
       ['the same, each key written four times', 'range-http-versions'],
     ],
+  },
+  'etcd-api': {
+    heading: 'call',
+    peers: ['etcd'],
+    lines: [1, 3].flatMap((nodes) => [
+      [
+        `${nodes === 1 ? 'one node' : 'three nodes'}: Range of one key, 4 connections x 16 calls`,
+        `etcd-${nodes}-range`,
+      ],
+      ['Range, 64 x 1', `etcd-${nodes}-range-64`],
+      ['Put, 4 x 16', `etcd-${nodes}-put`],
+      ['Put, 64 x 1', `etcd-${nodes}-put-64`],
+      ['kube-apiserver creates 10,000 objects', `etcd-${nodes}-create`],
+      ['kube-apiserver lists these objects', `etcd-${nodes}-list`],
+    ]),
   },
   others: {
     heading: 'one node; the reference',
