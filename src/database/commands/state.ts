@@ -41,6 +41,8 @@ export interface WantedRange extends KeyRange {
   readonly namespace: number;
   /** If false, each record has only its header. */
   readonly withValues: boolean;
+  /** Reads the rows at this revision, which must not be above `logRevision()`. The default is the latest state. */
+  readonly at?: Revision;
 }
 
 export interface RangeRow extends Version {
@@ -52,6 +54,8 @@ export interface RangeRows {
   readonly rows: readonly RangeRow[];
   /** False if the range exceeds the limits of a write. `rows` then has only some of its rows. */
   readonly isWhole: boolean;
+  /** True if `at` is below the history floor. */
+  readonly isHistoryGone?: boolean;
 }
 
 /** Applies the rules of the etcd keyspace to Cairn's own commands (etcd/native-writes.ts). */

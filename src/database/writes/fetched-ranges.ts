@@ -1,7 +1,7 @@
 // A write may depend on all rows of a range, as an atomic range deletion does. A scan takes many loop turns, while other
 // writes change the range. If each such change restarted the scan, the write would starve. So a range is scanned once.
 // The evaluation then adds the rows that were applied since the scan began, and the leader's unapplied rows (rule
-// fetched-ranges-are-current).
+// fetched-ranges-are-current). A range at a past revision ignores the rows above that revision.
 
 import { compareBytes } from '../../base/bytes.js';
 import { covers, type KeyRange } from '../../base/key-ranges.js';
@@ -19,6 +19,8 @@ import { LATEST, spaceOf } from '../../storage/lsm/row-key.js';
 import { keyName } from '../commands/key.js';
 import type { RangeRow, RangeRows, WantedRange } from '../commands/state.js';
 import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../commands/write-limits.js';
+
+type RangeSource = Pick<Engine, 'scan' | 'historyFloor' | 'keptFrom' | 'pinRevision'>;
 
 const reader = new RowReader();
 
@@ -39,11 +41,13 @@ class Budget {
 
 /** A range whose changes have exceeded their budget. Its scanned rows may be outdated. */
 const UNKNOWN_ROWS: RangeRows = { rows: [], isWhole: false };
+const HISTORY_GONE: RangeRows = { rows: [], isWhole: true, isHistoryGone: true };
 
 class FetchedRange implements TrackedRange {
   readonly scanned: RangeRow[] = [];
   isWhole = true;
   isCurrent = true;
+  isHistoryGone = false;
   readonly #wanted: WantedRange;
   readonly #changes: Budget;
   readonly #bounds: readonly KeyRange[];
@@ -61,6 +65,7 @@ class FetchedRange implements TrackedRange {
   }
 
   currentRows(group: Group, timestamp: Revision): RangeRows {
+    if (this.isHistoryGone) return HISTORY_GONE;
     const changed = new Map(this.#applied);
     for (let i = 0; i < group.pendingCount; i++) {
       const { data, revision } = group.pendingAt(i).entry;
@@ -73,7 +78,8 @@ class FetchedRange implements TrackedRange {
   }
 
   #record(row: RowReader, rows: Map<string, RangeRow>): void {
-    if (row.namespace !== this.#wanted.namespace || this.#changes.isExceeded) return;
+    const { namespace, at = LATEST } = this.#wanted;
+    if (row.namespace !== namespace || row.revision > at || this.#changes.isExceeded) return;
     const key = row.bytes.subarray(row.keyStart, row.recordStart);
     if (!covers(this.#bounds, key)) return;
     const record = row.bytes.subarray(row.recordStart, row.recordStart + row.recordLength);
@@ -112,16 +118,18 @@ export class FetchedRanges {
     return range?.isCurrent === true ? range.currentRows(this.#group, timestamp) : null;
   }
 
-  async fetch(wanted: WantedRange, engine: Pick<Engine, 'scan'>, clock: Clock): Promise<void> {
+  async fetch(wanted: WantedRange, engine: RangeSource, clock: Clock): Promise<void> {
     if (this.#byName.get(nameOf(wanted))?.isCurrent === true) return;
     const { replicaId, appliedRevision, trackedReads } = this.#group;
-    const { namespace, startKey, endKey } = wanted;
+    const { namespace, startKey, endKey, at = LATEST } = wanted;
     const range = new FetchedRange(wanted, this.#changes);
     this.#byName.set(nameOf(wanted), range);
-    if (endKey !== null && compareBytes(startKey, endKey) >= 0) return;
+    range.isHistoryGone = at < engine.historyFloor;
+    if (range.isHistoryGone || (endKey !== null && compareBytes(startKey, endKey) >= 0)) return;
     trackedReads.ranges.add(range);
     const spaces = [spaceOf(replicaId, namespace)];
-    const cursor = engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt: appliedRevision });
+    const cursor = engine.scan({ spaces, startKey, endKey, at, expiryAt: appliedRevision });
+    const pin = at === LATEST ? null : engine.pinRevision(at);
     const slice = new Slice(clock);
     try {
       while (range.isWhole) {
@@ -136,6 +144,9 @@ export class FetchedRanges {
         if (slice.step()) await slice.turn();
       }
     } finally {
+      // The installation of a snapshot can override the pin.
+      range.isHistoryGone = at < engine.keptFrom;
+      pin?.release();
       cursor.close();
     }
   }
@@ -152,8 +163,8 @@ export class FetchedRanges {
   }
 }
 
-function nameOf({ namespace, startKey, endKey, withValues }: WantedRange): string {
-  return JSON.stringify([namespace, withValues, keyName(startKey), endKey && keyName(endKey)]);
+function nameOf({ namespace, startKey, endKey, withValues, at = LATEST }: WantedRange): string {
+  return JSON.stringify([namespace, withValues, at, keyName(startKey), endKey && keyName(endKey)]);
 }
 
 function copyRow(key: Uint8Array, record: Uint8Array, revision: Revision, { withValues }: WantedRange): RangeRow {

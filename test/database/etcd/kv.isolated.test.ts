@@ -66,10 +66,28 @@ test('an idle keyspace stays readable after its revision has left the history wi
       assert.deepEqual(keysIn(await world.range(EVERYTHING)), ['a']);
       for (const span of [EVERYTHING, { key: bytes('a') }]) {
         await assert.rejects(world.range({ ...span, revision: old }), /required revision has been compacted/);
+        const success = [{ requestPut: { key: bytes('b') } }, { requestRange: { ...span, revision: old } }];
+        await assert.rejects(world.kv.txn(message('TxnRequest', { success })), /required revision has been compacted/);
       }
+      assert.deepEqual(keysIn(await world.range(EVERYTHING)), ['a']);
     },
     0,
   ));
+
+test('a Range inside a Txn reads its revision, even if that revision and later writes are not applied yet', () =>
+  KvWorld.play(1, async (world) => {
+    await world.enable();
+    const applied = await world.set('a', 'applied');
+    const writes = [world.set('a', 'unapplied')];
+    const unapplied = world.node.etcd.keyspace.group.raft.lastRevision;
+    writes.push(world.set('a', 'later'));
+    const reads = [applied, unapplied, 0].map((revision) => ({ requestRange: { key: bytes('a'), revision } }));
+    const success = [{ requestPut: { key: bytes('a'), value: bytes('own') } }, ...reads];
+    const { responses } = await world.kv.txn(message('TxnRequest', { success }));
+    const values = responses.slice(1).map(({ responseRange }) => text(responseRange!.kvs[0]!.value));
+    assert.deepEqual(values, ['applied', 'unapplied', 'own']);
+    await Promise.all(writes);
+  }));
 
 function deleteBesideWriters(): Promise<void> {
   return KvWorld.play(1, async (world) => {

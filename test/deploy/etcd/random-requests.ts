@@ -143,8 +143,7 @@ export class RandomRequests {
     if (depth < 2 && this.#prng.chance(0.15)) return { requestTxn: this.txn(depth + 1) };
     if (this.#prng.chance(0.45)) return { requestPut: this.put(true) };
     if (this.#prng.chance(0.3)) return { requestDeleteRange: this.deleteRange() };
-    // Difference "a Range with a `revision` inside a Txn".
-    return { requestRange: { ...this.range(), revision: 0 } };
+    return { requestRange: this.range() };
   }
 
   #compare(): Fields<Compare> {

@@ -105,6 +105,7 @@ function evaluateTxn(request: TxnRequest, evaluation: EtcdEvaluation): Outcome |
   try {
     const txn = run.txn(request);
     if (!run.isComplete) return 'needs-fetch';
+    if (run.revisionProblem !== null) return run.revisionProblem;
     const violation = firstProblem(run.changes, ({ key, value }) => value && state.violation(key, value));
     return violation ?? writeEtcdChanges(run.changes, evaluation) ?? { revision: txn.header.revision, txn };
   } catch (error) {

@@ -21,13 +21,14 @@ import {
   type TxnResponse,
 } from '../../../encoding/codec/etcd-messages.js';
 import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.js';
-import { USER_DATA } from '../../../storage/lsm/row-key.js';
+import { LATEST, USER_DATA } from '../../../storage/lsm/row-key.js';
 import { KEY_BYTES, systemKey } from '../key.js';
 import { NOT_HERE, type State } from '../state.js';
 import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../write-limits.js';
 import { fieldsOfPut, type EtcdChange } from './change.js';
 import { etcdError } from './errors.js';
 import {
+  compactRevisionOf,
   copyKeyValue,
   etcdKeyOf,
   isOneKey,
@@ -36,6 +37,7 @@ import {
   MAX_ETCD_KEY_BYTES,
   NO_LEASE,
   NO_VALUE,
+  STATE_KEY,
   userKeyOf,
   userRangeOf,
   valueToStore,
@@ -59,6 +61,8 @@ export class TxnRun {
    * fetch reads many rows. Its response, changes and errors are then meaningless.
    */
   isComplete = true;
+  /** The first revision that a Range could not read. It rejects the Txn, but etcd reports the error of any Put first. */
+  revisionProblem: CairnError | null = null;
   readonly #state: State;
   readonly #revision: Revision;
   /** What the puts have stored, by etcd key. */
@@ -101,7 +105,8 @@ export class TxnRun {
 
   #range(request: RangeRequest): RangeResponse {
     const selection = new Selection(request);
-    for (const found of this.#current(request, needsValues(request))) selection.add(found);
+    const found = request.revision === 0 ? this.#current(request, needsValues(request)) : this.#past(request);
+    for (const each of found) selection.add(each);
     const { kvs, more } = selection.finish();
     for (const each of kvs) this.#respondWith(keyValueBytes(each));
     return { header: this.#header(), kvs, more, count: selection.count };
@@ -148,6 +153,16 @@ export class TxnRun {
     return unchanged.concat(written).sort((a, b) => compareBytes(a.key, b.key));
   }
 
+  /** The keys of a Range at its revision. As in etcd, a negative revision inside a Txn counts as compacted. */
+  #past(request: RangeRequest): readonly KeyValue[] {
+    const { revision } = request;
+    const state = this.#known(this.#state.read(STATE_KEY));
+    if (state === null || this.revisionProblem !== null) return [];
+    if (revision > this.#state.logRevision()) this.revisionProblem = etcdError('future_revision');
+    else if (revision < compactRevisionOf(state)) this.revisionProblem = etcdError('compacted');
+    return this.revisionProblem === null ? this.#scanned(request, needsValues(request), revision) : [];
+  }
+
   /** The keys of a span before the Txn, in order. They are views that last for this evaluation. */
   #stored(span: KeySpan, withValues: boolean): readonly KeyValue[] {
     if (isOneKey(span)) {
@@ -155,11 +170,16 @@ export class TxnRun {
       const stored = this.#known(this.#state.read(systemKey(userKeyOf(span.key))));
       return stored === null ? [] : [keyValueOf(span.key, stored)];
     }
-    const range = this.#state.readRange({ namespace: USER_DATA, ...userRangeOf(span), withValues });
+    return this.#scanned(span, withValues, LATEST);
+  }
+
+  #scanned(span: KeySpan, withValues: boolean, at: Revision): readonly KeyValue[] {
+    const range = this.#state.readRange({ namespace: USER_DATA, ...userRangeOf(span), withValues, at });
     if (range === 'needs-fetch') {
       this.isComplete = false;
       return [];
     }
+    if (range.isHistoryGone === true) this.revisionProblem = etcdError('compacted');
     this.#rangeRows += range.rows.length;
     if (!range.isWhole || this.#rangeRows > MAX_RANGE_ROWS) throw rangesTooLarge();
     return range.rows.map((row) => keyValueOf(etcdKeyOf(row.key), row));

@@ -84,9 +84,6 @@ function operationProblem(operation: RequestOp, maxLength: number, depth: number
   const { requestRange: range, requestPut: put, requestDeleteRange: deletion, requestTxn: txn } = operation;
   if (countPresent(range, put, deletion, txn) > 1)
     return invalidRequest('expected one request in an operation, found more');
-  if (range && range.revision > 0) {
-    return new CairnError('not_implemented', 'a Range inside a Txn cannot name a revision; send the Range by itself');
-  }
   if (range) return rangeProblem(range);
   if (put) return putProblem(put);
   if (deletion) return emptyKeyProblem(deletion);
