@@ -170,6 +170,49 @@ export interface LeaseLeasesResponse extends HasHeader {
   readonly leases: readonly LeaseRequest[];
 }
 
+export interface LeaderRequest {
+  readonly name: Uint8Array;
+}
+
+export interface LeaderResponse extends HasHeader {
+  readonly kv: KeyValue;
+}
+
+export interface LockRequest {
+  readonly name: Uint8Array;
+  readonly lease: LeaseId;
+}
+
+export interface LockResponse extends HasHeader {
+  readonly key: Uint8Array;
+}
+
+export interface UnlockRequest {
+  readonly key: Uint8Array;
+}
+
+export interface CampaignRequest extends LockRequest {
+  readonly value: Uint8Array;
+}
+
+export interface LeaderKey extends LockRequest {
+  readonly key: Uint8Array;
+  /** The `create_revision` of the key. */
+  readonly rev: number;
+}
+
+export interface CampaignResponse extends HasHeader {
+  readonly leader: LeaderKey;
+}
+
+export interface ResignRequest {
+  readonly leader: LeaderKey | null;
+}
+
+export interface ProclaimRequest extends ResignRequest {
+  readonly value: Uint8Array;
+}
+
 export interface Member {
   readonly ID: bigint;
   readonly name: string;
@@ -241,6 +284,19 @@ export interface EtcdMessages extends AuthMessages<HasHeader> {
   LeaseTimeToLiveRequest: LeaseTimeToLiveRequest;
   LeaseTimeToLiveResponse: LeaseTimeToLiveResponse;
   LeaseLeasesResponse: LeaseLeasesResponse;
+  LockRequest: LockRequest;
+  LockResponse: LockResponse;
+  UnlockRequest: UnlockRequest;
+  UnlockResponse: HasHeader;
+  CampaignRequest: CampaignRequest;
+  CampaignResponse: CampaignResponse;
+  ProclaimRequest: ProclaimRequest;
+  ProclaimResponse: HasHeader;
+  LeaderRequest: LeaderRequest;
+  LeaderResponse: LeaderResponse;
+  ResignRequest: ResignRequest;
+  ResignResponse: HasHeader;
+  DefragmentResponse: HasHeader;
   MemberListResponse: HasHeader & { readonly members: readonly Member[] };
   StatusResponse: StatusResponse;
   AlarmRequest: { readonly action: number };

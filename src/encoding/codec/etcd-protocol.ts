@@ -78,6 +78,14 @@ export function encodeEtcdView<Name extends MessageName>(name: Name, message: Fi
   return writer.finish(true);
 }
 
+/** Returns a copy of the message in which each missing field has its default value. */
+export function withDefaults<Name extends MessageName>(
+  name: Name,
+  fields: Fields<EtcdMessages[Name]>,
+): EtcdMessages[Name] {
+  return decodeEtcd(name, encodeEtcd(name, fields));
+}
+
 /** Throws `protocol_error`. */
 export function decodeEtcd<Name extends MessageName>(name: Name, bytes: Uint8Array): EtcdMessages[Name] {
   const type = typeOf(name);

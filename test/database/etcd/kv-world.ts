@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Host } from '../../../sim/cluster/host.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import type { EtcdMessages, RangeResponse } from '../../../src/encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../../src/encoding/codec/etcd-protocol.js';
+import { withDefaults, type Fields } from '../../../src/encoding/codec/etcd-protocol.js';
 
 export const PARTITIONS = 4;
 export const bytes = (text: string) => Buffer.from(text);
@@ -10,10 +10,7 @@ export const text = (value: Uint8Array) => Buffer.from(value).toString();
 export const keysIn = ({ kvs }: RangeResponse) => kvs.map(({ key }) => text(key));
 export const EVERYTHING = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** Fills in the default values, as the port's decoder does. */
-export function message<Name extends MessageName>(name: Name, fields: Fields<EtcdMessages[Name]>) {
-  return decodeEtcd(name, encodeEtcd(name, fields));
-}
+export const message = withDefaults;
 
 /** A simulated cluster whose calls go to the node `via`. */
 export class KvWorld extends StagedCluster {
