@@ -43,6 +43,11 @@ export const SUBCOMMAND_INSTEAD: ReadonlyMap<string, string> = new Map([
   ['plugin add', 'serve --plugin NAME=MODULE'],
 ]);
 
+/** Subcommands that cannot exist, with the reason. The most similar name would be their opposite. */
+export const IMPOSSIBLE_SUBCOMMANDS: ReadonlyMap<string, string> = new Map([
+  ['etcd disable', 'the etcd keyspace cannot be disabled; to stop serving it, restart the nodes without --etcd-port'],
+]);
+
 /** Returns the `cairn` subcommand that does what `word` does in other tools, or null. */
 export function commandInsteadOf(word: string): string | null {
   return Object.entries(INSTEAD).find(([words]) => words.split(' ').includes(word.toLowerCase()))?.[1] ?? null;

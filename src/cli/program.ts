@@ -9,7 +9,7 @@ import { AuthError } from '../client/errors.js';
 import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
 import { exitCodeOf, messageOf, ReportedError, UsageError } from './exit-code.js';
-import { commandInsteadOf, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
+import { commandInsteadOf, IMPOSSIBLE_SUBCOMMANDS, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
 import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.js';
 import { repeatedFlagWarnings, trackRepeatedFlags } from './input/repeated-flags.js';
 
@@ -335,6 +335,8 @@ function inOrder(commandLine: readonly string[]): string[] {
 
 /** Throws a UsageError for a command that other stores have, with the one that Cairn has for it. */
 function refuseForeign([first = '', second = '']: readonly string[], { environment }: Terminal): void {
+  const reason = IMPOSSIBLE_SUBCOMMANDS.get(`${first} ${second}`);
+  if (reason !== undefined) throw new UsageError(reason);
   const [unknown, instead] = NAMES.includes(first)
     ? [second, SUBCOMMAND_INSTEAD.get(`${first} ${second}`) ?? null]
     : [first, NAMES.find((name) => name === first.toLowerCase()) ?? commandInsteadOf(first)];

@@ -79,7 +79,8 @@ async function set(terminal: Terminal, name: string, options: SetOptions): Promi
     terminal,
     `"${name}" can't log in yet. Next:
   ${cairn} user password ${name}           for a person
-  ${cairn} token create --user ${name}     for a program`,
+  ${cairn} token create --user ${name}     for a program
+  ${cairn} cert client ${name}             for a program that uses a certificate, such as Kubernetes`,
   );
 }
 

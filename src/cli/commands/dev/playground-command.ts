@@ -164,11 +164,12 @@ async function printNodes(
   nodes: readonly PlaygroundNode[],
   administrator: Administrator | null,
 ): Promise<void> {
-  const rows = nodes.map(({ zone, id, http, management, client, pid, dataDir }) => [
+  const rows = nodes.map(({ zone, id, http, management, client, etcd, pid, dataDir }) => [
     ...(zone === undefined ? [] : [zone]),
-    ...[id, http, management, client, String(pid), dataDir],
+    ...[id, http, management, client, ...(etcd === undefined ? [] : [etcd]), String(pid), dataDir],
   ]);
-  const header = [...(home.zones.length === 0 ? [] : ['ZONE']), 'NODE', 'HTTP', 'MANAGEMENT', 'CLIENT', 'PID', 'DATA'];
+  const ports = ['HTTP', 'MANAGEMENT', 'CLIENT', ...(nodes[0]!.etcd === undefined ? [] : ['ETCD'])];
+  const header = [...(home.zones.length === 0 ? [] : ['ZONE']), 'NODE', ...ports, 'PID', 'DATA'];
   const answer = { directory: home.directory, nodes, ...administrator };
   await writeRows(terminal, output, answer, header, rows, nodes.map(({ http }) => `${http}\n`).join(''));
   if (output !== 'table') return;

@@ -134,7 +134,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   await admin.done('role delete copy');
   await admin.fails('role delete copy', 3, /there is no role "copy"/);
   const made = await admin.run(['user', 'set', 'ann', '--roles', 'clerk']);
-  assert.match(made.out + made.err, /ann +clerk +no\n"ann" can't log in yet/);
+  assert.match(made.out + made.err, /ann +clerk +no\n"ann" can't log in yet[^]*cert client ann/);
   assert.equal((await admin.run(['user', 'set', 'ann', '--roles', 'clerk'])).err, '');
   await admin.done('user password ann', ANNS_PASSWORD);
   await admin.fails('user password nobody', 3, /there is no user "nobody"/, ANNS_PASSWORD);
