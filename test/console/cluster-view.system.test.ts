@@ -113,4 +113,6 @@ test('the page says how far the backup reaches, and where the etcd keyspace is',
   assert.equal((await fetch(`${origin}/api/v1/etcd/enable`, { method: 'POST' })).status, 200);
   await page.getByText(/^Everything up to .* can be restored\./).waitFor();
   await page.getByText(/^The keys under \{etcd\} are at revision \d+, .* partition \d+, which n1 leads/).waitFor();
+  await page.getByText('This node has no etcd port.').waitFor();
+  await page.getByText('There are no leases.').waitFor();
 });

@@ -12,6 +12,7 @@ import { MAX_ETCD_REQUEST_BYTES } from '../../src/database/commands/etcd/spec.js
 import { MAX_TXN_RESPONSE_BYTES } from '../../src/database/commands/etcd/txn-run.js';
 import { MAX_TXN_ACCESSES, MAX_TXN_OPERATIONS } from '../../src/database/commands/etcd/validate.js';
 import { MAX_OPEN_KEEP_ALIVES } from '../../src/database/etcd/leases/keep-alive-stream.js';
+import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../src/database/etcd/leases/lease-browser.js';
 import { MAX_RANGE_RESPONSE_BYTES } from '../../src/database/etcd/range-reads.js';
 import { MAX_LARGE_RESPONSES } from '../../src/database/etcd/watch/events.js';
 import { DEFAULT_GRPC_LIMITS } from '../../src/platform/grpc/limits.js';
@@ -94,6 +95,8 @@ test('limits.md has the limits and defaults of the code', () => {
     'response to a Range': MAX_RANGE_RESPONSE_BYTES,
     leases: MAX_LEASES,
     'ttl of a lease': MAX_LEASE_SECONDS,
+    'leases per page in the console and the management API': LEASES_PER_PAGE,
+    'keys of a lease in the console and the management API': MAX_SHOWN_LEASE_KEYS,
     'concurrent keep-alives per stream': MAX_OPEN_KEEP_ALIVES,
     'unread watch responses above 4 MiB per node': MAX_LARGE_RESPONSES,
     'gRPC connections per node': DEFAULT_GRPC_LIMITS.maxConnections,

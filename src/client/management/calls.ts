@@ -5,7 +5,7 @@
 // and also shows each request as code. This folder runs in browsers, so it must not use Node.js.
 
 import type { ClusterStatus, MemberEntry, NodeStatuses, SlowRequestJson } from '../../base/cluster-json.js';
-import type { EtcdStatusJson } from '../../base/etcd-json.js';
+import type { EtcdLeaseKeysJson, EtcdLeasePageJson, EtcdStatusJson } from '../../base/etcd-json.js';
 import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.js';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
 import type { PluginsJson } from '../../base/plugin-json.js';
@@ -199,6 +199,14 @@ export function deleteFeed(name: string): Call {
 
 export const getEtcd: Call<EtcdStatusJson> = call('GET', '/etcd');
 export const enableEtcd: Call<EtcdStatusJson> = call('POST', '/etcd/enable');
+
+export function listEtcdLeases(cursor?: string): Call<EtcdLeasePageJson> {
+  return call('GET', `/etcd/leases${query({ cursor })}`);
+}
+
+export function listEtcdLeaseKeys(id: string): Call<EtcdLeaseKeysJson> {
+  return call('GET', `/etcd/leases/${id}/keys`);
+}
 
 // Mirrors
 

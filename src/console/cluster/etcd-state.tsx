@@ -1,9 +1,13 @@
 import type { JSX } from 'preact';
 import * as calls from '../../client/management/calls.js';
 import { Card } from '../parts/card.js';
+import { addressOf } from '../state/address.js';
 import { usePolledCall } from '../state/poll.js';
+import { useMissingRight } from '../state/session.js';
+import { EtcdLeases } from './etcd-leases.js';
 
 const EVERY_MS = 5_000;
+const PREFIX = '{etcd}';
 
 /** Renders nothing unless the cluster serves the etcd API. */
 export function EtcdState(): JSX.Element | null {
@@ -12,9 +16,23 @@ export function EtcdState(): JSX.Element | null {
   return (
     <Card name="etcd" title="etcd keyspace">
       <p class="note">
-        The keys under <code>{'{etcd}'}</code> are at revision {value.revision}, compacted up to {value.compactRevision}
-        . They are in partition {value.partition}, which {value.leader ?? 'no node'} leads.
+        The <a href={addressOf({ view: 'data', prefix: PREFIX })}>keys under {PREFIX}</a> are at revision{' '}
+        {value.revision}, compacted up to {value.compactRevision}. They are in partition {value.partition}, which{' '}
+        {value.leader ?? 'no node'} leads.
       </p>
+      {value.endpoints.length === 0 ? (
+        <p class="note warning">This node has no etcd port. To serve etcd clients, restart it with --etcd-port 2379.</p>
+      ) : (
+        <p class="note">
+          Endpoints: <code>{value.endpoints.join(', ')}</code>
+        </p>
+      )}
+      <LeasesIfAllowed />
     </Card>
   );
+}
+
+function LeasesIfAllowed(): JSX.Element {
+  if (useMissingRight('read', { prefix: PREFIX }) === null) return <EtcdLeases />;
+  return <p class="note">To see the leases, you need the right to read all keys under {PREFIX}.</p>;
 }

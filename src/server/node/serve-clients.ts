@@ -1,5 +1,6 @@
 import { Logins } from '../../database/access/logins.js';
 import { RateLimits, type RateLimit } from '../../database/access/rate-limits.js';
+import { LeaseBrowser } from '../../database/etcd/leases/lease-browser.js';
 import type { PortName, PluginCalls } from '../api/operations/data-calls.js';
 import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
 import type { AuditLog } from '../observability/audit-log.js';
@@ -209,6 +210,8 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       backups: node.backups,
       feeds: node.feeds,
       mirror: node.mirror,
+      etcdLeases: new LeaseBrowser(node.etcd.keyspace, node.etcd.lessor, service),
+      etcdEndpoints: async (authority) => etcd?.endpoints(authority) ?? [],
       accessCalls: {
         access,
         logins,

@@ -30,7 +30,7 @@ Examples:
       .addOption(new Option('--json', 'the same as -o json').implies({ output: 'json' }))
       .action((options: ManagementOptions) => callAndPrint(terminal, options, call));
   define('enable', 'reserve the keys of the etcd keyspace, and start serving them', calls.enableEtcd);
-  define('status', 'show whether the keyspace is enabled, with its revision and its leader', calls.getEtcd);
+  define('status', 'show whether the keyspace is enabled, with its revision, leader and endpoints', calls.getEtcd);
 }
 
 async function callAndPrint(
@@ -41,7 +41,13 @@ async function callAndPrint(
   const problem = `expected a node that has the etcd API, found an earlier release; ${UPGRADE_REMEDY}`;
   const status = await requireRoute(callManagement(options, call), `${options.management}: ${problem}`);
   const state = status.enabled ? ['yes', status.revision, status.compactRevision] : ['no', '-', '-'];
-  const row = [...state, status.partition, status.leader ?? '-'].map(String);
-  await writeRows(terminal, options.output, status, ['ENABLED', 'REVISION', 'COMPACTED', 'PARTITION', 'LEADER'], [row]);
-  if (!status.enabled && options.output === 'table') say(terminal, status.reason);
+  const endpoints = status.enabled ? status.endpoints.join(',') : '';
+  const row = [...state, status.partition, status.leader ?? '-', endpoints || '-'].map(String);
+  const header = ['ENABLED', 'REVISION', 'COMPACTED', 'PARTITION', 'LEADER', 'ENDPOINTS'];
+  await writeRows(terminal, options.output, status, header, [row]);
+  if (options.output !== 'table') return;
+  if (!status.enabled) say(terminal, status.reason);
+  else if (endpoints === '') {
+    say(terminal, 'this node has no etcd port; to serve etcd clients, restart it with --etcd-port 2379');
+  }
 }

@@ -80,6 +80,11 @@ export class EtcdServer {
     return server;
   }
 
+  /** The client URLs of the member list, for a client that has reached this node at `authority`. */
+  async endpoints(authority: string): Promise<string[]> {
+    return (await this.#host.members.list(authority)).flatMap(({ clientURLs }) => clientURLs);
+  }
+
   get port(): number {
     return this.#listener.port;
   }

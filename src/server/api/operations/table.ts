@@ -23,6 +23,7 @@ import { CLUSTER } from './management/cluster.js';
 import { COMPACT } from './management/compact.js';
 import { CONSOLE } from './management/console.js';
 import { DESCRIPTION } from './management/description.js';
+import { ETCD_LEASE_LISTS } from './management/etcd-leases.js';
 import { ETCD_KEYSPACE } from './management/etcd.js';
 import { FEEDS } from './management/feeds.js';
 import { HEALTH } from './management/health.js';
@@ -87,6 +88,7 @@ const OPERATIONS = {
   feeds: FEEDS,
   mirrorRole: MIRROR_ROLE,
   etcdKeyspace: ETCD_KEYSPACE,
+  etcdLeases: ETCD_LEASE_LISTS,
   settings: SETTINGS,
   ports: PORTS,
   health: HEALTH,

@@ -15,20 +15,30 @@ import { changes, keyspaceNode, LEASE } from './keyspace-node.js';
 test('the keyspace is enabled once no key is in the way, and its status says so', async (t) => {
   const { cairn, run, client } = await keyspaceNode(t);
   const before = await cairn('etcd', 'status');
-  assert.match(before.out, /^ENABLED +REVISION +COMPACTED +PARTITION +LEADER\nno +- +- +\d +\S+\n$/);
+  assert.match(before.out, /^ENABLED +REVISION +COMPACTED +PARTITION +LEADER +ENDPOINTS\nno +- +- +\d +\S+ +-\n$/);
   assert.match(before.err, /run `cairn etcd enable`/);
   await client.put('{etcd}mine', 1);
   const refused = await run(['etcd', 'enable']);
   assert.equal(refused.code, 2);
   assert.match(refused.err, /found "\{etcd\}mine"; move or delete/);
   await client.delete('{etcd}mine');
-  await cairn('etcd', 'enable');
+  assert.match((await cairn('etcd', 'enable')).err, /this node has no etcd port.*--etcd-port/);
+  assert.match((await run(['etcd', 'disable'])).err, /cannot be disabled/);
   const { revision } = await writeEtcd(client, changes({ a: '1' }));
   await writeEtcd(client, { compact: { revision } });
   for (const command of ['enable', 'status']) {
     const status = JSON.parse((await cairn('etcd', command, '--json')).out) as Record<string, number>;
     assert.deepEqual([status['enabled'], status['compactRevision']], [true, revision]);
     assert.ok(status['revision']! > revision);
+  }
+});
+
+test('a node with an etcd port lists the endpoints', async (t) => {
+  const { cairn, api } = await keyspaceNode(t, ['--etcd-port', '0']);
+  const { ports } = (await (await fetch(`${api}/ports`)).json()) as { ports: { etcd: number } };
+  for (const command of ['enable', 'status']) {
+    const { out, err } = await cairn('etcd', command);
+    assert.deepEqual([out.split(' ').at(-1), err], [`http://127.0.0.1:${ports.etcd}\n`, '']);
   }
 });
 

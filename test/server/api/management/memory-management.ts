@@ -48,6 +48,8 @@ export async function startMemoryManagement(
       position: () => Promise.reject(etcdError('not_enabled')),
       enable: unexpected,
     },
+    etcdLeases: { page: async () => ({ items: [] }), keys: async () => ({ items: [], count: 0 }) },
+    etcdEndpoints: unexpected,
     settings: { restore: unexpected },
     upgrade: unexpected,
     askStatus: unexpected,

@@ -5,6 +5,7 @@ import type { Access } from '../../../../database/access/access.js';
 import type { DescribedChange } from '../../../../database/access/described-change.js';
 import type { Logins } from '../../../../database/access/logins.js';
 import type { EtcdKeyspace } from '../../../../database/etcd/keyspace.js';
+import type { LeaseBrowser } from '../../../../database/etcd/leases/lease-browser.js';
 import type { ConsoleFile } from '../../../../ports/http.js';
 import type { Settings } from '../../../../replication/cluster/settings.js';
 import type { Backups } from '../../../../streams/backup/backups.js';
@@ -30,6 +31,9 @@ export interface ManagementCalls extends DataCalls {
   readonly feeds: FeedCalls | null;
   readonly mirror: MirrorCalls;
   readonly etcdKeyspace: EtcdCalls;
+  readonly etcdLeases: Pick<LeaseBrowser, 'page' | 'keys'>;
+  /** Takes the `Host` header of a request. Resolves with no URL if this node has no etcd port. */
+  readonly etcdEndpoints: (authority: string) => Promise<string[]>;
   /** Asks another node for its status. */
   readonly askStatus: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>;
   /** Asks another node for its last hour. */

@@ -2,8 +2,9 @@ import { errorOrThrow } from '../../../../base/errors.js';
 import type { EtcdStatusJson } from '../../../../base/etcd-json.js';
 import { etcdReasonOf } from '../../../../database/commands/etcd/errors.js';
 import type { Position } from '../../../../database/etcd/keyspace.js';
-import { boolean, described, integer, object, problem, revision, string } from '../openapi-parts.js';
-import type { EtcdCalls } from './calls.js';
+import type { HttpRequest } from '../../../../ports/http.js';
+import { array, boolean, described, integer, object, problem, revision, string } from '../openapi-parts.js';
+import type { EtcdCalls, ManagementCalls } from './calls.js';
 import { callerOf, IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
 
 const STATUS = object(
@@ -12,6 +13,7 @@ const STATUS = object(
     reason: { ...string, description: 'why it does not' },
     revision,
     compactRevision: { ...revision, description: 'reads and watches below this revision are rejected' },
+    endpoints: { ...array(string), description: 'the URLs of the etcd ports; empty if this node has no etcd port' },
     partition: { ...integer, description: 'the partition that has all etcd keys' },
     leader: { type: ['string', 'null'], description: 'the node that leads this partition' },
   },
@@ -27,11 +29,12 @@ export const ETCD_KEYSPACE = managementOperation(
     path: '/api/v1/etcd',
     operationId: 'etcdStatus',
     responses: { 200: described('the state of the etcd keyspace', STATUS), 503: NO_LEADER },
-    async answer(_, { etcdKeyspace }) {
+    argument: authorityOf,
+    async answer({ argument }, calls) {
       try {
-        return enabledStatus(etcdKeyspace, await etcdKeyspace.position());
+        return await enabledStatus(calls, await calls.etcdKeyspace.position(), argument);
       } catch (error) {
-        return disabledStatus(etcdKeyspace, error);
+        return disabledStatus(calls.etcdKeyspace, error);
       }
     },
   }),
@@ -48,16 +51,24 @@ export const ETCD_KEYSPACE = managementOperation(
       501: problem('not_implemented: the cluster version is below 14'),
       503: NO_LEADER,
     },
-    async answer({ exchange }, { etcdKeyspace }) {
-      const position = await etcdKeyspace.enable();
+    argument: authorityOf,
+    async answer({ exchange, argument }, calls) {
+      const position = await calls.etcdKeyspace.enable();
       exchange.context.logger.info(callerOf(exchange), 'the etcd keyspace is enabled');
-      return enabledStatus(etcdKeyspace, position);
+      return enabledStatus(calls, position, argument);
     },
   }),
 );
 
-function enabledStatus({ group, leader }: EtcdCalls, { revision, compactRevision }: Position): EtcdStatusJson {
-  return { enabled: true, revision, compactRevision, partition: group.partition, leader };
+function authorityOf(request: HttpRequest): string {
+  return request.getHeader('host');
+}
+
+async function enabledStatus(calls: ManagementCalls, position: Position, authority: string): Promise<EtcdStatusJson> {
+  const { revision, compactRevision } = position;
+  const { group, leader } = calls.etcdKeyspace;
+  const endpoints = await calls.etcdEndpoints(authority);
+  return { enabled: true, revision, compactRevision, endpoints, partition: group.partition, leader };
 }
 
 /** Throws the error again if it leaves the state unknown. */

@@ -1,0 +1,73 @@
+import { invalidRequest } from '../../../../base/errors.js';
+import { ETCD_KEYS } from '../../../../base/etcd-keys.js';
+import { leaseIdOfName } from '../../../../database/commands/etcd/layout.js';
+import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../../../database/etcd/leases/lease-browser.js';
+import type { LeaseId } from '../../../../encoding/codec/etcd-messages.js';
+import type { Exchange } from '../../http/exchange.js';
+import { throwIf } from '../../problem.js';
+import { array, CURSOR, described, inPath, integer, object, problem, string } from '../openapi-parts.js';
+import { jsonRoute, managementOperation } from './json-route.js';
+
+const ID_PATTERN = /^[0-9a-fA-F]{1,16}$/;
+const ID = { ...string, pattern: ID_PATTERN.source };
+const SECONDS = { ...integer, description: 'seconds' };
+const LEASE = object({ id: ID, grantedTtl: SECONDS, remainingTtl: SECONDS });
+const KEY = object({ key: string, keyBase64: string }, []);
+const READ = { right: 'keys', method: 'get', isPrivate: true } as const;
+const PROBLEMS = {
+  400: problem('invalid_request: the id or the cursor is invalid, or the keyspace is not enabled'),
+  403: problem('forbidden: the user may not read all keys under {etcd}'),
+  409: problem('read_only: the cluster is a mirror'),
+  501: problem('not_implemented: the cluster version is below 14'),
+  503: problem('unavailable: the partition of the keyspace has no leader'),
+};
+
+/** Lists the leases of the etcd keyspace, and the keys of a lease. */
+export const ETCD_LEASE_LISTS = managementOperation(
+  jsonRoute({
+    ...READ,
+    path: '/api/v1/etcd/leases',
+    operationId: 'listEtcdLeases',
+    parameters: [CURSOR],
+    responses: {
+      200: described(
+        `up to ${LEASES_PER_PAGE} leases, sorted by id`,
+        object({ items: array(LEASE), cursor: string }, ['items']),
+      ),
+      ...PROBLEMS,
+    },
+    answer({ exchange, query }, { etcdLeases }) {
+      requireReader(exchange);
+      return etcdLeases.page(parseId('cursor', query.get('cursor') ?? '0'));
+    },
+  }),
+  jsonRoute({
+    ...READ,
+    path: '/api/v1/etcd/leases/{id}/keys',
+    operationId: 'listEtcdLeaseKeys',
+    parameters: [inPath('id', ID)],
+    responses: {
+      200: described(
+        `up to ${MAX_SHOWN_LEASE_KEYS} keys of the lease, and the count of all its keys`,
+        object({ items: array(KEY), count: integer }),
+      ),
+      404: problem('key_not_found: the lease does not exist'),
+      413: problem('too_large: the lease has too many keys to list'),
+      ...PROBLEMS,
+    },
+    answer({ exchange, argument }, { etcdLeases }) {
+      requireReader(exchange);
+      return etcdLeases.keys(parseId('id', argument));
+    },
+  }),
+);
+
+/** An id suffices to renew a lease, so these routes need the same right as the call LeaseLeases. */
+function requireReader({ identity }: Exchange): void {
+  throwIf(identity?.rangeRefusal('read', ETCD_KEYS) ?? null);
+}
+
+function parseId(name: string, text: string): LeaseId {
+  if (ID_PATTERN.test(text)) return leaseIdOfName(text);
+  throw invalidRequest(`${name}: expected a lease id of up to 16 hexadecimal digits, found ${JSON.stringify(text)}`);
+}
