@@ -5,6 +5,7 @@ import type { Certified } from './network.js';
 
 export const GRPC_CODES = {
   ok: 0,
+  unknown: 2,
   invalidArgument: 3,
   deadlineExceeded: 4,
   notFound: 5,

@@ -133,6 +133,23 @@ test('the etcd port with TLS and users', async (t) => {
     await node.admin('PUT', 'users/ann', { roles: ['clerk'] });
   });
 
+  await t.test('a lock needs rights to its keys, and a waiter who loses these rights leaves the queue', async () => {
+    const client = await clientWith(ann);
+    for (const method of ['Lock', 'Unlock', 'Campaign', 'Leader', 'Observe'] as const) {
+      await assert.rejects(client.call(method, { name: Buffer.from('/bob'), key: Buffer.from('/bob/1') }), DENIED);
+    }
+    const name = Buffer.from('/ann/lock');
+    const queue = { key: name, rangeEnd: Buffer.from('/ann/lock0') };
+    const length = async (): Promise<number> => (await anonymous.call('Range', queue, { headers: { token } })).count;
+    await client.call('Lock', { name });
+    const rejected = assert.rejects(client.call('Lock', { name }), DENIED);
+    await until('the second call waits', async () => (await length()) === 2);
+    await node.admin('PUT', 'users/ann', { roles: [] });
+    await rejected;
+    await until('the second call has left', async () => (await length()) === 1);
+    await node.admin('PUT', 'users/ann', { roles: ['clerk'] });
+  });
+
   await t.test('a stream ends when its certificate expires, and renewed files are used', async () => {
     const client = await clientWith(await makeUserCertificate(authority, 'ann', 2 * SECOND_IN_DAYS));
     await folder.run('renew', 'node-n1');

@@ -24,6 +24,7 @@ export interface EtcdOptions extends EtcdKeyspaceOptions, LeaseTermOptions {
 export class Etcd {
   readonly keyspace: EtcdKeyspace;
   readonly lessor: Lessor;
+  isClosed = false;
   readonly #options: EtcdOptions;
   readonly #service: Service;
   readonly #ranges: RangeReads;
@@ -55,6 +56,7 @@ export class Etcd {
   }
 
   close(): void {
+    this.isClosed = true;
     this.lessor.close();
   }
 }

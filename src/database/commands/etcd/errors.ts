@@ -1,6 +1,6 @@
 import { CairnError, type ErrorCode, type ErrorExtra } from '../../../base/errors.js';
 
-/** Clients of etcd recognize an error by its text, so each text that begins with `etcdserver:` is fixed. */
+/** Clients of etcd recognize an error by its text, so all texts except that of `not_enabled` are fixed. */
 const ERRORS = {
   not_enabled: ['invalid_request', 'the etcd keyspace of this cluster is not enabled; run `cairn etcd enable`'],
   empty_key: ['invalid_key', 'etcdserver: key is not provided'],
@@ -13,6 +13,10 @@ const ERRORS = {
   request_too_large: ['too_large', 'etcdserver: request is too large'],
   compacted: ['history_gone', 'etcdserver: mvcc: required revision has been compacted'],
   future_revision: ['invalid_request', 'etcdserver: mvcc: required revision is a future revision'],
+  session_expired: ['precondition_failed', 'mutex: session is expired'],
+  not_elected: ['precondition_failed', 'election: not leader'],
+  nobody_elected: ['key_not_found', 'election: no leader'],
+  missing_leader_key: ['invalid_request', '"leader" field must be provided'],
   lease_not_found: ['key_not_found', 'etcdserver: requested lease not found'],
   lease_exists: ['precondition_failed', 'etcdserver: lease already exists'],
   ttl_too_large: ['invalid_request', 'etcdserver: too large lease TTL'],

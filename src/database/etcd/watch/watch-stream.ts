@@ -44,7 +44,7 @@ const SMALLEST_KEY = Uint8Array.of(0);
 // Clients compare these texts.
 const EMPTY_RANGE = 'mvcc: watcher range is empty';
 const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream';
-const PERMISSION_DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
+export const PERMISSION_DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
 
 export class WatchStream implements RequestHandler<WatchRequest> {
   readonly #options: WatchStreamOptions;

@@ -16,6 +16,7 @@ import type { Method, StreamMethod } from './method.js';
 import { StreamCall, type StreamHost } from './stream-call.js';
 import { METHODS } from './table.js';
 import { UnaryCall } from './unary-call.js';
+import { WaitingCalls } from './waiting-calls.js';
 
 export type EtcdServerOptions = AdmissionOptions &
   MembersOptions &
@@ -55,6 +56,7 @@ export class EtcdServer {
       members: new Members(options, options.etcd.keyspace),
       nextTurn: sharedNextTurn(options.clock),
       streams: new Set(),
+      waiting: new WaitingCalls(options.etcd, options.clock),
     };
     const metrics = options.metrics.addProtocol('etcd', statusOfOutcome);
     for (const [path, method] of Object.entries(METHODS)) {
@@ -115,7 +117,7 @@ export class EtcdServer {
     // GOAWAY comes first, so that clients open their streams again on another node.
     const drained = this.#listener.drain();
     this.#endStreams();
-    await succeedsWithin(this.#host.clock, drained, timeoutMs);
+    await Promise.all([succeedsWithin(this.#host.clock, drained, timeoutMs), this.#host.waiting.drain(timeoutMs)]);
   }
 
   close(): void {

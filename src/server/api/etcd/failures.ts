@@ -16,6 +16,10 @@ const BY_REASON: Readonly<Partial<Record<EtcdReason, Row>>> = {
   compacted: ['outOfRange'],
   future_revision: ['outOfRange'],
   ttl_too_large: ['outOfRange'],
+  session_expired: ['unknown'],
+  not_elected: ['unknown'],
+  nobody_elected: ['unknown'],
+  missing_leader_key: ['unknown'],
   lease_not_found: ['notFound'],
   lease_exists: ['failedPrecondition'],
 };

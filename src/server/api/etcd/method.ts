@@ -10,11 +10,13 @@ import type { RequestKind } from '../../observability/request-metrics.js';
 import type { AuditedCall, Demand } from '../admission.js';
 import type { HealthSource } from './health.js';
 import type { Members } from './members.js';
+import type { WaitingCalls } from './waiting-calls.js';
 
 /** The node, as a method sees it. */
 export interface MethodHost extends HealthSource {
   readonly etcd: Etcd;
   readonly members: Members;
+  readonly waiting: WaitingCalls;
 }
 
 export interface MethodCaller extends Caller {
@@ -45,6 +47,8 @@ export interface StreamMethod<
   In extends MessageName = MessageName,
   Out extends MessageName = MessageName,
 > extends Description<In, Out> {
+  /** Clients see a unary method. It runs as a stream because it waits without a timeout. */
+  readonly respondsOnce?: boolean;
   open(
     stream: ResponseStream<EtcdMessages[Out]>,
     host: MethodHost,

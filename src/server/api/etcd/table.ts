@@ -3,7 +3,9 @@
 
 import { CairnError } from '../../../base/errors.js';
 import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnNames } from '../operations/etcd-write.js';
+import { CONCURRENCY_METHODS } from './concurrency.js';
 import { checkHealth, watchHealth } from './health.js';
+import { MAINTENANCE_METHODS } from './maintenance.js';
 import { method, type Method } from './method.js';
 
 const ACTIVATE_ALARM = 1;
@@ -107,6 +109,8 @@ export const METHODS: Readonly<Record<string, Method>> = {
     response: 'LeaseLeasesResponse',
     call: (_, { etcd }, { identity }) => etcd.leases(identity).list(),
   }),
+  ...CONCURRENCY_METHODS,
+  ...MAINTENANCE_METHODS,
   '/etcdserverpb.Cluster/MemberList': method({
     label: 'member_list',
     traffic: 'other',

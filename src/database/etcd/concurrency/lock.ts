@@ -1,0 +1,17 @@
+// etcd's service Lock.
+
+import type { HasHeader, LockRequest, LockResponse, UnlockRequest } from '../../../encoding/codec/etcd-messages.js';
+import { NO_VALUE } from '../../commands/etcd/layout.js';
+import type { EtcdKv } from '../kv.js';
+import { acquire } from './queue.js';
+import type { Waiter } from './waiter.js';
+
+export async function lock({ name, lease }: LockRequest, waiter: Waiter): Promise<LockResponse> {
+  const { revision, key } = await acquire({ name, lease, value: NO_VALUE }, waiter, 'session_expired');
+  return { header: { revision }, key };
+}
+
+export async function unlock({ key }: UnlockRequest, kv: EtcdKv): Promise<HasHeader> {
+  const { header } = await kv.deleteRange({ key, rangeEnd: NO_VALUE, prevKv: false });
+  return { header };
+}

@@ -1,0 +1,130 @@
+// A lock or an election is a queue of keys, in the layout of etcd's Go package `concurrency`. Each candidate has the key
+// NAME/LEASE, and the key with the lowest `create_revision` is the owner. A candidate watches only its own key and its
+// predecessor's key, so a release wakes one candidate.
+//
+// A client that loses its connection repeats its call on another node, and finds its key there already. The first node
+// may notice the cancellation much later, and must not delete a key that the client owns by then. So every call writes
+// the key, and deletes only the version that it has written (rule locks-have-one-owner).
+
+import { compareBytes } from '../../../base/bytes.js';
+import { errorOrThrow } from '../../../base/errors.js';
+import { successorOfPrefix } from '../../../base/key-ranges.js';
+import type { Revision } from '../../../base/times.js';
+import {
+  COMPARE_TARGET,
+  EVENT_TYPE,
+  SORT_ORDER,
+  SORT_TARGET,
+  type CampaignRequest,
+  type Compare,
+  type KeySpan,
+  type KeyValue,
+  type LeaseId,
+} from '../../../encoding/codec/etcd-messages.js';
+import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.js';
+import { etcdError, type EtcdReason } from '../../commands/etcd/errors.js';
+import { NO_LEASE } from '../../commands/etcd/layout.js';
+import type { EtcdKv } from '../kv.js';
+import type { EtcdLeases } from '../leases/leases.js';
+import type { Waiter } from './waiter.js';
+
+const DEFAULT_LEASE_SECONDS = 60;
+
+/** The key of a call, as that call has written it. */
+interface Candidate extends Pick<KeyValue, 'key' | 'lease' | 'createRevision' | 'modRevision'> {
+  readonly queue: KeySpan;
+}
+
+interface Owner extends Candidate {
+  /** At this revision, the key was the first of its queue. */
+  readonly revision: Revision;
+}
+
+interface QueuePosition {
+  readonly revision: Revision;
+  /** Null for the owner. */
+  readonly predecessor: KeyValue | null;
+}
+
+export function queueOf(name: Uint8Array): KeySpan {
+  const key = Buffer.concat([name, Buffer.from('/')]);
+  return { key, rangeEnd: successorOfPrefix(key)! };
+}
+
+export function wasCreatedAt(key: Uint8Array, createRevision: Revision): Fields<Compare> {
+  return { key, target: COMPARE_TARGET.create, createRevision };
+}
+
+/** As in etcd, a request without a lease gets a new lease, which the server does not renew. */
+export async function leaseOrDefault(lease: LeaseId, leases: EtcdLeases): Promise<LeaseId> {
+  return lease === NO_LEASE ? (await leases.grant({ ID: NO_LEASE, TTL: DEFAULT_LEASE_SECONDS })).ID : lease;
+}
+
+/** Joins the queue, and resolves as its owner. Rejects with `whenLost` if the key or the lease ends before that. */
+export async function acquire(request: CampaignRequest, waiter: Waiter, whenLost: EtcdReason): Promise<Owner> {
+  const candidate = await enqueue(request, waiter);
+  try {
+    const revision = await waitUntilFirst(candidate, waiter);
+    if (revision === null || !(await isAlive(candidate.lease, waiter))) throw etcdError(whenLost);
+    return { ...candidate, revision };
+  } catch (error) {
+    // The node uses its own rights, because the call may have ended with the user's credentials.
+    await waiter.cleanUp(() => dequeue(candidate, waiter.etcd.kv(null))).catch(errorOrThrow);
+    throw error;
+  }
+}
+
+/** A Put with an unknown outcome is not repeated, because the first attempt could still arrive after the release. */
+async function enqueue(request: CampaignRequest, { etcd, identity }: Waiter): Promise<Candidate> {
+  const lease = await leaseOrDefault(request.lease, etcd.leases(identity));
+  const queue = queueOf(request.name);
+  const key = Buffer.concat([queue.key, Buffer.from(BigInt.asIntN(64, lease).toString(16))]);
+  const put = { key, value: request.value, lease, prevKv: true, ignoreValue: false, ignoreLease: false };
+  const { header, prevKv } = await etcd.kv(identity).put(put);
+  return { queue, key, lease, createRevision: prevKv?.createRevision ?? header.revision, modRevision: header.revision };
+}
+
+/** Resolves with null if the candidate's key was deleted. */
+async function waitUntilFirst(candidate: Candidate, waiter: Waiter): Promise<Revision | null> {
+  for (;;) {
+    const position = await waiter.read(() => positionOf(candidate, waiter.etcd.kv(waiter.identity)));
+    if (position === null) return null;
+    const { revision, predecessor } = position;
+    if (predecessor === null) return revision;
+    const onlyDeletions = { startRevision: revision + 1, filters: [EVENT_TYPE.put] };
+    const requests = [predecessor, candidate].map(({ key }) => ({ key, ...onlyDeletions }));
+    await waiter.watch(requests, () => true);
+  }
+}
+
+/** The key does not prove this, because the keys of a large lease are deleted in several entries. */
+async function isAlive(lease: LeaseId, waiter: Waiter): Promise<boolean> {
+  const leases = waiter.etcd.leases(waiter.identity);
+  const { grantedTTL } = await waiter.read(() => leases.timeToLive({ ID: lease, keys: false }));
+  return grantedTTL > 0;
+}
+
+/** One linearizable read finds both the key and its predecessor. Resolves with null if the key was deleted. */
+async function positionOf({ queue, key, createRevision }: Candidate, kv: EtcdKv): Promise<QueuePosition | null> {
+  const newestFirst = { sortTarget: SORT_TARGET.create, sortOrder: SORT_ORDER.descend };
+  const request = { ...queue, ...newestFirst, maxCreateRevision: createRevision, limit: 2, keysOnly: true };
+  const { header, kvs } = await kv.range(withDefaults('RangeRequest', request));
+  const [own, predecessor = null] = kvs;
+  return own !== undefined && compareBytes(own.key, key) === 0 ? { revision: header.revision, predecessor } : null;
+}
+
+async function dequeue(candidate: Candidate, kv: EtcdKv): Promise<void> {
+  const { key, createRevision, modRevision } = candidate;
+  const compare: Fields<Compare>[] = [{ key, target: COMPARE_TARGET.mod, modRevision }];
+  // An earlier call with this lease may have acquired the key, unless the key still has a predecessor.
+  if (createRevision < modRevision) {
+    const predecessor = (await positionOf(candidate, kv))?.predecessor;
+    if (!predecessor) return;
+    compare.push(wasCreatedAt(predecessor.key, predecessor.createRevision));
+  }
+  const success = [{ requestDeleteRange: { key } }];
+  const failure = [{ requestRange: { key, keysOnly: true } }];
+  const { responses } = await kv.txn(withDefaults('TxnRequest', { compare, success, failure }));
+  const hasPredecessorLeft = responses[0]!.responseRange?.kvs[0]?.modRevision === modRevision;
+  if (hasPredecessorLeft) await dequeue(candidate, kv);
+}

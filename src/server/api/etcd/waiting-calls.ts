@@ -1,0 +1,87 @@
+// Lock, Campaign and Observe have one request, and can wait for days. They run as streams, so they are not slow requests,
+// and they end when the node stops or their user becomes invalid. They have limits of their own, because waiters must
+// not use up the memory that Unlock needs.
+
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { Identity } from '../../../database/access/identity.js';
+import { Waiter } from '../../../database/etcd/concurrency/waiter.js';
+import type { Etcd } from '../../../database/etcd/etcd.js';
+import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
+import type { Fields } from '../../../encoding/codec/etcd-protocol.js';
+import { succeedsWithin } from '../../../ports/backoff.js';
+import type { Clock } from '../../../ports/clock.js';
+
+const MAX_WAITING_CALLS = 10_000;
+const MAX_WAITING_BYTES = 64 << 20;
+/** How long a stopping node tries to delete the keys of its waiters. */
+const CLEAN_UP_MS = 1000;
+
+interface WaitingRequest {
+  readonly name: Uint8Array;
+  readonly value?: Uint8Array;
+}
+
+export class WaitingCalls {
+  readonly #etcd: Etcd;
+  readonly #clock: Clock;
+  /** A cancelled call counts until it has deleted its key. */
+  readonly #running = new Set<Promise<void>>();
+  #bytes = 0;
+
+  constructor(etcd: Etcd, clock: Clock) {
+    this.#etcd = etcd;
+    this.#clock = clock;
+  }
+
+  /** Passes the first request to `run`, and ends the stream with the result. */
+  open<Request extends WaitingRequest, Response>(
+    stream: ResponseStream<Response>,
+    identity: Identity | null,
+    run: (request: Request, waiter: Waiter, stream: ResponseStream<Response>) => Promise<Fields<NoInfer<Response>>>,
+  ): RequestHandler<Request> {
+    const waiter = new Waiter(this.#etcd, identity, this.#clock, stream);
+    let hasRequest = false;
+    return {
+      receive: (request) => {
+        if (hasRequest) return null;
+        hasRequest = true;
+        return this.#admit(bytesOf(request), async () => {
+          stream.send(await run(request, waiter, stream));
+        }).then(
+          () => stream.end(null),
+          (error: unknown) => stream.end(errorOrThrow(error)),
+        );
+      },
+      requestsEnded() {
+        if (!hasRequest) stream.end(new CairnError('protocol_error', 'expected a request message, found none'));
+      },
+      close: () => waiter.cancel(),
+    };
+  }
+
+  /** Call it after the streams have ended. Resolves when their keys are deleted, or the time is over. */
+  async drain(timeoutMs: number): Promise<void> {
+    await succeedsWithin(this.#clock, Promise.allSettled(this.#running), Math.min(timeoutMs, CLEAN_UP_MS));
+  }
+
+  async #admit(bytes: number, work: () => Promise<void>): Promise<void> {
+    if (this.#running.size >= MAX_WAITING_CALLS || this.#bytes + bytes > MAX_WAITING_BYTES) {
+      const expected = `expected at most ${MAX_WAITING_CALLS} waiting calls with ${MAX_WAITING_BYTES} bytes on this node`;
+      throw new CairnError('overloaded', `${expected}, found more; retry`);
+    }
+    const running = work();
+    this.#running.add(running);
+    this.#bytes += bytes;
+    try {
+      await running;
+    } finally {
+      this.#running.delete(running);
+      this.#bytes -= bytes;
+    }
+  }
+}
+
+/** A field is a view that keeps its whole message in memory. */
+function bytesOf({ name, value = name }: WaitingRequest): number {
+  return Math.max(name.buffer.byteLength, value.buffer.byteLength);
+}
