@@ -17,6 +17,7 @@ import { call, member } from '../../integration/http-call.js';
 import { EtcdClient } from '../../../bench/runner/etcd-client.js';
 import { projectRoot } from '../../tidy/source-tree.js';
 import { missing, startTool } from '../tool.js';
+import { compareElections, compareLocks } from './concurrency-calls.js';
 import { bytes } from './random-requests.js';
 import { runSeed } from './random-run.js';
 import { ALL_KEYS, isUnavailable, shown, StorePair } from './store-pair.js';
@@ -148,6 +149,8 @@ test('Cairn responds as etcd does', { skip: missing('etcd') }, async (t) => {
   }
   t.diagnostic(`compared ${totals.calls} random calls and ${totals.events} watch events`);
   await compare('requests at the limits', sendRequestsAtLimits);
+  await compare('locks', compareLocks);
+  await compare('elections', compareElections);
   await compare('a list in pages, each from another node', listInPages);
   await compare('the expiry of a lease whose id the server has chosen', async (stores) => {
     stores.assertSame(...(await Promise.all([eventsOfExpiry(nodes[0]!), eventsOfExpiry(etcd)])));

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 /** This revision is in the future for both stores. */
 export const FAR_FUTURE = 2 ** 52;
 
-const REVISION_FIELD = /^revision$|Revision$/;
+const REVISION_FIELD = /^rev$|^revision$|Revision$/;
 
 export class RevisionMap {
   /** etcd's revision of the first change that was observed. */
