@@ -4,6 +4,7 @@ import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import protobuf from 'protobufjs';
 
 const { pbjs, pbts } = createRequire(import.meta.url)('protobufjs-cli');
 const proto = dirname(fileURLToPath(import.meta.url));
@@ -41,6 +42,17 @@ async function generateEtcd() {
   edit(script, /!== 0(\)\)\s+writer[^;]+)\.uint64\((message\.\w+)\)/g, `!== 0n$1.uint64(${halves})`);
 }
 
+/** The schema for etcd's JSON gateway, whose responses have the field names of the .proto file. */
+function generateEtcdSchema() {
+  const { root } = protobuf.parse(readFileSync(join(proto, 'etcd.proto'), 'utf8'));
+  const schema = JSON.stringify(root, (_, value) => {
+    // etcd declares lease ids as signed. The other `uint64` values have at most 63 bits, so their text is the same.
+    if (value === 'uint64') return 'int64';
+    return value?.protoName === undefined ? value : { ...value, jsonName: value.protoName };
+  });
+  writeFileSync(join(generated, 'etcd-schema.cjs'), `module.exports = ${schema};\n`);
+}
+
 async function generateOwn(name) {
   const script = join(generated, `${name}.js`);
   const types = join(generated, `${name}.d.ts`);
@@ -59,6 +71,7 @@ mkdirSync(generated, { recursive: true });
 await generateOwn('client');
 await generateOwn('peer');
 await generateEtcd();
+generateEtcdSchema();
 for (const outputDir of process.argv.slice(2)) {
   cpSync(generated, join(outputDir, 'src/encoding/codec/generated'), { recursive: true });
 }

@@ -40,10 +40,10 @@ export interface GrpcService {
     grow(fromBytes: number, toBytes: number): CairnError | null;
     giveBack(bytes: number): void;
   };
-  /** The text of the response to an HTTP request that is not gRPC. */
-  readonly description: string;
   /** Called for each connection. Returns the function that makes the receiver for each of its calls. */
   connected(client: GrpcClient): (call: GrpcCall) => GrpcReceiver;
+  /** Like `connected`, for the HTTP requests that are not gRPC. */
+  connectedJson(client: GrpcClient): (call: JsonCall) => GrpcReceiver;
 }
 
 export interface GrpcListener {
@@ -77,6 +77,17 @@ export interface GrpcCall {
   whenWritable(): Promise<void> | null;
   /** Ends the call after the messages that were sent. */
   end(failure: GrpcFailure | null): void;
+}
+
+/** An HTTP request whose messages are JSON objects. A failure becomes an HTTP status and a JSON body. */
+export interface JsonCall extends GrpcCall {
+  readonly headerNames: readonly string[];
+  /** These headers can be changed until the first response is sent. */
+  readonly responseHeaders: Record<string, string>;
+  /** Set this to send each message as a line `{"result":...}`. By default, a single message is the whole body. */
+  isStream: boolean;
+  /** Ends the call with a short body that is not a message. */
+  respond(status: number, body: string): void;
 }
 
 /** No method is called after the call has ended. */

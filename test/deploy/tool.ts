@@ -12,6 +12,7 @@ const PACKAGES = {
   haproxy: 'haproxy',
   'nats-server': 'nats-server',
   nginx: 'nginx-light',
+  patroni: 'patroni',
   prometheus: 'prometheus',
   promtool: 'prometheus',
   script: 'bsdutils',

@@ -15,6 +15,7 @@ import {
 import { AuthError, CairnClient } from '../../src/client/index.js';
 import { GRPC_CODES as CODES } from '../../src/ports/grpc.js';
 import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
+import { base64, callJson } from '../server/api/etcd/gateway-client.js';
 import type { EtcdClient, EtcdStream } from '../../bench/runner/etcd-client.js';
 import { GuardedNode } from '../server/node/guarded-node.js';
 import { CertificateFolder } from './certificate-folder.js';
@@ -85,6 +86,22 @@ test('the etcd port with TLS and users', async (t) => {
       await assert.rejects(client.call('Put', { key: Buffer.from('/bob') }), DENIED);
       await assert.rejects(client.call('Range', { key, rangeEnd: Buffer.of(0) }), DENIED);
     }
+  });
+
+  await t.test('the JSON gateway takes tokens and certificates, but no certificate for an untrusted page', async () => {
+    const put = (name: string, options: object): Promise<string> =>
+      callJson(
+        `${url}/v3/kv/put`,
+        { key: base64(name), value: base64('x'.repeat(100_000)) },
+        { ca: authority.cert, ...options },
+      );
+    assert.match(await put('/ann/1', {}), /^400 .*user name is empty/);
+    assert.match(await put('/ann/1', { headers: { authorization: 'wrong' } }), /^401 .*invalid auth token/);
+    assert.match(await put('/ann/1', { headers: { authorization: token } }), /^200/);
+    assert.match(await put('/ann/1', { headers: { 'grpc-metadata-token': token } }), /^200/);
+    assert.match(await put('/ann/1', ann), /^200/);
+    assert.match(await put('/bob', ann), /^403 .*permission denied/);
+    assert.match(await put('/ann/1', { ...ann, headers: { origin: url } }), /^400 .*user name is empty/);
   });
 
   await t.test('the Common Name of any other certificate names no user', async () => {
@@ -197,6 +214,10 @@ test('the etcd port of a node that has lost its cluster lists the members, and h
   assert.deepEqual(await listed(), urls);
   assert.equal((await client.call('Status', {})).leader, 0n);
   assert.ok(!patient.raw.closed);
+  const metadata = { headers: { 'grpc-metadata-hasleader': 'true' } };
+  assert.match(await callJson(`${urls[0]}/v3/kv/put`, {}, metadata), /^503 .*no leader/);
+  assert.match(await callJson(`${urls[0]}/health`, '', { method: 'GET' }), /^503 \{"health":"false"/);
+  assert.match(await callJson(`${urls[0]}/health?serializable=true`, '', { method: 'GET' }), /^200/);
 });
 
 test('a node loads node:http2 and the code of the etcd port only if it has that port', async (t) => {

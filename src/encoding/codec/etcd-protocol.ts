@@ -19,7 +19,7 @@ interface GeneratedType {
 type GeneratedTypes = Readonly<Record<MessageName, GeneratedType>>;
 
 /** Each field of a request takes time and memory before the request can be checked. */
-const MAX_REQUEST_FIELDS = 50_000;
+export const MAX_REQUEST_FIELDS = 50_000;
 const TWO_32 = 0x1_0000_0000;
 
 const MAX_REUSED_BYTES = 4 << 20;

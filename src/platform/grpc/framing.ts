@@ -55,9 +55,17 @@ export class MessageSplitter {
     const end = this.#start + PREFIX_BYTES + length;
     if (end > this.#end) return null;
     const message = this.#bytes.subarray(end - length, end);
-    if (end === this.#end) this.clear();
-    else this.#start = end;
+    this.skip(PREFIX_BYTES + length);
     return message;
+  }
+
+  protected get pending(): Buffer {
+    return this.#bytes.subarray(this.#start, this.#end);
+  }
+
+  protected skip(bytes: number): void {
+    this.#start += bytes;
+    if (this.#start === this.#end) this.clear();
   }
 
   clear(): void {
@@ -85,7 +93,7 @@ export function trailersOf({ code, message, detail }: GrpcFailure): Record<strin
 }
 
 /** A header may neither begin nor end with a space. */
-function percentEncoded(text: string): string {
+export function percentEncoded(text: string): string {
   const bytes = Buffer.from(text).toString('latin1', 0, MAX_STATUS_TEXT_BYTES);
   return bytes.replace(/[^ -$&-~]|^ | $/g, (byte) => `%${Buffer.from(byte, 'latin1').toString('hex').toUpperCase()}`);
 }

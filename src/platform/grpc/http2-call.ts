@@ -1,4 +1,5 @@
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import type { Duplex } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
 import { GRPC_CODES, type GrpcCall, type GrpcFailure, type GrpcReceiver, type GrpcService } from '../../ports/grpc.js';
 import { MessageSplitter, timeoutMsOf, trailersOf, withPrefix } from './framing.js';
@@ -17,6 +18,9 @@ export interface CallHost {
   unreadBytes: number;
 }
 
+/** What a call needs of a stream of `node:http2`. */
+export type CallStream = Duplex & Pick<ServerHttp2Stream, 'id' | 'state' | 'headersSent' | 'respond' | 'close'>;
+
 const RESPONSE_HEADERS = { ':status': 200, 'content-type': 'application/grpc' };
 /** Node.js copies these options and sets `endStream`, which is slow if the copy lacks that property. */
 const WITH_TRAILERS = { waitForTrailers: true, endStream: false, sendDate: false };
@@ -27,12 +31,12 @@ const SMALL_MESSAGE_BYTES = 4 << 10;
 /** A paused call buffers this much before flow control stops its client. */
 const MAX_PAUSED_BYTES = 64 << 10;
 
-/** One gRPC call on a stream of `node:http2`. */
+/** One gRPC call on a stream of `node:http2`. A subclass can replace the format of messages and of the status. */
 export class Http2Call implements GrpcCall {
+  protected readonly stream: CallStream;
   readonly #host: CallHost;
-  readonly #stream: ServerHttp2Stream;
   readonly #headers: IncomingHttpHeaders;
-  readonly #splitter = new MessageSplitter();
+  readonly #splitter: MessageSplitter;
   #receiver!: GrpcReceiver;
   /** The position in the host's `calls`. */
   #index = 0;
@@ -53,18 +57,19 @@ export class Http2Call implements GrpcCall {
   #incompleteSinceMs: number | null = null;
   #unreadSinceMs: number | null = null;
 
-  constructor(host: CallHost, stream: ServerHttp2Stream, headers: IncomingHttpHeaders) {
+  constructor(host: CallHost, stream: CallStream, headers: IncomingHttpHeaders, splitter = new MessageSplitter()) {
     this.#host = host;
-    this.#stream = stream;
+    this.stream = stream;
     this.#headers = headers;
+    this.#splitter = splitter;
   }
 
   start(receiver: GrpcReceiver): void {
-    const stream = this.#stream;
+    const { stream } = this;
     this.#receiver = receiver;
     this.#index = this.#host.calls.push(this) - 1;
     stream.on('close', () => this.#closed());
-    stream.on('wantTrailers', () => stream.sendTrailers(this.#trailers!));
+    stream.on('wantTrailers', () => (stream as ServerHttp2Stream).sendTrailers(this.#trailers!));
     stream.on('data', (chunk: Buffer) => {
       if (!this.isOpen || this.#hasUnaryMessage) return;
       this.#splitter.push(chunk);
@@ -87,17 +92,17 @@ export class Http2Call implements GrpcCall {
     if (++usedQuotas[this.#quota] <= limits[this.#quota]) return;
     // The status is sent first, unless the connection is congested.
     setImmediate(() => {
-      this.#stream.close(constants.NGHTTP2_REFUSED_STREAM);
-      this.#stream.destroy();
+      this.stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      this.stream.destroy();
     });
   }
 
   get id(): number {
-    return this.#stream.id!;
+    return this.stream.id!;
   }
 
   get isOpen(): boolean {
-    return this.#trailers === null && !this.#stream.closed;
+    return this.#trailers === null && !this.stream.closed;
   }
 
   header(name: string): string {
@@ -140,8 +145,8 @@ export class Http2Call implements GrpcCall {
   #holdPendingBytes(): void {
     const { service, limits } = this.#host;
     const mustStop = this.#isPaused && this.#splitter.pendingBytes > MAX_PAUSED_BYTES;
-    if (mustStop) this.#stream.pause();
-    else this.#stream.resume();
+    if (mustStop) this.stream.pause();
+    else this.stream.resume();
     // A paused stream still receives the rest of its window.
     const bytes = this.#splitter.allocatedBytes + (mustStop ? limits.callWindowBytes : 0);
     if (bytes > this.#heldBytes) {
@@ -157,7 +162,7 @@ export class Http2Call implements GrpcCall {
     if (!this.isOpen) return true;
     const { length } = message;
     if (!this.#beginMessage(length)) return false;
-    this.#stream.write(withPrefix(message), () => this.#wasRead(length));
+    this.stream.write(this.framed(message), () => this.#wasRead(length));
     return true;
   }
 
@@ -165,7 +170,7 @@ export class Http2Call implements GrpcCall {
     if (!this.isOpen) return true;
     if (!this.#beginMessage(message.length)) return false;
     this.#finish(OK_TRAILERS);
-    this.#stream.end(withPrefix(message));
+    this.stream.end(this.framed(message));
     return true;
   }
 
@@ -174,8 +179,13 @@ export class Http2Call implements GrpcCall {
     if (host.unreadBytes > host.limits.maxUnreadBytes && this.#unreadBytes + bytes > SMALL_MESSAGE_BYTES) return false;
     host.unreadBytes += bytes;
     this.#unreadBytes += bytes;
-    if (!this.#stream.headersSent) this.#stream.respond(RESPONSE_HEADERS, WITH_TRAILERS);
     return true;
+  }
+
+  /** Returns the bytes to write for a message. Sends the headers before the first message. */
+  protected framed(message: Uint8Array): Uint8Array {
+    if (!this.stream.headersSent) this.stream.respond(RESPONSE_HEADERS, WITH_TRAILERS);
+    return withPrefix(message);
   }
 
   #wasRead(bytes: number): void {
@@ -200,11 +210,14 @@ export class Http2Call implements GrpcCall {
   // --- The end ---
 
   end(failure: GrpcFailure | null): void {
-    const stream = this.#stream;
     if (this.#trailers !== null) return;
-    const trailers = failure === null ? OK_TRAILERS : trailersOf(failure);
-    this.#finish(trailers);
-    if (stream.closed) return;
+    this.#finish(failure === null ? OK_TRAILERS : trailersOf(failure));
+    if (!this.stream.closed) this.sendStatus(failure);
+  }
+
+  protected sendStatus(_failure: GrpcFailure | null): void {
+    const { stream } = this;
+    const trailers = this.#trailers;
     if (stream.headersSent) stream.end();
     else stream.respond({ ...RESPONSE_HEADERS, 'grpc-accept-encoding': 'identity', ...trailers }, { endStream: true });
   }
@@ -217,7 +230,7 @@ export class Http2Call implements GrpcCall {
     this.#host.service.budget.giveBack(this.#heldBytes);
     this.#heldBytes = 0;
     // A stream closes only after its input has been read.
-    this.#stream.resume();
+    this.stream.resume();
   }
 
   #abort(failure: GrpcFailure | null): void {
@@ -243,7 +256,7 @@ export class Http2Call implements GrpcCall {
   /** Checks all timeouts. */
   sweep(nowMs: number): void {
     const { limits, unreadBytes } = this.#host;
-    const stream = this.#stream;
+    const { stream } = this;
     if (this.#unreadBytes > 0 && nowMs - (this.#unreadSinceMs ??= nowMs) > limits.unreadTimeoutMs) {
       // A status would wait behind the unread messages. After this code, clients of etcd resume their watches.
       if (unreadBytes > limits.maxUnreadBytes) stream.close(constants.NGHTTP2_INTERNAL_ERROR);

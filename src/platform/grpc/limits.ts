@@ -26,8 +26,12 @@ export const DEFAULT_GRPC_LIMITS = {
   maxUnreadBytes: 256 << 20,
   /** While `maxUnreadBytes` is exceeded, a call is reset if its client has read no message for this long. */
   unreadTimeoutMs: 10_000,
-  /** How long a new connection may send nothing. */
+  /** How long a new connection may send nothing. In HTTP/1, its first headers may take as long again. */
   prefaceTimeoutMs: 10_000,
+  /** How long a connection of HTTP/1 may stay open between two requests. */
+  idleTimeoutMs: 600_000,
+  /** A connection of HTTP/1 is closed if more requests wait for their responses. */
+  maxPipelinedRequests: 32,
   /** How long a message may take, from its first byte to its last. For a unary call, the headers start this time. */
   messageTimeoutMs: 60_000,
   /** A connection is closed if its last ping has no response when the next ping is due. */

@@ -1,16 +1,18 @@
 // gRPC over `node:http2`. A `net` server accepts the connections, so that they get the TLS handshakes and the
 // descriptor reserve of the other ports. It passes a connection to HTTP/2 once ALPN or the first bytes show that the
-// client speaks HTTP/2.
+// client speaks HTTP/2, and otherwise to HTTP/1. Every request that is not gRPC becomes a JSON call.
 
 import http2 from 'node:http2';
 import net from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Grpc, GrpcListener, GrpcService } from '../../ports/grpc.js';
+import type { Grpc, GrpcClient, GrpcListener, GrpcService } from '../../ports/grpc.js';
 import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
 import { portTaken } from '../http/port-taken.js';
 import { certified } from '../network/certificates.js';
 import { secureServer, type NetworkTls } from '../network/secure-sockets.js';
+import { Http1Connection } from './http1-connection.js';
 import { Http2Call, type CallHost } from './http2-call.js';
+import { NodeJsonCall } from './json-call.js';
 import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from './limits.js';
 
 export interface NodeGrpcOptions {
@@ -66,6 +68,7 @@ class NodeGrpcListener implements GrpcListener, CallHost {
   /** All sockets, including those that have no session yet. */
   readonly #sockets = new Set<net.Socket>();
   readonly #sessions = new Set<http2.Http2Session>();
+  readonly #http1Connections = new Set<Http1Connection>();
   #sweeper: NodeJS.Timeout | undefined;
 
   constructor(options: NodeGrpcOptions, service: GrpcService) {
@@ -102,26 +105,40 @@ class NodeGrpcListener implements GrpcListener, CallHost {
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') return this.#serveHttp2(socket);
     const timer = setTimeout(() => socket.destroy(), this.limits.prefaceTimeoutMs);
     socket.once('close', () => clearTimeout(timer));
-    socket.once('data', (first: Buffer) => {
-      if (!PREFACE_START.startsWith(first.toString('latin1', 0, PREFACE_START.length))) return this.#serveHttp1(socket);
+    let first = Buffer.alloc(0);
+    const inspect = (chunk: Buffer): void => {
+      first = Buffer.concat([first, chunk]);
+      if (first.length < PREFACE_START.length) return void socket.once('data', inspect);
       clearTimeout(timer);
+      if (first.toString('latin1', 0, PREFACE_START.length) !== PREFACE_START) return this.#serveHttp1(socket, first);
       socket.pause().unshift(first);
       this.#serveHttp2(socket);
-    });
+    };
+    socket.once('data', inspect);
   }
 
-  #serveHttp1(socket: net.Socket): void {
-    const { description } = this.service;
-    const head = 'HTTP/1.1 505 HTTP Version Not Supported\r\nConnection: close\r\nContent-Type: text/plain';
-    socket.end(`${head}\r\nContent-Length: ${Buffer.byteLength(description)}\r\n\r\n${description}`);
+  #clientOf(socket: net.Socket): GrpcClient {
+    const peer = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`;
+    return { peer, ...certified(socket, this.#options.commonNameCa?.()) };
+  }
+
+  #serveHttp1(socket: net.Socket, first: Buffer): void {
+    if (!this.#acceptor.listening || socket.destroyed) return void socket.destroy();
+    const receiverOf = this.service.connectedJson(this.#clientOf(socket));
+    const connection = new Http1Connection(socket, this.limits, (stream) => {
+      const call = new NodeJsonCall(this, stream.on('error', ignore), stream.headers);
+      call.start(receiverOf(call));
+    });
+    this.#http1Connections.add(connection);
+    socket.once('close', () => this.#http1Connections.delete(connection));
+    connection.start(first);
   }
 
   #serveHttp2(socket: net.Socket): void {
     if (!this.#acceptor.listening || socket.destroyed) return void socket.destroy();
-    const receiverOf = this.service.connected({
-      peer: `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`,
-      ...certified(socket, this.#options.commonNameCa?.()),
-    });
+    const client = this.#clientOf(socket);
+    const receiverOf = this.service.connected(client);
+    const jsonReceiverOf = this.service.connectedJson(client);
     const session = http2.performServerHandshake(socket, sessionOptions(this.limits));
     const pings = startPings(session, socket, this.limits.pingIntervalMs);
     this.#sessions.add(session);
@@ -137,10 +154,8 @@ class NodeGrpcListener implements GrpcListener, CallHost {
         const call = new Http2Call(this, stream, headers);
         call.start(receiverOf(call));
       } else {
-        stream.respond({ ':status': 415, 'content-type': 'text/plain' });
-        if (stream.writable) stream.end(this.service.description);
-        // The limits for calls do not cover such requests, so the connection takes no more of them.
-        session.close();
+        const call = new NodeJsonCall(this, stream, headers);
+        call.start(jsonReceiverOf(call));
       }
     });
   }
@@ -153,7 +168,10 @@ class NodeGrpcListener implements GrpcListener, CallHost {
   async drain(): Promise<void> {
     if (this.#acceptor.listening) this.#acceptor.close();
     const closing = [...this.#sessions].filter(({ destroyed }) => !destroyed);
-    await Promise.all(closing.map((session) => new Promise((resolve) => session.once('close', resolve).close())));
+    await Promise.all([
+      ...closing.map((session) => new Promise((resolve) => session.once('close', resolve).close())),
+      ...Array.from(this.#http1Connections, (connection) => connection.drain()),
+    ]);
   }
 
   close(): void {

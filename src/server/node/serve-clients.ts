@@ -190,6 +190,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
         ...common,
         ...options.etcd,
         host,
+        allowedHosts,
         advertiseHost: options.advertiseHost,
         etcd: node.etcd,
         features: node.version,

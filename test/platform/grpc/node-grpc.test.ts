@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import http2 from 'node:http2';
 import net from 'node:net';
 import { Duplex } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { encodeEtcd } from '../../../src/encoding/codec/etcd-protocol.js';
 import { MessageSplitter, withPrefix } from '../../../src/platform/grpc/framing.js';
@@ -25,7 +24,7 @@ async function start(t: TestContext, limits: Partial<GrpcLimits> = {}) {
   const listener = await new NodeGrpc({ limits: { sweepMs: 5, ...limits } }).listen('127.0.0.1', 0, {
     maxMessageBytes: 16 << 20,
     budget,
-    description: 'only gRPC',
+    connectedJson: () => () => assert.fail('expected only gRPC'),
     connected: () => (call) => {
       const events: string[] = [];
       calls.set(call.id, { call, events });
@@ -51,7 +50,7 @@ async function start(t: TestContext, limits: Partial<GrpcLimits> = {}) {
     return { stream, ...calls.get(stream.raw.id!)! };
   };
   const isBudgetFree = (): boolean => budget.grow(0, (BUDGET_BYTES / 8) * 7) === null;
-  return { port: listener.port, url, client, open, isBudgetFree };
+  return { listener, calls, port: listener.port, url, client, open, isBudgetFree };
 }
 
 test('gRPC messages are found however their bytes are divided, and stay unchanged', () => {
@@ -66,15 +65,6 @@ test('gRPC messages are found however their bytes are divided, and stay unchange
     }
     assert.deepEqual(found, messages);
   }
-});
-
-test('a request that is not gRPC gets an explanation', async (t) => {
-  const { url, client } = await start(t);
-  const answer = await fetch(url);
-  assert.deepEqual([answer.status, await answer.text()], [505, 'only gRPC']);
-  assert.equal(await text(client.session.request({ ':method': 'HEAD' })), '');
-  await until('GOAWAY arrives', () => client.session.closed);
-  assert.equal(await text((await connect(t, url)).session.request()), 'only gRPC');
 });
 
 test('a gRPC status follows the messages, and may have any text', async (t) => {
@@ -187,7 +177,7 @@ test('a unary gRPC call without a message times out, but an idle stream does not
 });
 
 test('after GOAWAY, a gRPC connection stays open only while its client responds', async (t) => {
-  const { port, url } = await start(t, { pingIntervalMs: 300 });
+  const { listener, calls, port, url } = await start(t, { pingIntervalMs: 300 });
   const socket = net.connect(port, '127.0.0.1');
   let isHanging = false;
   const link = new Duplex({
@@ -198,7 +188,8 @@ test('after GOAWAY, a gRPC connection stays open only while its client responds'
   const session = http2.connect(url, { createConnection: () => link });
   afterwards(t, () => session.destroy());
   session.request(CALL_HEADERS);
-  session.request().resume();
+  await until('the call arrives', () => calls.size > 0);
+  void listener.drain();
   await once(session, 'goaway');
   let probes = 0;
   session.on('remoteSettings', () => probes++);

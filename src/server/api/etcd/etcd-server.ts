@@ -9,8 +9,10 @@ import { UNKNOWN_KIND, type RequestSeries } from '../../observability/request-me
 import { Admission, MAX_AUDITED_ID_LENGTH, type AdmissionOptions } from '../admission.js';
 import { BodyBudget } from '../body-budget.js';
 import { addressOfPeer, networkOf } from '../client-address.js';
+import type { BrowserGuardOptions } from '../http/browser-guard.js';
 import { statusOfOutcome } from '../problem.js';
 import { NO_LEADER, type EtcdConnection } from './admitted-call.js';
+import { Gateway } from './gateway/gateway.js';
 import { Members, type MembersOptions } from './members.js';
 import type { Method, StreamMethod } from './method.js';
 import { StreamCall, type StreamHost } from './stream-call.js';
@@ -19,10 +21,10 @@ import { UnaryCall } from './unary-call.js';
 import { WaitingCalls } from './waiting-calls.js';
 
 export type EtcdServerOptions = AdmissionOptions &
+  BrowserGuardOptions &
   MembersOptions &
   Pick<StreamHost, 'etcd' | 'service' | 'access' | 'features' | 'clock' | 'logger'> & {
     readonly grpc: Grpc;
-    readonly host: string;
     /** 0 picks a free port. */
     readonly port: number;
     /** '' stands for the host by which other nodes reach this node. */
@@ -35,11 +37,8 @@ const MAX_REQUESTS_BYTES = 256 << 20;
 const TICK_MS = 1000;
 /** As in etcd, open streams outlast an ordinary election, because reopening them is expensive. */
 const MAX_LEADERLESS_TICKS = 3;
-const DESCRIPTION =
-  "This is Cairn's etcd port. It serves etcd's v3 API as gRPC over HTTP/2, for example to etcdctl. " +
-  'It has no JSON gateway. The management port serves /readyz and /metrics.\n';
 
-/** Serves the table of methods over gRPC. */
+/** Serves the table of methods over gRPC, and through the JSON gateway. */
 export class EtcdServer {
   readonly #host: StreamHost;
   readonly #routes = new Map<string, { readonly method: Method; readonly series: RequestSeries }>();
@@ -70,11 +69,12 @@ export class EtcdServer {
     const { grpc, service, advertiseHost } = options;
     const server = new EtcdServer(options);
     const { budget, members } = server.#host;
+    const gateway = new Gateway(server.#host, options, (client) => server.#connected(client));
     server.#listener = await grpc.listen(options.host, options.port, {
       maxMessageBytes: MAX_ETCD_REQUEST_BYTES,
       budget,
-      description: DESCRIPTION,
       connected: (client) => server.#connected(client),
+      connectedJson: (client) => gateway.connected(client),
     });
     const host = advertiseHost || service.status().advertiseHost || options.host;
     members.start({ scheme: grpc.scheme, host, port: server.port });

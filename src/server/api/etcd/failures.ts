@@ -43,6 +43,8 @@ const BY_CODE: Readonly<Partial<Record<ErrorCode, Row>>> = {
   history_gone: ['outOfRange', 'etcdserver: mvcc: required revision has been compacted'],
   not_implemented: ['unimplemented'],
   forbidden: ['permissionDenied', 'etcdserver: permission denied'],
+  host_not_allowed: ['permissionDenied'],
+  origin_not_allowed: ['permissionDenied'],
   rate_limited: TOO_MANY_REQUESTS,
   overloaded: TOO_MANY_REQUESTS,
   disk_full: ['resourceExhausted', 'etcdserver: mvcc: database space exceeded'],

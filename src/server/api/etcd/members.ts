@@ -33,7 +33,7 @@ const ETCD_ADDRESS: Rpc<MemberAddress, MemberAddress> = {
 };
 const ASK_MS = 500;
 /** Kubernetes requests the progress of watches only from this version on. */
-const ETCD_VERSION = '3.5.13';
+export const ETCD_VERSION = '3.5.13';
 const ALL_ADDRESSES = /^(?:0\.0\.0\.0|::)$/;
 
 export class Members {

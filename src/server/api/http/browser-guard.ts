@@ -12,6 +12,10 @@ export interface BrowserGuardOptions {
   readonly allowedHosts?: readonly string[];
 }
 
+type GuardedRequest = Pick<HttpRequest, 'getHeader' | 'forEach'>;
+/** The client's IP address, or a response that is asked for the address only if the check needs it. */
+type Client = string | HttpResponse;
+
 const EXPOSED_HEADERS =
   'ETag, Link, RateLimit, RateLimit-Policy, Retry-After, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
 /** What is known about hosts is cleared at this size, so that no client can fill the memory. */
@@ -55,12 +59,12 @@ export class BrowserGuard {
    */
   refusal(
     { host, origin, fetchSite: site }: Pick<RequestHeaders, 'host' | 'origin' | 'fetchSite'>,
-    request: HttpRequest,
-    response: HttpResponse,
+    request: GuardedRequest,
+    client: Client,
     needsToken: boolean,
   ): CairnError | null {
     if ((this.#isOnLoopback || !needsToken) && host !== this.#lastAcceptedHost && !this.#acceptedHosts.has(host)) {
-      const problem = this.#hostProblem(host, request, response, needsToken);
+      const problem = this.#hostProblem(host, request, client, needsToken);
       if (problem !== null) return problem;
     }
     if (origin !== '') return this.#allows(origin) || isSameHost(origin, host) ? null : originProblem(origin);
@@ -93,10 +97,10 @@ export class BrowserGuard {
     return origin !== '' && (this.#origins.has(origin) || this.#origins.has('*'));
   }
 
-  #hostProblem(host: string, request: HttpRequest, response: HttpResponse, needsToken: boolean): CairnError | null {
+  #hostProblem(host: string, request: GuardedRequest, client: Client, needsToken: boolean): CairnError | null {
     const name = this.#nameOf(host);
     if (!isLoopback(name) && !this.#hosts.has(name)) {
-      const isFromHere = this.#isOnLoopback && isLoopbackAddress(new Uint8Array(response.getRemoteAddress()));
+      const isFromHere = this.#isOnLoopback && isOnLoopback(client);
       if (!isFromHere && (needsToken || isPrivate(name) || !isFromBrowser(request))) return null;
       const expected = isFromHere ? 'localhost, a loopback address' : 'an IP address, a name without a dot';
       return new CairnError(
@@ -125,14 +129,16 @@ export class BrowserGuard {
  * Node's `fetch` says so too, but unlike browsers it sends `Sec-Fetch-Mode` without
  * `Sec-Fetch-Site`.
  */
-function isFromBrowser(request: HttpRequest): boolean {
+function isFromBrowser(request: GuardedRequest): boolean {
   const names = new Set<string>();
   request.forEach((name) => names.add(name));
   return names.has('accept-language') && names.has('sec-fetch-mode') === names.has('sec-fetch-site');
 }
 
-/** `address` has 4 bytes for IPv4 and 16 for IPv6, which may be an IPv4-mapped address. */
-function isLoopbackAddress(address: Uint8Array): boolean {
+function isOnLoopback(client: Client): boolean {
+  if (typeof client === 'string') return isLoopback(hostName(client));
+  // The address has 4 bytes for IPv4 and 16 for IPv6, which may be an IPv4-mapped address.
+  const address = new Uint8Array(client.getRemoteAddress());
   if (address.length === 4) return address[0] === 127;
   const isZero = (from: number, to: number): boolean => address.subarray(from, to).every((byte) => byte === 0);
   if (!isZero(0, 10)) return false;

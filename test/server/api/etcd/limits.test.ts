@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { afterwards, temporaryDirectory } from '../../../integration/data-directory.js';
 import { startInProcess } from '../../../integration/node-in-process.js';
 import { connect, enableKeyspace } from './etcd-node.js';
+import { base64, callJson } from './gateway-client.js';
 
 const keyOf = (i: number) => Buffer.from(`/${String(i).padStart(3, '0')}`);
 const ALL = { key: Buffer.from('/'), rangeEnd: Buffer.from('0') };
@@ -21,6 +22,11 @@ test('large requests to the etcd port', async (t) => {
     assert.deepEqual([first.kvs.length, first.more, first.count], [64, true, KEYS]);
     const rest = await client.call('Range', { ...ALL, key: keyOf(64), limit: 10_000 });
     assert.deepEqual([rest.kvs.length, rest.more], [KEYS - 64, false]);
+  });
+
+  await t.test('the JSON gateway rejects a range of more than 20 MiB', async () => {
+    const range = { key: base64('/'), range_end: base64('0'), limit: 20 };
+    assert.match(await callJson(`http://127.0.0.1:${node.etcdPort}/v3/kv/range`, range), /^400 .*or use gRPC/);
   });
 
   await t.test('a Txn that is nested too deeply, or hides a second request in an operation, is rejected', async () => {

@@ -1,0 +1,90 @@
+// Translates the messages of proto/etcd.proto between protobuf and the JSON of etcd's gateway. protobufjs implements the
+// standard JSON mapping, and this file adds what etcd does differently. The library is loaded with the first message.
+
+import { createRequire } from 'node:module';
+import type * as Protobuf from 'protobufjs';
+import type * as ProtoJson from 'protobufjs/ext/protojson.js';
+import { CairnError } from '../../base/errors.js';
+import { MAX_REQUEST_FIELDS, type MessageName } from './etcd-protocol.js';
+
+interface Library {
+  readonly root: Protobuf.Root;
+  readonly protojson: typeof ProtoJson;
+}
+
+/** Matches whole strings too, so that the digits in a string are skipped. */
+const STRING_OR_LONG_INTEGER = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\w.+-])-?\d{16,}(?![\w.])/gs;
+const BASE64 = /^[A-Za-z\d+/]*={0,2}$/;
+const MAX_PROBLEM_LENGTH = 200;
+const UTF8 = new TextDecoder();
+
+let library: Library | null = null;
+
+function load(): Library {
+  const require = createRequire(import.meta.url);
+  const { Root } = require('protobufjs/light.js') as typeof Protobuf;
+  const root = Root.fromJSON(require('./generated/etcd-schema.cjs') as Protobuf.INamespace);
+  root.resolveAll();
+  return { root, protojson: require('protobufjs/ext/protojson.js') as typeof ProtoJson };
+}
+
+/** `json` must not end within a string. Throws `invalid_json`. */
+export function protobufOfJson(name: MessageName, json: Uint8Array): Uint8Array {
+  const { root, protojson } = (library ??= load());
+  const type = root.lookupType(name);
+  try {
+    const fields = new RequestFilter().message(type, parseExactly(UTF8.decode(json)));
+    return type.encode(protojson.fromJson(type, fields)).finish();
+  } catch (error) {
+    const problem = (error as Error).message.replace('.etcdserverpb.', '').slice(0, MAX_PROBLEM_LENGTH);
+    throw new CairnError('invalid_json', `expected a ${name} in JSON: ${problem}`, { cause: error });
+  }
+}
+
+export function jsonOfProtobuf(name: MessageName, message: Uint8Array): Uint8Array {
+  const { root, protojson } = (library ??= load());
+  const type = root.lookupType(name);
+  return Buffer.from(protojson.toJsonString(type, type.decode(message)));
+}
+
+/** Parses a long integer as a string, because a number would lose the last digits of a lease id. */
+function parseExactly(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  if (!/[:\s]-?\d{16}/.test(text)) return value;
+  return JSON.parse(text.replace(STRING_OR_LONG_INTEGER, (token) => (token.startsWith('"') ? token : `"${token}"`)));
+}
+
+/**
+ * Removes the unknown fields of a request, which etcd ignores. The library's option for this would also ignore a
+ * misspelled enum value, and a transaction would then make the wrong comparison.
+ */
+class RequestFilter {
+  #fieldsLeft = MAX_REQUEST_FIELDS;
+
+  /** A value of the wrong type is returned as it is, and the library rejects it. */
+  message(type: Protobuf.Type, json: unknown): unknown {
+    if (typeof json !== 'object' || json === null || Array.isArray(json)) return json;
+    const members = json as Record<string, unknown>;
+    const known: Record<string, unknown> = {};
+    for (const field of type.fieldsArray) {
+      const value = members[field.name] ?? members[field.protoName];
+      if (value !== undefined) known[field.name] = this.#value(field, value);
+    }
+    return known;
+  }
+
+  #value(field: Protobuf.Field, value: unknown): unknown {
+    if (--this.#fieldsLeft < 0) throw new RangeError(`found more than ${MAX_REQUEST_FIELDS} fields`);
+    if (Array.isArray(value)) return value.map((item) => this.#value(field, item));
+    if (field.bytes && typeof value === 'string') return checkedBase64(field, value);
+    const type = field.resolvedType;
+    return type !== null && 'fields' in type ? this.message(type, value) : value;
+  }
+}
+
+/** etcd allows line breaks. The library would stop at padding within the text, and return uninitialized memory. */
+function checkedBase64(field: Protobuf.Field, text: string): string {
+  const joined = text.replace(/[\r\n]+/g, '');
+  if (!BASE64.test(joined) || joined.length % 4 !== 0) throw new SyntaxError(`"${field.protoName}" is not base64`);
+  return joined;
+}

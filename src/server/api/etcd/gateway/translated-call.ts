@@ -1,0 +1,110 @@
+import { CairnError, errorOrThrow } from '../../../../base/errors.js';
+import { MAX_ETCD_REQUEST_BYTES } from '../../../../database/commands/etcd/spec.js';
+import { jsonOfProtobuf, protobufOfJson } from '../../../../encoding/codec/etcd-protojson.js';
+import type { GrpcCall, GrpcFailure, GrpcReceiver, JsonCall } from '../../../../ports/grpc.js';
+import type { Method } from '../method.js';
+import { METHODS } from '../table.js';
+
+/** A response is translated in one step, which blocks the node. The response to a write is always below this limit. */
+const MAX_RESPONSE_BYTES = 20 << 20;
+
+/** Stands between a JSON call and the receiver of a gRPC call, and translates the messages in both directions. */
+export class TranslatedCall implements GrpcCall, GrpcReceiver {
+  readonly id: number;
+  readonly isPublic: boolean;
+  readonly isUnary: boolean;
+  readonly #call: JsonCall;
+  readonly #grpcPath: string;
+  readonly #messages: Pick<Method, 'request' | 'response'>;
+  readonly #receiver: GrpcReceiver;
+  #hasRequest = false;
+
+  constructor(call: JsonCall, grpcPath: string, receiverOf: (call: GrpcCall) => GrpcReceiver) {
+    this.id = call.id;
+    this.#call = call;
+    this.#grpcPath = grpcPath;
+    this.#messages = METHODS[grpcPath] ?? { request: 'Empty', response: 'Empty' };
+    this.#receiver = receiverOf(this);
+    this.isPublic = this.#receiver.isPublic;
+    this.isUnary = !call.isStream;
+  }
+
+  // --- What the JSON call reports ---
+
+  begin(): void {
+    this.#receiver.begin();
+  }
+
+  receive(json: Uint8Array): void {
+    this.#hasRequest = true;
+    let message: Uint8Array;
+    try {
+      message = protobufOfJson(this.#messages.request, json);
+    } catch (error) {
+      return this.fail(errorOrThrow(error));
+    }
+    if (message.length <= MAX_ETCD_REQUEST_BYTES) this.#receiver.receive(message);
+    else this.fail(new CairnError('too_large', `expected a request of at most ${MAX_ETCD_REQUEST_BYTES} bytes`));
+  }
+
+  requestsEnded(): void {
+    // An empty body is a request without fields.
+    if (this.isUnary && !this.#hasRequest) this.#receiver.receive(new Uint8Array());
+    if (this.isOpen) this.#receiver.requestsEnded();
+  }
+
+  fail(error: CairnError): void {
+    // gRPC reports an incomplete message as an internal error. Incomplete JSON is the client's mistake.
+    this.#receiver.fail(error.code === 'protocol_error' ? new CairnError('invalid_json', error.message) : error);
+  }
+
+  aborted(): void {
+    this.#receiver.aborted();
+  }
+
+  // --- What the receiver calls ---
+
+  get isOpen(): boolean {
+    return this.#call.isOpen;
+  }
+
+  header(name: string): string {
+    if (name === ':path') return this.#grpcPath;
+    return this.#call.header(`grpc-metadata-${name}`) || this.#call.header(name);
+  }
+
+  pause(): void {
+    this.#call.pause();
+  }
+
+  resume(): void {
+    this.#call.resume();
+  }
+
+  send(message: Uint8Array): boolean {
+    const json = this.#translate(message);
+    return json === null || this.#call.send(json);
+  }
+
+  sendLast(message: Uint8Array): boolean {
+    const json = this.#translate(message);
+    return json === null || this.#call.sendLast(json);
+  }
+
+  whenWritable(): Promise<void> | null {
+    return this.#call.whenWritable();
+  }
+
+  end(failure: GrpcFailure | null): void {
+    this.#call.end(failure);
+  }
+
+  /** Ends the call and returns null if the response is too large. */
+  #translate(message: Uint8Array): Uint8Array | null {
+    if (message.length <= MAX_RESPONSE_BYTES) return jsonOfProtobuf(this.#messages.response, message);
+    const problem = `expected a response of at most ${MAX_RESPONSE_BYTES} bytes, found ${message.length}`;
+    const remedy = 'set "limit" for a range or "fragment" for a watch, or use gRPC';
+    this.fail(new CairnError('invalid_request', `${problem}; ${remedy}`));
+    return null;
+  }
+}

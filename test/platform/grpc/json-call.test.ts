@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict';
+import net from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { CairnError } from '../../../src/base/errors.js';
+import { JsonSplitter } from '../../../src/platform/grpc/json-splitter.js';
+import type { GrpcLimits } from '../../../src/platform/grpc/limits.js';
+import { NodeGrpc } from '../../../src/platform/grpc/node-grpc.js';
+import { GRPC_CODES, type JsonCall } from '../../../src/ports/grpc.js';
+import { BodyBudget } from '../../../src/server/api/body-budget.js';
+import { afterwards, until } from '../../integration/data-directory.js';
+
+const MESSAGE = Buffer.from('{"a":1}');
+
+function post(path: string, length = 2): string {
+  return `POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${length}\r\n\r\n{}`;
+}
+
+/** A connection of HTTP/1 to a server that only records the events of its calls, so that the test can respond. */
+async function start(t: TestContext, limits: Partial<GrpcLimits> = {}) {
+  const calls: JsonCall[] = [];
+  const events: string[] = [];
+  const listener = await new NodeGrpc({ limits: { sweepMs: 5, ...limits } }).listen('127.0.0.1', 0, {
+    maxMessageBytes: 1 << 20,
+    budget: new BodyBudget(8 << 20),
+    connected: () => () => assert.fail('expected only JSON'),
+    connectedJson: () => (call) => {
+      call.isStream = call.header(':path') === '/stream';
+      return {
+        isPublic: false,
+        isUnary: !call.isStream,
+        begin: () => calls.push(call),
+        receive: () => events.push('message'),
+        requestsEnded() {},
+        fail: ({ code }) => call.end({ code: GRPC_CODES.invalidArgument, message: code }),
+        aborted: () => events.push('aborted'),
+      };
+    },
+  });
+  afterwards(t, () => listener.close());
+  let output = '';
+  const socket = net.connect(listener.port, '127.0.0.1').on('error', () => {});
+  socket.on('data', (chunk: Buffer) => (output += chunk.toString()));
+  afterwards(t, () => socket.destroy());
+  const callAt = async (index: number): Promise<JsonCall> => {
+    await until('the call arrives', () => calls.length > index);
+    return calls[index]!;
+  };
+  const receives = (text: string): Promise<void> => until(`${text} arrives`, () => output.includes(text));
+  const closes = (): Promise<void> => until('the connection closes', () => socket.closed);
+  return { listener, socket, calls, events, callAt, receives, closes };
+}
+
+test('JSON objects are found in chunks of any size', () => {
+  const objects = ['{}', String.raw`{"a":"}\"{","b":"\\"}`, '{\n "a": [{"b": {}}]\n}'];
+  const body = Buffer.from(` ${objects[0]}${objects[1]}\r\n${objects[2]}\n`);
+  for (let size = 1; size <= body.length; size++) {
+    const splitter = new JsonSplitter();
+    const found: string[] = [];
+    for (let at = 0; at < body.length; at += size) {
+      splitter.push(body.subarray(at, at + size));
+      for (let next = splitter.next(100); next !== null; next = splitter.next(100)) {
+        assert.ok(!(next instanceof CairnError));
+        found.push(next.toString());
+      }
+    }
+    assert.deepEqual([found, splitter.pendingBytes], [objects, 0]);
+  }
+});
+
+test('each response of a JSON stream is one chunk, and so is its error', async (t) => {
+  const { socket, callAt, receives } = await start(t);
+  socket.write(post('/stream'));
+  const call = await callAt(0);
+  for (let i = 0; i < 3; i++) call.send(MESSAGE);
+  call.end({ code: GRPC_CODES.notFound, message: 'gone' });
+  const error = '{"error":{"grpc_code":5,"http_code":404,"message":"gone","http_status":"Not Found"}}\n';
+  await receives(`${'13\r\n{"result":{"a":1}}\n\r\n'.repeat(3)}${error.length.toString(16)}\r\n${error}\r\n0\r\n\r\n`);
+});
+
+test('a JSON stream waits for a slow reader, and is aborted when the reader disconnects', async (t) => {
+  const { socket, callAt, events } = await start(t);
+  socket.pause().write(post('/stream'));
+  const call = await callAt(0);
+  call.send(Buffer.alloc(16 << 20));
+  const writable = call.whenWritable();
+  assert.notEqual(writable, null);
+  socket.resume();
+  await writable;
+  socket.destroy();
+  await until('the call is aborted', () => events.includes('aborted'));
+});
+
+test('a JSON stream is reset if its unread responses exceed the limit of the server', async (t) => {
+  const { socket, callAt, events } = await start(t, { maxUnreadBytes: 1 << 20, unreadTimeoutMs: 10 });
+  socket.pause().write(post('/stream'));
+  const call = await callAt(0);
+  assert.deepEqual([call.send(Buffer.alloc(64 << 20)), call.send(MESSAGE)], [true, false]);
+  await until('the call is aborted', () => events.includes('aborted'));
+});
+
+test('pipelined JSON calls run one after the other, up to a limit', async (t) => {
+  const { socket, calls, callAt, receives, closes } = await start(t, { maxPipelinedRequests: 3 });
+  socket.write(post('/').repeat(3));
+  for (let i = 0; i < 3; i++) {
+    const call = await callAt(i);
+    assert.equal(calls.length, i + 1);
+    call.sendLast(Buffer.from(`{"n":${i}}`));
+    await receives(`{"n":${i}}`);
+  }
+  socket.write(post('/').repeat(4));
+  await closes();
+});
+
+test('an incomplete JSON object times out, and then its idle connection does', async (t) => {
+  const { socket, receives, closes } = await start(t, { messageTimeoutMs: 10, idleTimeoutMs: 10 });
+  socket.write(`${post('/stream', 10)}{"a`);
+  await receives('protocol_error');
+  await closes();
+});
+
+test('a draining server finishes a JSON call, and then closes its connection', async (t) => {
+  const { listener, socket, callAt, receives } = await start(t);
+  socket.write(post('/'));
+  const call = await callAt(0);
+  const drained = listener.drain();
+  call.sendLast(MESSAGE);
+  await Promise.all([drained, receives('Connection: close\r\n\r\n{"a":1}')]);
+});
