@@ -8,11 +8,20 @@ export type KeyRight = (typeof KEY_RIGHTS)[number];
 export const CLUSTER_RIGHTS = ['admin', 'backup', 'feeds', 'metrics', 'mirror', 'standby'] as const;
 export type ClusterRight = (typeof CLUSTER_RIGHTS)[number];
 
-/** A permission of a role. There are no deny rules. */
-export type Rule =
+/** The keys from `start` up to, but not including, `end`. In both bounds, `%` and two hexadecimal digits are a byte. */
+export interface RangeRule {
+  readonly start: string;
+  readonly end: string;
+  readonly rights: readonly KeyRight[];
+}
+
+export type KeyRule =
   | { readonly prefix: string; readonly rights: readonly KeyRight[] }
   | { readonly key: string; readonly rights: readonly KeyRight[] }
-  | { readonly cluster: readonly ClusterRight[] };
+  | RangeRule;
+
+/** A permission of a role. There are no deny rules. */
+export type Rule = KeyRule | { readonly cluster: readonly ClusterRight[] };
 
 export interface Role {
   readonly name: string;
@@ -42,7 +51,7 @@ export function rulesOf(allow: unknown): readonly Rule[] {
 function ruleOf(rule: unknown, where: string): Rule {
   const members = typeof rule === 'object' && rule !== null ? (rule as Readonly<Record<string, unknown>>) : {};
   const { length } = Object.keys(members);
-  const { cluster, prefix, key, rights } = members;
+  const { cluster, prefix, key, start, end, rights } = members;
   if (length === 1 && 'cluster' in members) return { cluster: namesOf(cluster, CLUSTER_RIGHTS, `${where}.cluster`) };
   if (length === 2 && typeof prefix === 'string' && 'rights' in members) {
     return { prefix, rights: namesOf(rights, KEY_RIGHTS, `${where}.rights`) };
@@ -50,7 +59,16 @@ function ruleOf(rule: unknown, where: string): Rule {
   if (length === 2 && typeof key === 'string' && key !== '' && 'rights' in members) {
     return { key, rights: namesOf(rights, KEY_RIGHTS, `${where}.rights`) };
   }
+  if (length === 3 && 'start' in members && 'end' in members) {
+    const bounds = { start: boundOf(start, `${where}.start`), end: boundOf(end, `${where}.end`) };
+    return { ...bounds, rights: namesOf(rights, KEY_RIGHTS, `${where}.rights`) };
+  }
   throw invalidRequest(`${where}: expected ${EXAMPLE}, found ${describe(rule)}`);
+}
+
+function boundOf(value: unknown, where: string): string {
+  if (typeof value === 'string' && !/%(?![\da-f]{2})/i.test(value)) return value;
+  throw invalidRequest(`${where}: expected a key with two hexadecimal digits after each %, found ${describe(value)}`);
 }
 
 function namesOf<T extends string>(value: unknown, known: readonly T[], where: string): readonly T[] {

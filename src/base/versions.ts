@@ -146,7 +146,8 @@ const VERSIONS = {
   14: [
     /**
      * The etcd keyspace: records with etcd's fields, the namespace ATTACHMENTS, the command `etcd` and the RPCs about
-     * the keyspace. An earlier release would reject such a record as damaged.
+     * the keyspace. An earlier release would reject such a record as damaged. Also the range rules of roles, which it
+     * could not evaluate, and `isCascading` in the removal of a role.
      */
     'etcd',
   ],

@@ -125,11 +125,12 @@ function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.E
   const [base] = useState(role);
   const [name, setName] = useState(base?.name ?? '');
   const [rows, setRows] = useState(() => base?.allow.flatMap(rowsOf) ?? [NEW_ROW]);
+  const [ranges, setRanges] = useState(() => base?.allow.filter((rule) => 'start' in rule) ?? []);
   const [cluster, setCluster] = useState(() =>
     (base?.allow ?? []).flatMap((rule) => ('cluster' in rule ? rule.cluster : [])),
   );
   const [rateLimit, setRateLimit] = useState(base?.rateLimit ?? '');
-  const allow = [...rows.map(ruleOf), ...(cluster.length === 0 ? [] : [{ cluster }])];
+  const allow = [...rows.map(ruleOf), ...ranges, ...(cluster.length === 0 ? [] : [{ cluster }])];
   const wanted: Role = { name, allow, ...(rateLimit !== '' && { rateLimit }) };
   const problem = whyNotSaved(name, rows);
   return (
@@ -157,6 +158,12 @@ function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.E
             onChange={(next) => setRows(rows.with(i, next))}
             onRemove={() => setRows(rows.toSpliced(i, 1))}
           />
+        ))}
+        {ranges.map((rule, i) => (
+          <div key={ruleText(rule)} class="actions">
+            <code>{ruleText(rule)}</code>
+            <Button icon="close" label={`Remove range ${i + 1}`} onClick={() => setRanges(ranges.toSpliced(i, 1))} />
+          </div>
         ))}
         <Button icon="plus" onClick={() => setRows([...rows, NEW_ROW])}>
           Add a rule
@@ -231,7 +238,7 @@ function RuleRow({ row, number, onChange, onRemove }: RuleRowProps): JSX.Element
 }
 
 function rowsOf(rule: Rule): Row[] {
-  if ('cluster' in rule) return [];
+  if ('cluster' in rule || 'start' in rule) return [];
   if ('key' in rule) return [{ scope: 'key', text: rule.key, rights: rule.rights }];
   return [{ scope: rule.prefix === '' ? 'all' : 'prefix', text: rule.prefix, rights: rule.rights }];
 }
@@ -259,6 +266,7 @@ export function roleText({ allow, rateLimit }: Role): string {
 function ruleText(rule: Rule): string {
   if ('cluster' in rule) return rule.cluster.join(', ');
   const rights = rule.rights.join(', ');
+  if ('start' in rule) return `${rights}: range [${visible(rule.start)}, ${visible(rule.end)})`;
   if ('key' in rule) return `${rights}: key ${visible(rule.key)}`;
   return `${rights}: ${rule.prefix === '' ? 'all keys' : `prefix ${visible(rule.prefix)}`}`;
 }

@@ -67,7 +67,8 @@ export async function logOut(): Promise<void> {
 
 /** The only keys and prefixes that the user may read, or null: the user may read all. */
 const allowed = computed(() => {
-  const rules = session.value?.allow?.filter(({ rights }) => rights?.includes('read'));
+  // The console browses by prefix, so it cannot offer the keys of a range rule.
+  const rules = session.value?.allow?.filter((rule) => rule.rights?.includes('read') && !('start' in rule));
   return rules === undefined || rules.some(({ prefix }) => prefix === '') ? null : rules;
 });
 

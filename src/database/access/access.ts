@@ -3,15 +3,16 @@
 // users, roles and tokens are one cluster setting. The leader of the meta group checks the caller's
 // right again and stores a change by compare-and-swap. A barrier then waits until all nodes have
 // applied it. authenticator.ts enforces the setting, and freshness.ts bounds how stale it can be.
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
+import { Semaphore } from '../../base/semaphore.js';
 import { revisionToMs } from '../../base/times.js';
 import { requireFeature, type Feature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { everyOnMetaLeader } from '../../replication/cluster/jobs.js';
-import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
+import { RpcEndpoint, withLeader } from '../../replication/cluster/leader-rpc.js';
 import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import {
@@ -19,6 +20,7 @@ import {
   changed,
   hasLongSubject,
   isOwn,
+  noAdministrator,
   type AccessChange,
   type AuthConfig,
   type SigningKey,
@@ -69,6 +71,8 @@ export class Access {
   readonly #endpoint: RpcEndpoint<AccessRequest, AccessResponse>;
   readonly #setting: Setting<AuthConfig>;
   readonly #freshness: Freshness;
+  /** Concurrent updates of this node would only conflict with each other. */
+  readonly #updating = new Semaphore(1);
   #keyRotation: Timer | null = null;
 
   private constructor(options: AccessOptions, setting: Setting<AuthConfig>, known: Authenticator) {
@@ -131,22 +135,45 @@ export class Access {
 
   /** Resolves when the change is stored, and all nodes have applied it or `KNOWN_MS` have passed. */
   async change(by: Principal, change: AccessChange): Promise<Stored> {
+    this.#mustSupport(change);
+    if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
+    const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => changeRequest(by, change, epoch));
+    // A node that knows a user rejects requests until it has confirmed its copy once (freshness.ts).
+    return { epoch, pending: await this.#pendingNodes(epoch, change.what === 'administrator') };
+  }
+
+  /**
+   * Like `change`, for a change that depends on the current users and roles. After a conflict, `plan` runs again on the
+   * newer version, so no update is lost. A change whose outcome is unknown is not repeated, because `plan` would take
+   * its own result for a conflict. Use `change` to enable authentication.
+   */
+  async update(by: Principal, plan: (current: AuthConfig) => AccessChange): Promise<Stored> {
+    const attempt = async (leader: string): Promise<AccessResponse | CairnError> => {
+      const current = await this.#setting.latest();
+      if (current === null) throw noAdministrator();
+      const change = plan(current);
+      this.#mustSupport(change);
+      return this.#endpoint.call(leader, changeRequest(by, change, current.epoch)).catch(unknownOutcomeOrThrow);
+    };
+    const { meta } = this.#options.host;
+    const outcome = await withLeader(this.#options, meta, (leader) => this.#updating.run(() => attempt(leader)));
+    if (outcome instanceof CairnError) throw outcome;
+    return { epoch: outcome.epoch, pending: await this.#pendingNodes(outcome.epoch) };
+  }
+
+  #mustSupport(change: AccessChange): void {
     this.refuseOnMirror();
     if (change.what === 'user' && hasLongSubject(change.name)) {
       const what = 'a user name with a space or more than 100 characters behind its "#"';
       requireFeature(this.#options.features, 'long-subjects', what);
     }
     for (const rule of change.what === 'role' ? change.role.allow : []) {
+      if ('start' in rule) requireFeature(this.#options.features, 'etcd', 'a rule for a range of keys');
       for (const right of 'cluster' in rule ? rule.cluster : []) {
         const feature = FEATURES_OF_RIGHTS[right];
         if (feature !== undefined) requireFeature(this.#options.features, feature, `the right "${right}"`);
       }
     }
-    if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
-    const request = { kind: 'change', by: userField(by)!, roles: rolesField(by), change } as const;
-    const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => ({ ...request, epoch }));
-    // A node that knows a user rejects requests until it has confirmed its copy once (freshness.ts).
-    return { epoch, pending: await this.#pendingNodes(epoch, change.what === 'administrator') };
   }
 
   /**
@@ -227,4 +254,14 @@ export class Access {
     this.#options.random.fill(bytes);
     return Buffer.from(bytes).toString('base64url');
   }
+}
+
+function changeRequest(by: Principal, change: AccessChange, epoch: number): AccessRequest {
+  return { kind: 'change', by: userField(by)!, roles: rolesField(by), change, epoch };
+}
+
+function unknownOutcomeOrThrow(thrown: unknown): CairnError {
+  const error = errorOrThrow(thrown);
+  if (error.code === 'deadline_exceeded' || error.extra?.['outcome'] === 'unknown') return error;
+  throw error;
 }

@@ -86,7 +86,9 @@ export type AccessChange =
     }
   | { readonly what: 'role'; readonly role: Role }
   | { readonly what: 'token'; readonly token: ListedToken }
-  | { readonly what: 'no-user' | 'no-role'; readonly name: string }
+  | { readonly what: 'no-user'; readonly name: string }
+  /** With `isCascading`, the role is also taken from its users. */
+  | { readonly what: 'no-role'; readonly name: string; readonly isCascading?: boolean }
   /**
    * `expiresAtMs`: when a login ends at the latest, and can be forgotten. Earlier versions need
    * `nowMs`.
@@ -208,13 +210,14 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
       const { name } = change;
       if (!set.roles.some((role) => role.name === name)) return null;
       const owner = set.users.find(({ roles }) => roles.includes(name));
-      if (owner !== undefined) {
+      if (owner !== undefined && change.isCascading !== true) {
         throw new CairnError(
           'access_refused',
           `user "${owner.name}" has the role "${name}"; take it from all users first`,
         );
       }
-      return { ...set, roles: set.roles.filter((role) => role.name !== name) };
+      const users = set.users.map((user) => ({ ...user, roles: user.roles.filter((role) => role !== name) }));
+      return { ...set, users, roles: set.roles.filter((role) => role.name !== name) };
     }
     case 'no-token':
       return withoutToken(set, change, nowMs);

@@ -7,7 +7,13 @@ import type { AuthConfig, SigningKey, TrustedKey, User } from './auth-config.js'
 import { ed25519Keys, issuerOf, publicKeyText } from './jwt.js';
 
 /** The users and roles that a source sends to its mirrors. `trusted` includes the source's own public keys. */
-export type CopiedAccess = Required<Omit<AuthConfig, 'keys'>>;
+export interface CopiedAccess extends Required<Omit<AuthConfig, 'keys'>> {
+  /**
+   * The roles that have range rules, in full. `roles` has them without those rules, because a mirror of an earlier
+   * release would reject the whole copy. Such a mirror ignores this member, and so allows less than its source.
+   */
+  readonly rolesWithRanges?: AuthConfig['roles'];
+}
 
 /** The placeholder for a password hash that was not copied. No password matches it. */
 const WITHHELD = '*';
@@ -15,15 +21,23 @@ const PUBLIC_KEY = /^[\w-]{43}$/;
 
 export function exportAccess(config: AuthConfig, clusterId: string, isStandby: boolean): CopiedAccess {
   const { epoch, isEnabled, users, roles, tokens, revoked, keys, trusted = [] } = config;
+  const rolesWithRanges = roles.filter(({ allow }) => allow.some((rule) => 'start' in rule));
   return {
     epoch,
     isEnabled,
     users: isStandby ? users : users.map(withoutHash),
-    roles,
+    roles: roles.map((role) => ({ ...role, allow: role.allow.filter((rule) => !('start' in rule)) })),
+    ...(rolesWithRanges.length > 0 && { rolesWithRanges }),
     tokens,
     revoked,
     trusted: [...trusted, ...keys.map((key) => publicPartOf(key, clusterId))],
   };
+}
+
+/** Puts the range rules back into `roles`, for a mirror whose cluster version can store them. */
+export function withRangeRules({ rolesWithRanges = [], ...copied }: CopiedAccess): CopiedAccess {
+  const roles = copied.roles.map((role) => rolesWithRanges.find(({ name }) => name === role.name) ?? role);
+  return { ...copied, roles };
 }
 
 /** Returns a mirror's setting after it adopts `copied`, or null if nothing changes. A standby passes `newKey`. */
@@ -83,7 +97,9 @@ function publicPartOf({ id, seed }: SigningKey, clusterId: string): TrustedKey {
  * Checks parsed JSON, and may throw instead of returning false. Rights that this release does not
  * know pass: they allow nothing here.
  */
-export function isCopiedAccess({ epoch, isEnabled, users, roles, tokens, revoked, trusted }: CopiedAccess): boolean {
+export function isCopiedAccess(copied: CopiedAccess): boolean {
+  const { epoch, isEnabled, users, tokens, revoked, trusted, rolesWithRanges = [] } = copied;
+  const roles = copied.roles.concat(rolesWithRanges);
   return (
     Number.isSafeInteger(epoch) &&
     typeof isEnabled === 'boolean' &&
@@ -97,6 +113,7 @@ export function isCopiedAccess({ epoch, isEnabled, users, roles, tokens, revoked
 
 function isRule(rule: AuthConfig['roles'][number]['allow'][number]): boolean {
   if ('cluster' in rule) return areTexts(rule.cluster);
+  if ('start' in rule) return areTexts([rule.start, rule.end]) && areTexts(rule.rights);
   return typeof ('key' in rule ? rule.key : rule.prefix) === 'string' && areTexts(rule.rights);
 }
 

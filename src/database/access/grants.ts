@@ -1,7 +1,7 @@
 import { compareBytes, compareRanges } from '../../base/bytes.js';
-import { successorOfPrefix, disjoint, type KeyRange } from '../../base/key-ranges.js';
-import { keyAfter } from '../reads/user-keys.js';
+import { disjoint, type KeyRange } from '../../base/key-ranges.js';
 import { RateLimit } from './rate-limits.js';
+import { rangeOfRule } from './rule-ranges.js';
 import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
 
 /** All that the roles of a user allow together. */
@@ -18,13 +18,7 @@ export class Grants {
     const rules = roles.flatMap(({ allow }) => allow);
     // Adjacent ranges are joined, so a range that spans two neighbouring prefixes is allowed.
     const rangesOf = (right: KeyRight): KeyRange[] =>
-      disjoint(
-        rules.flatMap((rule) => {
-          if ('cluster' in rule || !rule.rights.includes(right)) return [];
-          const startKey = Buffer.from('key' in rule ? rule.key : rule.prefix);
-          return [{ startKey, endKey: 'key' in rule ? keyAfter(startKey) : successorOfPrefix(startKey) }];
-        }),
-      );
+      disjoint(rules.flatMap((rule) => ('cluster' in rule || !rule.rights.includes(right) ? [] : [rangeOfRule(rule)])));
     this.#ranges = { read: rangesOf('read'), write: rangesOf('write') };
     const limits = roles.flatMap(({ rateLimit }) => (rateLimit === undefined ? [] : [RateLimit.parse(rateLimit)]));
     this.rateLimit = limits.sort((a, b) => b.perMs - a.perMs)[0] ?? null;

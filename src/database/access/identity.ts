@@ -79,6 +79,17 @@ export class Identity {
     }
   }
 
+  /** True if the user has logged in with a password. */
+  get isLogin(): boolean {
+    return this.proof.since !== undefined;
+  }
+
+  /** Returns the same login with a later expiry. Any other credential keeps its expiry. */
+  withLoginGrace(graceMs: number): Identity {
+    if (!this.isLogin) return this;
+    return new Identity(this.#source, this.user, { ...this.proof, expiresAtMs: this.proof.expiresAtMs + graceMs });
+  }
+
   /** What other nodes need to check the user's rights again. Call `refusal` first. */
   get principal(): Principal {
     return this.#principal;

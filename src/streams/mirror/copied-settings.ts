@@ -7,8 +7,15 @@
 import { createHash } from 'node:crypto';
 import type { Access } from '../../database/access/access.js';
 import { AUTH_CONFIG, type AuthConfig } from '../../database/access/auth-config.js';
-import { adoptAccess, exportAccess, isCopiedAccess, type CopiedAccess } from '../../database/access/copied-access.js';
+import {
+  adoptAccess,
+  exportAccess,
+  isCopiedAccess,
+  withRangeRules,
+  type CopiedAccess,
+} from '../../database/access/copied-access.js';
 import { CairnError } from '../../base/errors.js';
+import type { Features } from '../../base/versions.js';
 import { PLAIN } from '../../base/key-id.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
@@ -26,6 +33,7 @@ export interface CopiedSettingsOptions {
   readonly schemas: Pick<Schemas, 'latest'>;
   readonly settings: Pick<Settings, 'copy'>;
   readonly clusterId: string;
+  readonly features: Features;
   readonly encryptionKeys?: KeyList | undefined;
 }
 
@@ -72,6 +80,10 @@ export class CopiedSettings {
     return (this.#options.encryptionKeys?.writingId ?? PLAIN) !== PLAIN;
   }
 
+  get storesRangeRules(): boolean {
+    return this.#options.features.has('etcd');
+  }
+
   /** The settings for an edge or a standby, as a linearizable read on any node of the source. */
   async export(isStandby: boolean): Promise<ExportedSettings> {
     const { access, schemas, clusterId } = this.#options;
@@ -103,7 +115,8 @@ export class CopiedSettings {
     // Rights come first, as one of them may have been taken away.
     await settings.copy(AUTH_CONFIG, (current) => {
       if (!isCurrent() || (current === null && copy.access === null)) return null;
-      return adoptAccess(current, copy.access ?? NO_ACCESS, clusterId, newKey);
+      const copied = copy.access ?? NO_ACCESS;
+      return adoptAccess(current, this.storesRangeRules ? withRangeRules(copied) : copied, clusterId, newKey);
     });
     await settings.copy(SCHEMA_SET, (current) => (isCurrent() ? adoptSchemas(current, copy.schemas) : null));
     return copy;

@@ -110,6 +110,8 @@ class Session {
   readonly #connection: SourceConnection;
   #generation = 0;
   #settingsTag = '';
+  /** Whether the settings were stored with range rules. After an upgrade, the mirror requests the settings again. */
+  #hasRangeRules = false;
   #queue: PageQueue | null = null;
   #ending: CairnError | null = null;
 
@@ -188,7 +190,7 @@ class Session {
       timeline,
       isFresh,
       withSettings,
-      settingsTag: this.#settingsTag,
+      settingsTag: this.#hasRangeRules === this.#context.copied.storesRangeRules ? this.#settingsTag : '',
       mark: mark?.revision ?? 0,
       neededFrom,
     };
@@ -231,7 +233,9 @@ class Session {
       throw new CairnError('unavailable', 'the source has begun a new history');
     if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
     if (settings !== '') {
+      const { storesRangeRules } = this.#context.copied;
       await this.#adoptSettings(settings);
+      this.#hasRangeRules = storesRangeRules;
       this.#settingsTag = settingsTag;
     }
     const isAheadNew = Math.abs(aheadMs - (role.state.revisionsAheadMs ?? 0)) >= MIN_AHEAD_CHANGE_MS;

@@ -11,6 +11,7 @@ import {
 } from '../../../src/database/access/auth-config.js';
 import { Authenticator } from '../../../src/database/access/authenticator.js';
 import type { CairnError } from '../../../src/base/errors.js';
+import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { SettingDefinition, Versioned } from '../../../src/replication/cluster/settings.js';
 import { CopiedSettings } from '../../../src/streams/mirror/copied-settings.js';
 import { rulesOf } from '../../../src/database/schemas/prefix-rule.js';
@@ -32,12 +33,13 @@ class Cluster {
   readonly known: Authenticator;
   readonly copied: CopiedSettings;
 
-  constructor(clusterId: string) {
+  constructor(clusterId: string, version = HIGHEST_VERSION) {
     const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
     const options = { isForced: false, maxAgeMs: Infinity, foreign: null, isBehind: false };
     this.known = new Authenticator({ ...options, clusterId, clock });
     this.copied = new CopiedSettings({
       clusterId,
+      features: featuresOf(version),
       access: { latest: async () => this.config, newKey },
       schemas: { latest: async () => this.set },
       settings: { copy: async (definition, next) => this.#copy(definition, next) },
@@ -107,6 +109,20 @@ test('no export has a seed, and only that for a standby has password hashes', as
   const [forEdge, forStandby] = [await source.copied.export(false), await source.copied.export(true)];
   for (const { json } of [forEdge, forStandby]) assert.ok(!json().includes(source.config!.keys[0]!.seed));
   assert.deepEqual([forEdge.json().includes(HASH), forStandby.json().includes(HASH)], [false, true]);
+});
+
+test('a mirror below cluster version 14 gets all rules but those for ranges', async () => {
+  const source = peopled();
+  const allow = [
+    { start: 'a', end: 'c%FF', rights: ['read'] },
+    { key: 'k', rights: ['read'] },
+  ] as const;
+  source.change({ what: 'role', role: { name: 'clerk', allow } });
+  const verdicts = (mirror: Cluster): string[] => ['b', 'd', 'k'].map((key) => mirror.verdict(source.login(), key));
+  assert.deepEqual(verdicts(await new Cluster('e').follow(source, false)), ['ok', 'forbidden', 'ok']);
+  const older = await new Cluster('e', 13).follow(source, false);
+  assert.deepEqual(verdicts(older), ['forbidden', 'forbidden', 'ok']);
+  assert.doesNotMatch(JSON.stringify(older.config), /"start"/);
 });
 
 test('an edge stores no hash and can sign nothing, even if it is sent the export for a standby', async () => {

@@ -99,6 +99,7 @@ async function show(
 
 function ruleCells(rule: Rule): string[] {
   if ('cluster' in rule) return [rule.cluster.join(','), 'the cluster'];
+  if ('start' in rule) return [rule.rights.join(','), `range [${rule.start}, ${rule.end})`];
   const scope = 'key' in rule ? `key ${rule.key}` : rule.prefix === '' ? 'all keys' : `prefix ${rule.prefix}`;
   return [rule.rights.join(','), scope];
 }

@@ -15,16 +15,19 @@ import type { AccessCalls } from './calls.js';
 import { Accepted, callerOf, type JsonRoute } from './json-route.js';
 
 export const AUTH_PATH = '/api/v1/auth';
+export const MAX_ACCESS_BODY_BYTES: number = 64 << 10;
 export const FOR_USERS = { right: 'user', isAboutAccess: true, isPrivate: true } as const;
 export const FOR_ADMINS = { ...FOR_USERS, right: 'admin' } as const;
 
 const pending: Schema = { ...array(string), description: 'with 202: nodes that have not confirmed the change' };
 const rights: Schema = { type: 'array', items: { enum: KEY_RIGHTS }, minItems: 1 };
+const bound: Schema = { ...string, description: 'a key in which %XX is a byte; the range excludes its end' };
 export const rule: Schema = {
   oneOf: [
     object({ prefix: string, rights }),
     object({ key: string, rights }),
     object({ cluster: { type: 'array', items: { enum: CLUSTER_RIGHTS }, minItems: 1 } }),
+    object({ start: bound, end: bound, rights }),
   ],
 };
 
@@ -52,27 +55,41 @@ export function changes(properties: Record<string, Schema>, required: string[] =
 }
 
 export function accessBody(properties: Record<string, Schema>, required?: string[]): NonNullable<JsonRoute['body']> {
-  return { schema: object(properties, required), maxBytes: 64 << 10 };
+  return { schema: object(properties, required), maxBytes: MAX_ACCESS_BODY_BYTES };
 }
 
 /** Stores a change and records who has made it. */
 export async function change(
-  { access, onChanged }: AccessCalls,
+  calls: AccessCalls,
   target: AnswerTarget,
   wanted: AccessChange,
   isInit = false,
 ): Promise<Stored> {
-  access.refuseOnMirror();
+  calls.access.refuseOnMirror();
   // An anonymous request was admitted while there were no users. There may be one by now.
   const user = isInit ? '' : requireUser(target.identity).principal;
-  const by = callerOf(target);
+  return recorded(calls, target, calls.access.change(user, wanted), () => wanted);
+}
+
+/** Records the outcome of `storing`. `sent` returns the change, or null if none was sent to the leader. */
+export async function recorded(
+  { onChanged }: AccessCalls,
+  caller: Parameters<typeof callerOf>[0],
+  storing: Promise<Stored>,
+  sent: () => AccessChange | null,
+): Promise<Stored> {
+  const by = callerOf(caller);
+  const record = (outcome: 'ok' | 'unknown'): void => {
+    const wanted = sent();
+    if (wanted !== null) onChanged({ ...describedChange(wanted), ...by, outcome });
+  };
   try {
-    const done = await access.change(user, wanted);
-    onChanged({ ...describedChange(wanted), ...by, outcome: 'ok' });
+    const done = await storing;
+    record('ok');
     return done;
   } catch (error) {
     // A refused change has changed nothing.
-    if (statusOf(asCairnError(error).code) >= 500) onChanged({ ...describedChange(wanted), ...by, outcome: 'unknown' });
+    if (statusOf(asCairnError(error).code) >= 500) record('unknown');
     throw error;
   }
 }

@@ -83,6 +83,10 @@ export function decodedName(request: HttpRequest): string {
 }
 
 /** The fields that identify the caller in a log line about a change. */
-export function callerOf({ identity, address, requestId }: AnswerTarget): CallerFields {
+export function callerOf({
+  identity,
+  address,
+  requestId,
+}: Pick<AnswerTarget, 'identity' | 'address' | 'requestId'>): CallerFields {
   return { user: identity?.user ?? null, address, requestId };
 }

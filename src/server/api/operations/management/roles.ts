@@ -18,7 +18,7 @@ import {
 } from './access-changes.js';
 import { jsonRoute, managementOperation } from './json-route.js';
 
-const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
+export const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 const ONE_ROLE = { ...FOR_ADMINS, path: `${AUTH_PATH}/roles/{name}`, argument: nameOf(ROLE_NAME, 'a role') };
 
 const rateLimit: Schema = {

@@ -24,7 +24,7 @@ import type { ManagementCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
 export const LOCAL_USER_NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;
-const USER_NAME = new RegExp(`${LOCAL_USER_NAME.source}|${FOREIGN_USER_NAME.source}`);
+export const USER_NAME: RegExp = new RegExp(`${LOCAL_USER_NAME.source}|${FOREIGN_USER_NAME.source}`);
 const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
 const MAX_HASH_KIB = 64 << 10;
 const MAX_HASH_PASSES = 4;
