@@ -127,6 +127,8 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   const { access } = node;
   const { audit, plugins = null } = options;
   const logins = new Logins(access, options.passwords, clock);
+  const onChanged = (change: RecordedChange): void => recordChange(change, options);
+  const accessCalls = { access, logins, directoryToken: options.directoryToken, onChanged };
   const ports: Partial<Record<PortName | 'etcd', number>> = {};
   const common = {
     openPorts: { clusterId: node.identity.clusterId, ports },
@@ -193,6 +195,8 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
         allowedHosts,
         advertiseHost: options.advertiseHost,
         etcd: node.etcd,
+        accessCalls,
+        feeds: node.feeds,
         features: node.version,
         peers: node.peers,
         membership,
@@ -213,12 +217,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       mirror: node.mirror,
       etcdLeases: new LeaseBrowser(node.etcd.keyspace, node.etcd.lessor, service),
       etcdEndpoints: async (authority) => etcd?.endpoints(authority) ?? [],
-      accessCalls: {
-        access,
-        logins,
-        directoryToken: options.directoryToken,
-        onChanged: (change) => recordChange(change, options),
-      },
+      accessCalls,
       askStatus: (nodeId, timeoutMs) => node.peers.call(STATUS, nodeId, null, timeoutMs),
       askHistory: (nodeId, timeoutMs) => node.peers.call(HISTORY, nodeId, null, timeoutMs),
       upgrade: () => node.upgrade.run(),

@@ -7,7 +7,6 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { localPort } from '../../../bench/runner/loopback.js';
 import type { RequestOp } from '../../../src/encoding/codec/etcd-messages.js';
 import type { Fields } from '../../../src/encoding/codec/etcd-protocol.js';
 import { read, tableRows } from '../../docs/pages.js';
@@ -16,27 +15,16 @@ import { afterwards, temporaryDirectory } from '../../integration/data-directory
 import { call, member } from '../../integration/http-call.js';
 import { EtcdClient } from '../../../bench/runner/etcd-client.js';
 import { projectRoot } from '../../tidy/source-tree.js';
-import { missing, startTool } from '../tool.js';
 import { compareElections, compareLocks } from './concurrency-calls.js';
+import { missing } from '../tool.js';
 import { bytes } from './random-requests.js';
 import { runSeed } from './random-run.js';
+import { startEtcd } from './start-etcd.js';
 import { ALL_KEYS, isUnavailable, shown, StorePair } from './store-pair.js';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3);
 const MAX_ATTEMPTS = 3;
-
-async function startEtcd(t: TestContext): Promise<string> {
-  const port = await localPort(2);
-  const [url, peerUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`];
-  const flags = [
-    ...['--data-dir', temporaryDirectory(t), '--initial-cluster', `default=${peerUrl}`],
-    ...['--listen-client-urls', url, '--advertise-client-urls', url],
-    ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
-  ];
-  await startTool(t, 'etcd', flags, async () => (await fetch(`${url}/health`)).ok);
-  return url;
-}
 
 /** The keyspace has three replicas, so the nodes are a leader, two followers, and a node without a replica. */
 async function startCairn(t: TestContext): Promise<string[]> {

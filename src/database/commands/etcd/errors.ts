@@ -20,6 +20,18 @@ const ERRORS = {
   lease_not_found: ['key_not_found', 'etcdserver: requested lease not found'],
   lease_exists: ['precondition_failed', 'etcdserver: lease already exists'],
   ttl_too_large: ['invalid_request', 'etcdserver: too large lease TTL'],
+  auth_not_enabled: ['precondition_failed', 'etcdserver: authentication is not enabled'],
+  auth_failed: ['unauthenticated', 'etcdserver: authentication failed, invalid user ID or password'],
+  invalid_auth_management: ['invalid_request', 'etcdserver: invalid auth management'],
+  empty_user: ['invalid_request', 'etcdserver: user name is empty'],
+  user_exists: ['precondition_failed', 'etcdserver: user name already exists'],
+  user_not_found: ['precondition_failed', 'etcdserver: user name not found'],
+  empty_role: ['invalid_request', 'etcdserver: role name is empty'],
+  role_exists: ['precondition_failed', 'etcdserver: role name already exists'],
+  role_not_found: ['precondition_failed', 'etcdserver: role name not found'],
+  role_not_granted: ['precondition_failed', 'etcdserver: role is not granted to the user'],
+  permission_not_given: ['invalid_request', 'etcdserver: permission not given'],
+  permission_not_granted: ['precondition_failed', 'etcdserver: permission is not granted to the role'],
 } as const satisfies Readonly<Record<string, readonly [ErrorCode, string]>>;
 
 export type EtcdReason = keyof typeof ERRORS;

@@ -97,6 +97,10 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
     return { what: `etcd ${this.series.label}`, names: this.names ?? {}, user: this.identity?.user ?? null };
   }
 
+  audit(names: AuditedCall['names']): void {
+    this.names = names;
+  }
+
   /** Checks the headers, so that the request of a rejected client is never buffered. */
   begin(): void {
     const { admission, features, etcd } = this.host;
@@ -106,7 +110,8 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
       if (!features.has('etcd')) throw needsUpgrade();
       if (this.requiresLeader && etcd.keyspace.leader === null) throw NO_LEADER;
     } catch (error) {
-      this.end(errorOrThrow(error));
+      const refusal = errorOrThrow(error);
+      this.end(this.method.explain?.(refusal, this.host) ?? refusal);
     }
   }
 
@@ -114,8 +119,12 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
     const { admission } = this.host;
     const connection = this.#connection;
     const token = this.#token;
-    if (token !== '') return admission.identify(token, this.method);
+    if (token !== '') return this.identifyToken(token);
     return (connection.certified ??= admission.identifyClient(connection.client, ''));
+  }
+
+  protected identifyToken(token: string): Identity {
+    return this.host.admission.identify(token, this.method);
   }
 
   get #token(): string {

@@ -23,7 +23,7 @@ import { WaitingCalls } from './waiting-calls.js';
 export type EtcdServerOptions = AdmissionOptions &
   BrowserGuardOptions &
   MembersOptions &
-  Pick<StreamHost, 'etcd' | 'service' | 'access' | 'features' | 'clock' | 'logger'> & {
+  Pick<StreamHost, 'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'features' | 'clock' | 'logger'> & {
     readonly grpc: Grpc;
     /** 0 picks a free port. */
     readonly port: number;

@@ -22,6 +22,13 @@ const BY_REASON: Readonly<Partial<Record<EtcdReason, Row>>> = {
   missing_leader_key: ['unknown'],
   lease_not_found: ['notFound'],
   lease_exists: ['failedPrecondition'],
+  auth_not_enabled: ['failedPrecondition'],
+  user_exists: ['failedPrecondition'],
+  user_not_found: ['failedPrecondition'],
+  role_exists: ['failedPrecondition'],
+  role_not_found: ['failedPrecondition'],
+  role_not_granted: ['failedPrecondition'],
+  permission_not_granted: ['failedPrecondition'],
 };
 
 /** The code is not DeadlineExceeded, after which etcd's Go client would send a write again. */
@@ -38,6 +45,7 @@ const BY_CODE: Readonly<Partial<Record<ErrorCode, Row>>> = {
   too_large: ['resourceExhausted'],
   name_not_found: ['notFound'],
   precondition_failed: ['failedPrecondition'],
+  access_refused: ['failedPrecondition'],
   read_only: ['failedPrecondition'],
   not_mirrored: ['failedPrecondition'],
   history_gone: ['outOfRange', 'etcdserver: mvcc: required revision has been compacted'],
@@ -72,7 +80,7 @@ export function failureOf(error: CairnError, credential: Credential): GrpcFailur
 
 function rowOf(error: CairnError, credential: Credential): Row {
   if (error.extra?.['outcome'] === 'unknown') return UNKNOWN_OUTCOME;
-  if (error.code === 'unauthenticated') return UNAUTHENTICATED[credential];
   const reason = etcdReasonOf(error);
+  if (reason === null && error.code === 'unauthenticated') return UNAUTHENTICATED[credential];
   return reason === null ? (BY_CODE[error.code] ?? ['internal']) : (BY_REASON[reason] ?? ['invalidArgument']);
 }

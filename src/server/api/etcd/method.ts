@@ -1,5 +1,7 @@
 // The shape of a method. It deals in decoded messages, and knows nothing about the protocol that carries them.
 
+import type { CairnError } from '../../../base/errors.js';
+import type { Access } from '../../../database/access/access.js';
 import type { Identity } from '../../../database/access/identity.js';
 import type { Etcd } from '../../../database/etcd/etcd.js';
 import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
@@ -8,6 +10,7 @@ import type { EtcdMessages } from '../../../encoding/codec/etcd-messages.js';
 import type { Fields, MessageName } from '../../../encoding/codec/etcd-protocol.js';
 import type { RequestKind } from '../../observability/request-metrics.js';
 import type { AuditedCall, Demand } from '../admission.js';
+import type { AccessCalls, ManagementCalls } from '../operations/management/calls.js';
 import type { HealthSource } from './health.js';
 import type { Members } from './members.js';
 import type { WaitingCalls } from './waiting-calls.js';
@@ -17,6 +20,8 @@ export interface MethodHost extends HealthSource {
   readonly etcd: Etcd;
   readonly members: Members;
   readonly waiting: WaitingCalls;
+  readonly accessCalls: AccessCalls & { readonly access: Pick<Access, 'update'> };
+  readonly feeds: ManagementCalls['feeds'];
 }
 
 export interface MethodCaller extends Caller {
@@ -24,6 +29,10 @@ export interface MethodCaller extends Caller {
   readonly identity: Identity | null;
   /** The host and port by which the client has called this node. */
   readonly authority: string;
+  readonly address: string;
+  readonly requestId: string;
+  /** Replaces the names in the call's line of the audit log. */
+  audit(names: AuditedCall['names']): void;
 }
 
 /** A method with the right `anybody` has no rate limit, and does not need the keyspace. */
@@ -34,6 +43,8 @@ interface Description<In extends MessageName, Out extends MessageName> extends R
   cost?(request: EtcdMessages[In]): number;
   /** The key, range or lease for the audit log. A request on a stream gets a line only if it has such names. */
   audited?(request: EtcdMessages[In]): AuditedCall['names'] | null;
+  /** Replaces the error of a call that is not admitted with a more helpful error. */
+  explain?(error: CairnError, host: MethodHost): CairnError;
 }
 
 export interface UnaryMethod<
@@ -49,6 +60,8 @@ export interface StreamMethod<
 > extends Description<In, Out> {
   /** Clients see a unary method. It runs as a stream because it waits without a timeout. */
   readonly respondsOnce?: boolean;
+  /** How long the method accepts a login token after its expiry. A revoked token is never accepted. */
+  readonly loginGraceMs?: number;
   open(
     stream: ResponseStream<EtcdMessages[Out]>,
     host: MethodHost,

@@ -1,6 +1,7 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Authenticator } from '../../../database/access/authenticator.js';
+import type { Identity } from '../../../database/access/identity.js';
 import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
 import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
 import { sleep } from '../../../ports/backoff.js';
@@ -10,7 +11,7 @@ import { AdmittedCall, type CallHost } from './admitted-call.js';
 import type { StreamMethod } from './method.js';
 
 export interface StreamHost extends CallHost {
-  readonly access: Pick<Authenticator, 'follow'>;
+  readonly access: Pick<Authenticator, 'follow' | 'identify'>;
   readonly streams: Set<StreamCall>;
 }
 
@@ -39,6 +40,14 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
     } catch (error) {
       this.endWithThrown(error);
     }
+  }
+
+  protected override identifyToken(token: string): Identity {
+    const { host, method } = this;
+    if (method.loginGraceMs === undefined) return super.identifyToken(token);
+    const identity = host.access.identify(token).withLoginGrace(method.loginGraceMs);
+    throwIf(host.admission.refusal(identity, method));
+    return identity;
   }
 
   receive(message: Uint8Array): void {
@@ -82,9 +91,18 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
   }
 
   override end(error: CairnError | null): void {
-    // Clients of etcd resume a stream after Unavailable, and give up after ResourceExhausted.
-    super.end(error?.code === 'overloaded' ? new CairnError('unavailable', error.message) : error);
+    super.end(error !== null && this.#isResumable(error) ? new CairnError('unavailable', error.message) : error);
     this.#close();
+  }
+
+  /**
+   * Clients of etcd resume a stream after Unavailable, and give up after other codes. The Go client logs in before it
+   * opens a stream, so its watches outlive a login. A stream that opens with an invalid token has no identity.
+   */
+  #isResumable({ code }: CairnError): boolean {
+    if (code !== 'unauthenticated') return code === 'overloaded';
+    // A client repeats a unary call after etcd's error for an invalid token.
+    return this.identity?.isLogin === true && this.method.respondsOnce !== true;
   }
 
   override aborted(): void {

@@ -4,6 +4,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnNames } from '../operations/etcd-write.js';
 import { CONCURRENCY_METHODS } from './concurrency.js';
+import { AUTH_METHODS } from './auth/auth-methods.js';
 import { checkHealth, watchHealth } from './health.js';
 import { MAINTENANCE_METHODS } from './maintenance.js';
 import { method, type Method } from './method.js';
@@ -11,6 +12,7 @@ import { method, type Method } from './method.js';
 const ACTIVATE_ALARM = 1;
 
 export const METHODS: Readonly<Record<string, Method>> = {
+  ...AUTH_METHODS,
   '/etcdserverpb.KV/Range': method({
     label: 'range',
     traffic: 'read',
@@ -90,6 +92,8 @@ export const METHODS: Readonly<Record<string, Method>> = {
     right: 'keys',
     request: 'LeaseKeepAliveRequest',
     response: 'LeaseKeepAliveResponse',
+    // etcd checks no token here, so some clients log in again only after another call has failed.
+    loginGraceMs: 60_000,
     open: (stream, { etcd }, { identity }) => etcd.leases(identity).keepAliveStream(stream),
   }),
   '/etcdserverpb.Lease/LeaseTimeToLive': method({
