@@ -13,6 +13,7 @@ import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/
 import { member } from '../../integration/http-call.js';
 import { startInProcess } from '../../integration/node-in-process.js';
 import { connect, enableKeyspace } from '../../server/api/etcd/etcd-node.js';
+import { callJson } from '../../server/api/etcd/gateway-client.js';
 import { GuardedNode } from '../../server/node/guarded-node.js';
 import { missing } from '../tool.js';
 import { bytes } from './random-requests.js';
@@ -174,6 +175,15 @@ test('etcdctl secures a cluster', { skip: missing('etcdctl') }, async (t) => {
     await assert.rejects(etcdctl('root', 'auth disable'), /cairn auth disable/);
     const changing = client.call('UserChangePassword', { name: 'root', password }, await logIn(client, 'root'));
     await assert.rejects(changing, /cairn user password root/);
+  });
+
+  await t.test('the JSON gateway logs in and grants permissions', async () => {
+    const login = await callJson(`${url}/v3/auth/authenticate`, { name: 'root', password });
+    const root = { headers: { authorization: member(login.slice('200 '.length), 'token') as string } };
+    const perm = { permType: 'WRITE', key: 'YQ==', range_end: 'Yw==' };
+    assert.match(await callJson(`${url}/v3/auth/role/grant`, { name: 'app', perm }), /^400 /);
+    assert.match(await callJson(`${url}/v3/auth/role/grant`, { name: 'app', perm }, root), /^200 /);
+    assert.ok((await callJson(`${url}/v3/auth/role/get`, { role: 'app' }, root)).includes(JSON.stringify(perm)));
   });
 
   await t.test('a watch and a lease outlive their login', async (t) => {

@@ -69,7 +69,7 @@ function entry<In extends MessageName, Out extends MessageName>(
       const result = await run(new AuthService(host, caller), fields);
       // Users do not depend on the keyspace, which may have no leader or may not be enabled yet.
       const { group } = host.etcd.keyspace;
-      return { ...result, header: { revision: group.isPresent ? group.appliedRevision : 0 } };
+      return Object.assign(result, { header: { revision: group.isPresent ? group.appliedRevision : 0 } });
     },
   };
   return [`/etcdserverpb.Auth/${name}`, method];
