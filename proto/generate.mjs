@@ -42,14 +42,11 @@ async function generateEtcd() {
   edit(script, /!== 0(\)\)\s+writer[^;]+)\.uint64\((message\.\w+)\)/g, `!== 0n$1.uint64(${halves})`);
 }
 
-/** The schema for etcd's JSON gateway, whose responses have the field names of the .proto file. */
+/** The schema for etcd's JSON gateway. */
 function generateEtcdSchema() {
   const { root } = protobuf.parse(readFileSync(join(proto, 'etcd.proto'), 'utf8'));
-  const schema = JSON.stringify(root, (_, value) => {
-    // etcd declares lease ids as signed. The other `uint64` values have at most 63 bits, so their text is the same.
-    if (value === 'uint64') return 'int64';
-    return value?.protoName === undefined ? value : { ...value, jsonName: value.protoName };
-  });
+  // etcd declares lease ids as signed. The other `uint64` values have at most 63 bits, so their text is the same.
+  const schema = JSON.stringify(root).replaceAll('"uint64"', '"int64"');
   writeFileSync(join(generated, 'etcd-schema.cjs'), `module.exports = ${schema};\n`);
 }
 

@@ -1,9 +1,10 @@
-// Translates the messages of proto/etcd.proto between protobuf and the JSON of etcd's gateway. protobufjs implements the
-// standard JSON mapping, and this file adds what etcd does differently. The library is loaded with the first message.
+// Translates the messages of proto/etcd.proto between protobuf and the JSON of etcd's gateway. protobufjs parses requests by
+// the standard JSON mapping, and this file adds what etcd does differently. The first message loads the schema.
 
 import { createRequire } from 'node:module';
 import type * as Protobuf from 'protobufjs';
 import type * as ProtoJson from 'protobufjs/ext/protojson.js';
+import protobuf from 'protobufjs/minimal.js';
 import { CairnError } from '../../base/errors.js';
 import { MAX_REQUEST_FIELDS, type MessageName } from './etcd-protocol.js';
 
@@ -42,9 +43,44 @@ export function protobufOfJson(name: MessageName, json: Uint8Array): Uint8Array 
 }
 
 export function jsonOfProtobuf(name: MessageName, message: Uint8Array): Uint8Array {
-  const { root, protojson } = (library ??= load());
-  const type = root.lookupType(name);
-  return Buffer.from(protojson.toJsonString(type, type.decode(message)));
+  const { root } = (library ??= load());
+  const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
+  return Buffer.from(messageText(root.lookupType(name), new protobuf.Reader(bytes), bytes.length));
+}
+
+/**
+ * The library's JSON writer would block the node for seconds on a large range. This writer relies on `encodeEtcd`,
+ * which leaves out default values and writes the items of a list in a row. No response has a packed list.
+ */
+function messageText(type: Protobuf.Type, reader: Protobuf.Reader, end: number): string {
+  const { fieldsById } = type;
+  const parts = ['{'];
+  let previous: Protobuf.Field | null = null;
+  while (reader.pos < end) {
+    const field = fieldsById[reader.uint32() >>> 3]!;
+    if (previous !== null) parts.push(previous.repeated && previous !== field ? '],' : ',');
+    if (previous !== field) parts.push('"', field.protoName, field.repeated ? '":[' : '":');
+    parts.push(valueText(field, reader));
+    previous = field;
+  }
+  parts.push(previous?.repeated === true ? ']}' : '}');
+  return parts.join('');
+}
+
+function valueText({ type, resolvedType }: Protobuf.Field, reader: Protobuf.Reader): string {
+  if (type === 'int64') return `"${integerOf(reader.int64())}"`;
+  if (type === 'bytes') {
+    const length = reader.uint32();
+    return `"${(reader.buf as Buffer).toString('base64', reader.pos, reader.skip(length).pos)}"`;
+  }
+  if (resolvedType === null) return JSON.stringify(reader[type as 'bool' | 'string' | 'int32' | 'uint32']());
+  if ('values' in resolvedType) return `"${resolvedType.valuesById[reader.int32()]}"`;
+  const length = reader.uint32();
+  return messageText(resolvedType, reader, reader.pos + length);
+}
+
+function integerOf({ low, high }: Protobuf.Long): number | bigint {
+  return high === 0 ? low >>> 0 : (BigInt(high) << 32n) | BigInt(low >>> 0);
 }
 
 /** Parses a long integer as a string, because a number would lose the last digits of a lease id. */

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import protobuf from 'protobufjs';
+import { encodeEtcd, type MessageName } from '../../../src/encoding/codec/etcd-protocol.js';
+import { jsonOfProtobuf } from '../../../src/encoding/codec/etcd-protojson.js';
+import { projectRoot } from '../../tidy/source-tree.js';
+
+type Example = readonly [value: unknown, json: unknown];
+
+const MAX_DEPTH = 4;
+const DEFAULTS: Record<string, unknown> = { bool: false, string: '', bytes: Buffer.of(), uint64: 0n };
+const SCALARS: Record<string, Example> = {
+  bool: [true, true],
+  string: ['"ä\n', '"ä\n'],
+  bytes: [Buffer.of(251, 255), '+/8='],
+  int32: [-1, -1],
+  int64: [2 ** 53 - 1, '9007199254740991'],
+  uint64: [2n ** 63n + 1n, '-9223372036854775807'],
+};
+
+function exampleOf(type: protobuf.Type | protobuf.Enum, depth: number): Example {
+  if (type instanceof protobuf.Enum) return [1, type.valuesById[1]];
+  const message: Record<string, unknown> = {};
+  const json: Record<string, unknown> = {};
+  for (const field of depth < MAX_DEPTH ? type.fieldsArray : []) {
+    const [value, text] = SCALARS[field.type] ?? exampleOf(field.resolvedType!, depth + 1);
+    message[field.name] = field.repeated ? [value, value] : value;
+    json[field.protoName] = field.repeated ? [text, text] : text;
+  }
+  return [message, json];
+}
+
+function defaultOf(field: protobuf.Field): unknown {
+  if (field.repeated) return [];
+  return field.resolvedType instanceof protobuf.Type ? null : (DEFAULTS[field.type] ?? 0);
+}
+
+test('every field of every etcd response is written as JSON, unless it has its default value', () => {
+  const root = protobuf.loadSync(join(projectRoot(), 'proto/etcd.proto')).resolveAll();
+  for (const type of (root.lookup('etcdserverpb') as protobuf.Namespace).nestedArray) {
+    if (!(type instanceof protobuf.Type) || type.name.includes('Request')) continue;
+    const name = type.name as MessageName;
+    const jsonOf = (message: unknown): unknown =>
+      JSON.parse(Buffer.from(jsonOfProtobuf(name, encodeEtcd(name, message as object))).toString());
+    const [message, json] = exampleOf(type, 0);
+    assert.deepEqual(jsonOf(message), json);
+    assert.deepEqual(jsonOf(Object.fromEntries(type.fieldsArray.map((field) => [field.name, defaultOf(field)]))), {});
+  }
+});
