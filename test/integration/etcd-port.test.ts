@@ -104,6 +104,16 @@ test('the etcd port with TLS and users', async (t) => {
     assert.match(await put('/ann/1', { ...ann, headers: { origin: url } }), /^400 .*user name is empty/);
   });
 
+  await t.test('the JSON gateway logs in, and manages roles', async () => {
+    const auth = (path: string, body: object, authorization = ''): Promise<string> =>
+      callJson(`${url}/v3/auth/${path}`, body, { ca: authority.cert, headers: { authorization } });
+    const login = /"token":"(.+)"/.exec(await auth('authenticate', { name: 'root', password: 'correct horse' }))![1];
+    const perm = { permType: 'READWRITE', key: base64('a'), range_end: base64('b') };
+    assert.match(await auth('role/add', { name: 'json' }, login), /^200/);
+    assert.match(await auth('role/grant', { name: 'json', perm }, login), /^200/);
+    assert.ok((await auth('role/get', { role: 'json' }, login)).endsWith(`"perm":[${JSON.stringify(perm)}]}`));
+  });
+
   await t.test('the Common Name of any other certificate names no user', async () => {
     for (const [shown, message] of [
       [nameless, /names no user/],
