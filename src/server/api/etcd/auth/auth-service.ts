@@ -79,7 +79,7 @@ export class AuthService {
   async getUser(name: string): Promise<{ roles: string[] }> {
     const { identity } = this.#caller;
     if (identity !== null && identity.user !== name) throwIf(identity.clusterRefusal('admin'));
-    return { roles: [...userOf(await this.#read(), name).roles].sort() };
+    return { roles: userOf(await this.#read(), name).roles.toSorted((a, b) => (a < b ? -1 : 1)) };
   }
 
   async addUser(name: string, password: string | null): Promise<void> {
