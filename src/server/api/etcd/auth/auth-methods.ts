@@ -4,7 +4,7 @@
 import type { EtcdMessages } from '../../../../encoding/codec/etcd-messages.js';
 import type { Fields, MessageName } from '../../../../encoding/codec/etcd-protocol.js';
 import type { Demand } from '../../admission.js';
-import { FOR_ADMINS, FOR_USERS } from '../../operations/management/access-changes.js';
+import { FOR_ADMINS, FOR_USERS } from '../../operations/management/access-policy.js';
 import type { Method, UnaryMethod } from '../method.js';
 import { AuthService, NEEDS_INIT } from './auth-service.js';
 

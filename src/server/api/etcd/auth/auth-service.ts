@@ -8,9 +8,13 @@ import { etcdError } from '../../../../database/commands/etcd/errors.js';
 import type { Permission } from '../../../../encoding/codec/etcd-auth-messages.js';
 import type { KeySpan } from '../../../../encoding/codec/etcd-messages.js';
 import { networkOf } from '../../client-address.js';
-import { configOf, recorded } from '../../operations/management/access-changes.js';
-import { ROLE_NAME } from '../../operations/management/roles.js';
-import { LOCAL_USER_NAME, USER_NAME } from '../../operations/management/users.js';
+import {
+  configOf,
+  recorded,
+  ROLE_NAME,
+  LOCAL_USER_NAME,
+  USER_NAME,
+} from '../../operations/management/access-policy.js';
 import { throwIf } from '../../problem.js';
 import type { MethodCaller, MethodHost } from '../method.js';
 import { mustBeDeletable, permissionsOf, ROOT, ROOT_ROLE, withoutPermission, withPermission } from './permissions.js';

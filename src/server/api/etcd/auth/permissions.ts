@@ -11,7 +11,7 @@ import { etcdError } from '../../../../database/commands/etcd/errors.js';
 import { etcdKeyOf, isOneKey, NO_VALUE, userRangeOf } from '../../../../database/commands/etcd/layout.js';
 import type { Permission } from '../../../../encoding/codec/etcd-auth-messages.js';
 import type { KeySpan } from '../../../../encoding/codec/etcd-messages.js';
-import { MAX_ACCESS_BODY_BYTES } from '../../operations/management/access-changes.js';
+import { MAX_ACCESS_BODY_BYTES } from '../../operations/management/access-policy.js';
 
 /** The name of etcd's privileged user and role. */
 export const ROOT = 'root';

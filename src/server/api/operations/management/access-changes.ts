@@ -2,22 +2,18 @@
 
 import { invalidRequest } from '../../../../base/errors.js';
 import type { Stored } from '../../../../database/access/access.js';
-import { noAdministrator, type AccessChange, type AuthConfig } from '../../../../database/access/auth-config.js';
-import { describedChange } from '../../../../database/access/described-change.js';
+import { noAdministrator, type AccessChange } from '../../../../database/access/auth-config.js';
 import type { Identity } from '../../../../database/access/identity.js';
 import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../base/roles.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
-import { asCairnError, statusOf } from '../../problem.js';
 import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
+import { MAX_ACCESS_BODY_BYTES, recorded } from './access-policy.js';
 import type { AccessCalls } from './calls.js';
-import { Accepted, callerOf, type JsonRoute } from './json-route.js';
+import { Accepted, type JsonRoute } from './json-route.js';
 
 export const AUTH_PATH = '/api/v1/auth';
-export const MAX_ACCESS_BODY_BYTES: number = 64 << 10;
-export const FOR_USERS = { right: 'user', isAboutAccess: true, isPrivate: true } as const;
-export const FOR_ADMINS = { ...FOR_USERS, right: 'admin' } as const;
 
 const pending: Schema = { ...array(string), description: 'with 202: nodes that have not confirmed the change' };
 const rights: Schema = { type: 'array', items: { enum: KEY_RIGHTS }, minItems: 1 };
@@ -71,36 +67,9 @@ export async function change(
   return recorded(calls, target, calls.access.change(user, wanted), () => wanted);
 }
 
-/** Records the outcome of `storing`. `sent` returns the change, or null if none was sent to the leader. */
-export async function recorded(
-  { onChanged }: AccessCalls,
-  caller: Parameters<typeof callerOf>[0],
-  storing: Promise<Stored>,
-  sent: () => AccessChange | null,
-): Promise<Stored> {
-  const by = callerOf(caller);
-  const record = (outcome: 'ok' | 'unknown'): void => {
-    const wanted = sent();
-    if (wanted !== null) onChanged({ ...describedChange(wanted), ...by, outcome });
-  };
-  try {
-    const done = await storing;
-    record('ok');
-    return done;
-  } catch (error) {
-    // A refused change has changed nothing.
-    if (statusOf(asCairnError(error).code) >= 500) record('unknown');
-    throw error;
-  }
-}
-
 /** The answer to a change: 202 while some nodes do not know it. */
 export function stored({ pending }: Stored, body: object): object {
   return pending.length === 0 ? body : new Accepted({ ...body, pending });
-}
-
-export async function configOf({ access }: AccessCalls): Promise<Pick<AuthConfig, 'users' | 'roles' | 'tokens'>> {
-  return (await access.latest()) ?? { users: [], roles: [], tokens: [] };
 }
 
 /** Reads the variable of a path, which must fit `pattern`. */

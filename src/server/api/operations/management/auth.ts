@@ -7,21 +7,10 @@ import { keyBytes } from '../../http/request/key.js';
 import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
 import { throwIf } from '../../problem.js';
 import { array, boolean, described, integer, object, parameter, string } from '../openapi-parts.js';
-import {
-  accessBody,
-  answers,
-  AUTH_PATH,
-  change,
-  changes,
-  FOR_ADMINS,
-  FOR_USERS,
-  requireUser,
-  rule,
-  stored,
-} from './access-changes.js';
+import { accessBody, answers, AUTH_PATH, change, changes, requireUser, rule, stored } from './access-changes.js';
+import { FOR_ADMINS, FOR_USERS, LOCAL_USER_NAME } from './access-policy.js';
 import type { ManagementCalls, AccessCalls, BackupCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
-import { LOCAL_USER_NAME } from './users.js';
 
 /** Turns authentication on and off, and tells a client what it may do. */
 export const AUTH = managementOperation(

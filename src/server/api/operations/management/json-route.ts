@@ -83,10 +83,6 @@ export function decodedName(request: HttpRequest): string {
 }
 
 /** The fields that identify the caller in a log line about a change. */
-export function callerOf({
-  identity,
-  address,
-  requestId,
-}: Pick<AnswerTarget, 'identity' | 'address' | 'requestId'>): CallerFields {
+export function callerOf({ identity, address, requestId }: AnswerTarget): CallerFields {
   return { user: identity?.user ?? null, address, requestId };
 }

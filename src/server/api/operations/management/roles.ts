@@ -3,22 +3,10 @@ import { RateLimit } from '../../../../database/access/rate-limits.js';
 import { rulesOf } from '../../../../base/roles.js';
 import { CairnError } from '../../../../base/errors.js';
 import { array, inPath, object, string, type Schema } from '../openapi-parts.js';
-import {
-  accessBody,
-  answers,
-  AUTH_PATH,
-  change,
-  changes,
-  configOf,
-  FOR_ADMINS,
-  nameOf,
-  NOT_FOUND,
-  rule,
-  stored,
-} from './access-changes.js';
+import { accessBody, answers, AUTH_PATH, change, changes, nameOf, NOT_FOUND, rule, stored } from './access-changes.js';
+import { configOf, FOR_ADMINS, ROLE_NAME } from './access-policy.js';
 import { jsonRoute, managementOperation } from './json-route.js';
 
-export const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 const ONE_ROLE = { ...FOR_ADMINS, path: `${AUTH_PATH}/roles/{name}`, argument: nameOf(ROLE_NAME, 'a role') };
 
 const rateLimit: Schema = {

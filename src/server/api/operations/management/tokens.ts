@@ -8,13 +8,12 @@ import {
   AUTH_PATH,
   change,
   changes,
-  configOf,
-  FOR_USERS,
   nameOf,
   NOT_FOUND,
   requireUser,
   stored,
 } from './access-changes.js';
+import { configOf, FOR_USERS } from './access-policy.js';
 import type { ManagementCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 

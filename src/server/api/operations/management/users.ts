@@ -1,5 +1,5 @@
 import { areTexts } from '../../../../database/access/copied-access.js';
-import { FOREIGN_USER_NAME, mustHave, type AuthConfig } from '../../../../database/access/auth-config.js';
+import { mustHave, type AuthConfig } from '../../../../database/access/auth-config.js';
 import type { Identity } from '../../../../database/access/identity.js';
 import { CairnError } from '../../../../base/errors.js';
 import { networkOf } from '../../client-address.js';
@@ -12,19 +12,15 @@ import {
   AUTH_PATH,
   change,
   changes,
-  configOf,
-  FOR_ADMINS,
-  FOR_USERS,
   nameOf,
   NOT_FOUND,
   requireUser,
   stored,
 } from './access-changes.js';
+import { configOf, FOR_ADMINS, FOR_USERS, USER_NAME } from './access-policy.js';
 import type { ManagementCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
-export const LOCAL_USER_NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;
-export const USER_NAME: RegExp = new RegExp(`${LOCAL_USER_NAME.source}|${FOREIGN_USER_NAME.source}`);
 const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
 const MAX_HASH_KIB = 64 << 10;
 const MAX_HASH_PASSES = 4;
