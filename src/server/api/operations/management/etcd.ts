@@ -5,7 +5,7 @@ import type { Position } from '../../../../database/etcd/keyspace.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { array, boolean, described, integer, object, problem, revision, string } from '../openapi-parts.js';
 import type { EtcdCalls, ManagementCalls } from './calls.js';
-import { callerOf, IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+import { callerOf, jsonRoute, managementOperation } from './json-route.js';
 
 const STATUS = object(
   {
@@ -39,7 +39,7 @@ export const ETCD_KEYSPACE = managementOperation(
     },
   }),
   jsonRoute({
-    ...IDEMPOTENT,
+    right: 'admin',
     method: 'post',
     path: '/api/v1/etcd/enable',
     operationId: 'enableEtcd',
