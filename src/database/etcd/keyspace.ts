@@ -108,6 +108,19 @@ export class EtcdKeyspace {
     return isUsable ? local : this.position();
   }
 
+  /**
+   * Rejects with `unavailable` if the local replica stays behind the promotion of its cluster. Its applied revision is
+   * then not resolved, so a watch would skip the former source's last changes.
+   */
+  async requirePromotedReplica(): Promise<void> {
+    const { group } = this;
+    const isPromoted = async (): Promise<boolean> =>
+      group.appliedIndex === 0 || this.#options.settings.role.isSourceAt(group, group.appliedRevision);
+    if (await isPromoted()) return;
+    await this.position();
+    if (!(await isPromoted())) throw new CairnError('unavailable', 'this replica lags behind the promotion; retry');
+  }
+
   /** The round begins after all reads of this loop turn have arrived, so its position serves them all. */
   async #positionAfterTurn(): Promise<Position> {
     await nextTurn(this.#options.clock);

@@ -137,6 +137,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
   async #create(request: WatchCreateRequest): Promise<void> {
     const { keyspace, engine } = this.#options;
     keyspace.requireUsable();
+    await keyspace.requirePromotedReplica();
     // The watch opens first, so that a local replica keeps all changes after the position in memory.
     const opened = await this.#open(request);
     try {

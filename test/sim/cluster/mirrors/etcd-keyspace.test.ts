@@ -134,7 +134,7 @@ test('a lease does not run on a standby, and has its full ttl after the promotio
   assert.ok(!('brief' in listed(await write(world, LIST))));
 });
 
-test('a replica serves serializable reads only once it has applied the promotion', async (t) => {
+test('a replica serves serializable reads and watches only once it has applied the promotion', async (t) => {
   const world = await standby(t, { mirrorNodes: 3 });
   await world.catchUp();
   const { etcd, mirror } = world.b.nodes.find((node) => node !== world.b.node && !node.etcd.keyspace.group.isServing)!;
@@ -144,7 +144,9 @@ test('a replica serves serializable reads only once it has applied the promotion
   await world.promote();
   await world.until('the lagging node knows its role', () => mirror.role.isSource);
   await assert.rejects(world.run(keyspace.position(true)), { code: 'unavailable' });
+  await assert.rejects(world.run(keyspace.requirePromotedReplica()), { code: 'unavailable' });
   dropsMessages.mock.restore();
+  await world.run(keyspace.requirePromotedReplica());
   const { revision } = await world.run(keyspace.position());
   t.mock.method(keyspace.group.raft, 'step', () => {});
   assert.equal((await world.run(keyspace.position(true))).revision, revision);
