@@ -182,7 +182,7 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'etcd',
-    summary: "enable etcd's API for Kubernetes and etcdctl, and show its state",
+    summary: "enable etcd's API for Kubernetes and etcdctl, show its state, or import an etcd",
     load: async () => (await import('./commands/etcd/etcd-command.js')).defineEtcd,
   },
   {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
+export const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 export const FREE_PORTS = ['--http-port', '0', '--management-port', '0', '--client-port', '0', '--peer-port', '0'];
 
 /** Tests start hundreds of nodes. These variables make a start cheaper, and flags override them. */

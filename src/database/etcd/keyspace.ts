@@ -18,7 +18,7 @@ import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
 import { isAbsentAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { etcdError } from '../commands/etcd/errors.js';
-import { compactRevisionOf, isEnabledBy, STATE_KEY } from '../commands/etcd/layout.js';
+import { compactRevisionOf, importOf, isEnabledBy, STATE_KEY } from '../commands/etcd/layout.js';
 import type { Key } from '../commands/key.js';
 import type { Version } from '../commands/state.js';
 import type { LeaderLocks } from '../transactions/leader-locks.js';
@@ -59,7 +59,7 @@ export class EtcdKeyspace {
   readonly group: Group;
   readonly #options: EtcdKeyspaceOptions;
   /** The state that was parsed last, and the revision of its row. */
-  #parsed = { revision: 0, compactRevision: 0 };
+  #parsed = { revision: 0, compactRevision: 0, isImporting: false };
   #positionOfTurn: Promise<Position> | null = null;
 
   constructor(options: EtcdKeyspaceOptions) {
@@ -129,7 +129,7 @@ export class EtcdKeyspace {
     return this.#retried(() => (this.group.isCurrent ? this.#confirmedPosition() : this.#askLeader('position')));
   }
 
-  /** The position of the local replica, or null if the keyspace is not enabled there. */
+  /** The position of the local replica, or null if the keyspace is not enabled there, or is closed for an import. */
   async localPosition(): Promise<Position | null> {
     const { group } = this;
     const { replicaId } = group;
@@ -138,10 +138,17 @@ export class EtcdKeyspace {
     if (group.replicaId !== replicaId) return this.localPosition();
     if (!isEnabledBy(state)) return null;
     if (state.revision !== this.#parsed.revision) {
-      this.#parsed = { revision: state.revision, compactRevision: compactRevisionOf(state) };
+      const isImporting = importOf(state) !== null;
+      this.#parsed = { revision: state.revision, compactRevision: compactRevisionOf(state), isImporting };
     }
+    if (this.#parsed.isImporting) return null;
     const { compactRevision } = this.#parsed;
     return { revision: group.appliedRevision, index: group.appliedIndex, term: group.appliedTerm, compactRevision };
+  }
+
+  /** Tells why `localPosition` has just resolved with null. */
+  closedError(): CairnError {
+    return etcdError(this.#parsed.isImporting ? 'importing' : 'not_enabled');
   }
 
   /** Reads a user key from the local replica. A version that needed no promise is valid only until the next `await`. */
@@ -176,7 +183,7 @@ export class EtcdKeyspace {
     if (group.generation !== generation) throw host.notServing(group);
     // After a fence, the applied entries may have parts of another source's revisions.
     this.requireUsable();
-    if (position === null) throw etcdError('not_enabled');
+    if (position === null) throw this.closedError();
     return position;
   }
 

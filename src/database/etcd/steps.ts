@@ -1,9 +1,10 @@
 import { CairnError } from '../../base/errors.js';
-import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE, etcdKindOf } from '../../base/etcd-keys.js';
+import { ETCD_STATE, etcdKindOf } from '../../base/etcd-keys.js';
 import type { Group } from '../../replication/groups/group.js';
-import { CLUSTER_DATA, USER_DATA } from '../../storage/lsm/row-key.js';
+import { CLUSTER_DATA } from '../../storage/lsm/row-key.js';
 import type { Outcome } from '../commands/command.js';
 import { reservedChange } from '../commands/etcd/change.js';
+import { firstKeyOrLease } from '../commands/etcd/import.js';
 import { isEnabledBy, NO_VALUE, STATE_KEY, stateValue } from '../commands/etcd/layout.js';
 import { writeEtcdChanges } from '../commands/etcd/write-changes.js';
 import { systemKey } from '../commands/key.js';
@@ -34,11 +35,8 @@ export class EnableStep extends Step {
     const stored = state.read(STATE_KEY);
     if (stored === NOT_HERE) return 'needs-fetch';
     if (stored !== null) return isEnabledBy(stored) ? { revision: state.revision } : notEmpty(ETCD_STATE);
-    for (const keys of [ETCD_KEYS, ETCD_LEASES]) {
-      const range = state.readRange({ namespace: USER_DATA, ...keys, withValues: false });
-      if (range === 'needs-fetch') return range;
-      if (range.rows.length > 0 || !range.isWhole) return notEmpty(range.rows[0]?.key ?? keys.startKey);
-    }
+    const key = firstKeyOrLease(state);
+    if (key !== null) return key === 'needs-fetch' ? key : notEmpty(key);
     return writeEtcdChanges([reservedChange(STATE_KEY, stateValue(revision))], evaluation) ?? { revision };
   }
 }

@@ -240,6 +240,16 @@ export interface RestoredKey extends Omit<KeyValue, 'modRevision'> {
   readonly isDry: boolean;
 }
 
+export const IMPORT_ACTION = { begin: 0, abort: 1, open: 2 } as const;
+
+export interface ImportStep {
+  readonly action: number;
+  /** For `begin`: the id of the etcd cluster, in hexadecimal. */
+  readonly source: string;
+  /** The step fails unless its own revision is higher. */
+  readonly sourceRevision: number;
+}
+
 /** A write to the etcd keyspace. Put and DeleteRange are transactions with one operation. */
 export interface EtcdWrite {
   readonly txn?: TxnRequest | null;
@@ -247,6 +257,9 @@ export interface EtcdWrite {
   readonly revoke?: LeaseRequest | null;
   readonly compact?: CompactionRequest | null;
   readonly restore?: RestoredKey | null;
+  readonly importStep?: ImportStep | null;
+  /** Identifies the run of an import, in all its writes. */
+  readonly importRun?: string;
   /** For `grant` and `revoke`: the keys that the sender may write. */
   readonly writable?: readonly KeySpan[];
 }

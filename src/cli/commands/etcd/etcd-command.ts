@@ -9,6 +9,7 @@ import {
   type ManagementOptions,
 } from '../../connect/call-management.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
+import { defineEtcdImport } from './import/import-command.js';
 
 export function defineEtcd(etcd: Command, terminal: Terminal): void {
   etcd.addHelpText(
@@ -31,6 +32,7 @@ Examples:
       .action((options: ManagementOptions) => callAndPrint(terminal, options, call));
   define('enable', 'reserve the keys of the etcd keyspace, and start serving them', calls.enableEtcd);
   define('status', 'show whether the keyspace is enabled, with its revision, leader and endpoints', calls.getEtcd);
+  defineEtcdImport(etcd, terminal);
 }
 
 async function callAndPrint(

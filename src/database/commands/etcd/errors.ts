@@ -1,8 +1,10 @@
 import { CairnError, type ErrorCode, type ErrorExtra } from '../../../base/errors.js';
 
-/** Clients of etcd recognize an error by its text, so all texts except that of `not_enabled` are fixed. */
+/** Clients of etcd recognize an error by its text, so all texts except the first three are fixed. */
 const ERRORS = {
   not_enabled: ['invalid_request', 'the etcd keyspace of this cluster is not enabled; run `cairn etcd enable`'],
+  importing: ['invalid_request', 'the etcd keyspace is closed until `cairn etcd import` ends with --finish or --abort'],
+  import_replaced: ['precondition_failed', 'this run of the import has ended or was replaced; see `cairn etcd status`'],
   empty_key: ['invalid_key', 'etcdserver: key is not provided'],
   key_not_found: ['invalid_request', 'etcdserver: key not found'],
   value_provided: ['invalid_request', 'etcdserver: value is provided'],

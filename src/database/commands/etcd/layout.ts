@@ -16,7 +16,7 @@ import { payloadOf, type ValueToStore, type Version } from '../state.js';
 const PREFIX = ETCD_KEYS.startKey;
 const LEASE_ID_BYTES = 8;
 
-const [LINE_FEED, CARRIAGE_RETURN] = [0x0a, 0x0d];
+const [LINE_FEED, CARRIAGE_RETURN, CLOSING_BRACE] = [0x0a, 0x0d, 0x7d];
 /** The first and the last character of JSON text. This test is far cheaper than the error of a failed validation. */
 const JSON_ENDS = /^(?:\{\}|\[\]|""|[-\d]\d|[tf]e|nl)$/;
 
@@ -93,12 +93,24 @@ export function isEnabledBy(state: Version | null): state is Version {
   return state !== null && hasEtcdFields(state.bytes, state.recordStart);
 }
 
-export function stateValue(compactRevision: Revision): ValueToStore {
-  return jsonValue({ compactRevision });
+export interface UnfinishedImport {
+  /** The id of the etcd cluster. */
+  readonly source: string;
+  readonly run: string;
+}
+
+export function stateValue(compactRevision: Revision, unfinished?: UnfinishedImport): ValueToStore {
+  return jsonValue({ compactRevision, import: unfinished });
+}
+
+/** Every write calls this, so it parses only a state that ends with a nested object. */
+export function importOf(state: Version): UnfinishedImport | null {
+  if (state.bytes[state.recordStart + state.recordLength - 2] !== CLOSING_BRACE) return null;
+  return parsedValue(state)['import'] as UnfinishedImport;
 }
 
 export function compactRevisionOf(state: Version): Revision {
-  return parsedValue(state)['compactRevision']!;
+  return parsedValue(state)['compactRevision'] as Revision;
 }
 
 export function leaseKeyOf(id: LeaseId): Key {
@@ -127,7 +139,7 @@ export function leaseValue(ttlSeconds: number): ValueToStore {
 }
 
 export function ttlSecondsOf(lease: Version): number {
-  return parsedValue(lease)['ttl']!;
+  return parsedValue(lease)['ttl'] as number;
 }
 
 /**
@@ -154,6 +166,6 @@ function jsonValue(members: object): ValueToStore {
   return { value: Buffer.from(JSON.stringify(members)), contentType: '' };
 }
 
-function parsedValue(version: Version): Readonly<Record<string, number>> {
-  return JSON.parse(Buffer.from(payloadOf(version)).toString()) as Record<string, number>;
+function parsedValue(version: Version): Readonly<Record<string, unknown>> {
+  return JSON.parse(Buffer.from(payloadOf(version)).toString()) as Record<string, unknown>;
 }

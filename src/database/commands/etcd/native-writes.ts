@@ -10,7 +10,8 @@ import { NO_ETCD_FIELDS, recordEtcdFields } from '../../../storage/lsm/record.js
 import type { Key } from '../key.js';
 import { NOT_HERE, type EtcdUpkeep, type NeedsFetch, type State, type ValueToStore } from '../state.js';
 import { applyEtcdChange, fieldsOfPut } from './change.js';
-import { isEnabledBy, NO_LEASE, STATE_KEY } from './layout.js';
+import { etcdError } from './errors.js';
+import { importOf, isEnabledBy, NO_LEASE, STATE_KEY } from './layout.js';
 
 const RESERVED = '"{etcd}", "state{etcd}" and the keys under "leases{etcd}" belong to the etcd API, and are read-only';
 const NO_EXPIRY = 'a key under "{etcd}" cannot have a ttl or an expiry time; attach it to a lease through the etcd API';
@@ -45,6 +46,7 @@ export class NativeWrites implements EtcdUpkeep {
     if (kind === null) return false;
     if (kind === 'reserved') this.problem ??= invalidRequest(RESERVED);
     else if (expiresAt !== 0) this.problem ??= invalidRequest(NO_EXPIRY);
+    else if (importOf(this.#state.read(STATE_KEY)!) !== null) this.problem ??= etcdError('importing');
     else this.#write(rows, key, value, revision);
     return true;
   }

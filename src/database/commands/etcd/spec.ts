@@ -12,6 +12,7 @@ import { NOT_HERE, type NeedsFetch } from '../state.js';
 import { firstProblem } from '../write-limits.js';
 import { reservedChange } from './change.js';
 import { etcdError } from './errors.js';
+import { evaluateImportStep, importStepProblem, runRefusal } from './import.js';
 import {
   compactRevisionOf,
   isEnabledBy,
@@ -41,28 +42,33 @@ export const ETCD: CommandSpec<EtcdCommand> = {
   own: (command) => command,
   readsValue: () => true,
 
-  rights({ write: { txn, compact, restore, writable = [] } }, user) {
+  rights({ write: { txn, compact, restore, importStep, writable = [] } }, user) {
     if (txn) return firstProblem(accessesOf(txn), (access) => accessRefusal(access, user));
     if (restore) return restoreRefusal(restore, user);
     // A user who may write no key at all has no use for a lease, and gets the refusal for the whole keyspace.
-    if (compact || writable.length === 0) return user.rangeRefusal('write', ETCD_KEYS);
+    if (compact || importStep || writable.length === 0) return user.rangeRefusal('write', ETCD_KEYS);
     return firstProblem(writable, (span) => spanRefusal('write', span, user));
   },
 
   validate({ write }, { maxValueBytes }) {
-    const { txn, grant, revoke, compact, restore } = write;
-    const count = countPresent(txn, grant, revoke, compact, restore);
-    if (count !== 1) return invalidRequest(`expected one of txn, grant, revoke, compact and restore, found ${count}`);
+    const { txn, grant, revoke, compact, restore, importStep, importRun = '' } = write;
+    const count = countPresent(txn, grant, revoke, compact, restore, importStep);
+    if (count !== 1) return invalidRequest(`expected one request in a write, found ${count}`);
+    if (importStep) return importStepProblem(importStep, importRun);
     if (restore) return restoreProblem(restore, Math.max(MAX_ETCD_REQUEST_BYTES, maxValueBytes));
     const problem = (txn && txnProblem(txn)) ?? (grant && grantProblem(grant));
     return problem ?? (bytesOf(write) > MAX_ETCD_REQUEST_BYTES ? etcdError('request_too_large') : null);
   },
 
-  evaluate({ write: { txn, grant, revoke, compact, restore, writable = [] } }, state, limits, revision, rows) {
+  evaluate({ write }, state, limits, revision, rows) {
+    const { txn, grant, revoke, compact, restore, importStep, importRun = '', writable = [] } = write;
     const stored = state.read(STATE_KEY);
     if (stored === NOT_HERE) return 'needs-fetch';
     if (!isEnabledBy(stored)) return etcdError('not_enabled');
     const evaluation = { state, limits, revision, rows };
+    if (importStep) return evaluateImportStep(importStep, importRun, stored, evaluation);
+    const refusal = runRefusal(importRun, stored);
+    if (refusal !== null) return refusal;
     if (txn) return evaluateTxn(txn, evaluation);
     if (restore) return restoreKey(restore, evaluation);
     if (grant) return grantLease(grant, evaluation);

@@ -13,7 +13,7 @@ import { jsonRpc } from '../../../replication/cluster/leader-rpc.js';
 import { RowReader } from '../../../replication/groups/rows.js';
 import type { Entry } from '../../../replication/raft/entry.js';
 import { USER_DATA } from '../../../storage/lsm/row-key.js';
-import { etcdError } from '../../commands/etcd/errors.js';
+import { importOf } from '../../commands/etcd/layout.js';
 import type { EtcdKeyspace } from '../keyspace.js';
 import { LeaseTerm, TICK_MS, type LeaseTermOptions } from './lease-term.js';
 
@@ -90,12 +90,14 @@ export class Lessor {
     if (raftTerm !== this.#run?.raftTerm) void this.#lead();
     if (kind !== 'normal') return;
     const term = this.#current;
-    const prefix = term === null ? ETCD_STATE : ETCD_LEASES.startKey;
     for (rows.open(data, 0, data.length, revision); rows.next();) {
+      const isState = rows.keyLength === ETCD_STATE.length;
+      const prefix = isState ? ETCD_STATE : ETCD_LEASES.startKey;
       if (rows.namespace !== USER_DATA || rows.keyLength < prefix.length) continue;
       if (!equalRanges(data, rows.keyStart, prefix, 0, prefix.length)) continue;
-      if (term === null) return void this.#lead();
-      term.rowApplied(data.subarray(rows.keyStart, rows.recordStart), rows);
+      if (!isState) term?.rowApplied(data.subarray(rows.keyStart, rows.recordStart), rows);
+      // An import ends the term when it closes the keyspace, and starts a new term when it opens the keyspace.
+      else if (term === null || importOf(rows) !== null) return void this.#lead();
     }
   }
 
@@ -139,7 +141,7 @@ export class Lessor {
     if (term?.isLoaded === true) return respond(request, term, group.appliedRevision);
     const isEnabled = (await this.#keyspace.localPosition()) !== null;
     if (!group.isServing) throw host.notServing(group);
-    throw isEnabled ? NOT_LOADED : etcdError('not_enabled');
+    throw isEnabled ? NOT_LOADED : this.#keyspace.closedError();
   };
 }
 

@@ -13,6 +13,7 @@ type Row = readonly [code: keyof typeof GRPC_CODES, text?: string];
 /** The errors of `etcdError` already have etcd's text. All other reasons are invalid arguments. */
 const BY_REASON: Readonly<Partial<Record<EtcdReason, Row>>> = {
   not_enabled: ['failedPrecondition'],
+  importing: ['failedPrecondition'],
   compacted: ['outOfRange'],
   future_revision: ['outOfRange'],
   ttl_too_large: ['outOfRange'],

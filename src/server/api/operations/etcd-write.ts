@@ -30,9 +30,10 @@ export const ETCD_WRITE: Operation<'etcd'> = {
       return txn ? txnCost(txn) : 1;
     },
     audited(fields) {
-      const { txn, grant, revoke, compact, restore } = peek(fields);
+      const { txn, grant, revoke, compact, restore, importStep } = peek(fields);
       if (txn) return { call: 'txn', ...txnNames(txn) };
       if (restore) return { call: 'restore', ...keyNames(restore) };
+      if (importStep) return { call: 'import' };
       if (grant) return { call: 'lease_grant', ...leaseNames(grant) };
       if (revoke) return { call: 'lease_revoke', ...leaseNames(revoke) };
       return compact ? { call: 'compact', ...compactNames(compact) } : {};

@@ -75,6 +75,7 @@ async function enabledStatus(calls: ManagementCalls, position: Position, authori
 function disabledStatus({ group, leader }: EtcdCalls, error: unknown): EtcdStatusJson {
   const refusal = errorOrThrow(error);
   const isUnusable = refusal.code === 'not_implemented' || refusal.code === 'read_only';
-  if (!isUnusable && etcdReasonOf(refusal) !== 'not_enabled') throw refusal;
+  const reason = etcdReasonOf(refusal);
+  if (!isUnusable && reason !== 'not_enabled' && reason !== 'importing') throw refusal;
   return { enabled: false, reason: refusal.message, partition: group.partition, leader };
 }

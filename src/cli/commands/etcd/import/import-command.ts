@@ -1,0 +1,71 @@
+import { Option, type Command } from 'commander';
+import { ETCD_KEYS, ETCD_LEASES } from '../../../../base/etcd-keys.js';
+import type { CairnClient } from '../../../../client/index.js';
+import {
+  addConnectionOptions,
+  addOutputOption,
+  type ConnectionOptions,
+  type OutputOptions,
+} from '../../../connect/connection-options.js';
+import { withClient } from '../../../connect/connection.js';
+import { say, writeOutcome, type Terminal } from '../../../terminal/output.js';
+import { abortImport, ImportRun } from './import-run.js';
+import { addSourceOptions, readSourceAccess, type SourceFlags } from './source-options.js';
+import { Source } from './source.js';
+import { Target } from './target.js';
+
+interface ImportOptions extends ConnectionOptions, OutputOptions, SourceFlags {
+  readonly finish?: true;
+  readonly abort?: true;
+}
+
+export function defineEtcdImport(etcd: Command, terminal: Terminal): void {
+  const command = addSourceOptions(etcd.command('import').description('copy the keys and leases of a running etcd'))
+    .option('--finish', 'after the clients of etcd have stopped: compare both sides, and open the keyspace')
+    .addOption(new Option('--abort', 'delete what an unfinished import has copied').conflicts(['from', 'finish']));
+  addOutputOption(addConnectionOptions(command), 'table')
+    .addHelpText(
+      'after',
+      `
+The import copies all keys, and then follows their changes. It never changes etcd, and is safe to run again.
+Cairn's etcd keyspace must be empty at first, and rejects its clients until --finish has succeeded.
+
+Examples:
+  cairn etcd import --from http://10.0.0.1:2379
+  cairn etcd import --from http://10.0.0.1:2379 --finish
+  cairn etcd import --from https://10.0.0.1:2379 --from-ca ca.crt --from-cert client.crt --from-key client.key`,
+    )
+    .action((options: ImportOptions) => (options.abort ? abort(terminal, options) : runImport(terminal, options)));
+}
+
+async function runImport(terminal: Terminal, options: ImportOptions): Promise<void> {
+  const source = new Source(await readSourceAccess(terminal, options), options.timeoutMs);
+  await withTarget(options, async (target) => {
+    const run = new ImportRun(terminal, source, target);
+    if (options.finish !== true) {
+      await run.follow();
+      return say(terminal, 'another run of the import has taken over');
+    }
+    const imported = await run.finish();
+    const { keys, leases, revision } = imported;
+    const message = `both sides have the same ${keys} keys and ${leases} leases. The keyspace is open`;
+    await writeOutcome(terminal, options.output, JSON.stringify(imported), `${message} at revision ${revision}`);
+  }).finally(() => source.close());
+}
+
+async function abort(terminal: Terminal, options: ImportOptions): Promise<void> {
+  await withTarget(options, abortImport);
+  say(terminal, 'the import is discarded. The keyspace is empty and open');
+}
+
+function withTarget(options: ImportOptions, work: (target: Target) => Promise<void>): Promise<void> {
+  return withClient({ ...options, isBulk: true }, async (client) => {
+    await checkReadRights(client);
+    await work(new Target(client));
+  });
+}
+
+/** Without this check, a missing right would show only after the clients of etcd have been stopped. */
+async function checkReadRights(client: CairnClient): Promise<void> {
+  for (const { startKey } of [ETCD_KEYS, ETCD_LEASES]) await client.count({ prefix: startKey });
+}

@@ -1,0 +1,75 @@
+import { createSecureContext, type ConnectionOptions } from 'node:tls';
+import type { Command } from 'commander';
+import { readPem } from '../../../connect/fetch-node.js';
+import { messageOf, UsageError } from '../../../exit-code.js';
+import type { Terminal } from '../../../terminal/output.js';
+import { readCurrentPassword } from '../../../terminal/questions.js';
+
+export interface SourceFlags {
+  readonly from?: string;
+  readonly fromCa?: string;
+  readonly fromCert?: string;
+  readonly fromKey?: string;
+  readonly fromUser?: string;
+  readonly fromPasswordFile?: string;
+}
+
+export interface SourceAccess {
+  readonly urls: readonly string[];
+  readonly tls: ConnectionOptions;
+  readonly login: { readonly name: string; readonly password: string } | null;
+}
+
+const NO_PASSWORD = 'other users can see the arguments of a process, so use --from-user NAME with --from-password-file';
+
+export function addSourceOptions(command: Command): Command {
+  return command
+    .option('--from <urls>', "client URL of an etcd member, or several members' URLs with commas")
+    .option('--from-ca <file>', "certificate of the authority that has signed etcd's certificates")
+    .option('--from-cert <file>', 'client certificate for etcd')
+    .option('--from-key <file>', 'key of that certificate')
+    .option('--from-user <name>', 'etcd user who may read all keys')
+    .option('--from-password-file <file>', "file with that user's password; the default is a prompt, or stdin");
+}
+
+/** Reads the files that the flags name. Rejects with a UsageError. */
+export async function readSourceAccess(terminal: Terminal, flags: SourceFlags): Promise<SourceAccess> {
+  const { from, fromCa, fromCert, fromUser: name, fromPasswordFile } = flags;
+  if (from === undefined) throw new UsageError('expected --from with the URL of etcd, or --abort');
+  const tls = readTls(flags);
+  const urls = from.split(',').map((text) => parseUrl(text.trim(), (fromCa ?? fromCert) !== undefined));
+  if (name === undefined) {
+    if (fromPasswordFile !== undefined) throw new UsageError('--from-password-file: expected --from-user too');
+    return { urls, tls, login: null };
+  }
+  if (name.includes(':')) throw new UsageError(`--from-user: expected a name without a password; ${NO_PASSWORD}`);
+  const { text } = await readCurrentPassword(terminal, fromPasswordFile, `Password of ${name} in etcd`);
+  return { urls, tls, login: { name, password: text } };
+}
+
+/** Like etcdctl, it also accepts host:port. */
+function parseUrl(text: string, hasTls: boolean): string {
+  if (text.includes('@')) throw new UsageError(`--from: expected a URL without a login; ${NO_PASSWORD}`);
+  const url = text.includes('://') ? text : `${hasTls ? 'https' : 'http'}://${text}`;
+  if (!/^https?:\/\/[^/?#]+\/?$/.test(url) || !URL.canParse(url)) {
+    throw new UsageError(`--from: expected a URL such as https://10.0.0.1:2379, found ${JSON.stringify(text)}`);
+  }
+  if (hasTls && url.startsWith('http:')) throw new UsageError(`--from: expected https with certificates, found ${url}`);
+  return url;
+}
+
+function readTls({ fromCa, fromCert, fromKey }: SourceFlags): ConnectionOptions {
+  if ((fromCert === undefined) !== (fromKey === undefined)) {
+    throw new UsageError('expected both --from-cert and --from-key, found only one of them');
+  }
+  const files = {
+    ...(fromCa !== undefined && { ca: readPem('from-ca', fromCa) }),
+    ...(fromCert !== undefined && { cert: readPem('from-cert', fromCert), key: readPem('from-key', fromKey!) }),
+  };
+  try {
+    return { secureContext: createSecureContext(files) };
+  } catch (error) {
+    const expected = '--from-cert, --from-key: expected a certificate and its key in PEM format';
+    throw new UsageError(`${expected}: ${messageOf(error)}`, { cause: error });
+  }
+}
