@@ -218,9 +218,11 @@ function npm(command, sentence, isDryRun = false) {
 function generate() {
   const protos = list('proto', (name) => name.endsWith('.proto'));
   const newest = Math.max(...['proto/generate.mjs', ...protos].map(modified));
-  const outputs = protos.flatMap((proto) =>
-    ['.js', '.d.ts'].map((end) => `${GENERATED}/${path.basename(proto, '.proto')}${end}`),
-  );
+  const outputs = protos.flatMap((proto) => {
+    const name = path.basename(proto, '.proto');
+    const endings = name === 'etcd' ? ['.cjs', '-schema.cjs'] : ['.js', '.d.ts'];
+    return endings.map((ending) => `${GENERATED}/${name}${ending}`);
+  });
   if (outputs.every((file) => modified(file) >= newest)) return;
   say('generating code from proto/');
   run(process.execPath, ['proto/generate.mjs'], 'The .proto files could not be compiled.');
