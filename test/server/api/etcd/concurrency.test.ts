@@ -37,6 +37,25 @@ test('calls that wait on the etcd port', async (t) => {
     await untilKeys(1);
   });
 
+  await t.test('look like unary calls in the JSON gateway, and leave the queue with their connection', async () => {
+    const leaving = new AbortController();
+    const post = (path: string, body: object) => {
+      const request = { method: 'POST', body: JSON.stringify(body), signal: leaving.signal };
+      return fetch(`http://127.0.0.1:${node.etcdPort}/v3/${path}`, request);
+    };
+    const lease = await grant();
+    const elected = await post('election/campaign', { name: btoa('office'), lease: String(lease) });
+    const { leader } = (await elected.json()) as { leader: { key: string } };
+    assert.equal(atob(leader.key), `office/${lease.toString(16)}`);
+    assert.equal((await post('election/resign', { leader })).status, 200);
+    assert.match(await (await post('election/leader', { name: btoa('office') })).text(), /election: no leader/);
+    const aborted = assert.rejects(post('lock/lock', { name: btoa('job'), lease: String(lease) }), /abort/);
+    await untilKeys(2);
+    leaving.abort();
+    await aborted;
+    await untilKeys(1);
+  });
+
   await t.test('have a memory limit that does not apply to other calls', async () => {
     const calls = [];
     // Observe ignores the value, but the value stays in memory with the request.
