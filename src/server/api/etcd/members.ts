@@ -2,7 +2,7 @@
 // port, so the members exchange their addresses, and remember the address of a member that is down.
 
 import { createHash } from 'node:crypto';
-import { errorOrThrow } from '../../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { hostName } from '../../../base/host-name.js';
 import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Service } from '../../../database/service/service.js';
@@ -93,7 +93,12 @@ export class Members {
 
   /** A member that listens on all addresses and advertises none gets the host in `authority`, which the client used. */
   async list(authority: string): Promise<Member[]> {
-    const nodes = this.#options.membership.map?.nodes ?? [];
+    const { membership } = this.#options;
+    // The keyspace of a new cluster can serve before the cluster map exists. A client would adopt an empty list.
+    for (const backoff = this.#keyspace.backoff(); membership.map === null; await backoff.pause()) {
+      if (backoff.areOver) throw new CairnError('unavailable', 'this node has no cluster map yet; retry');
+    }
+    const { nodes } = membership.map;
     await Promise.all(nodes.map(({ nodeId }) => this.#exchange(nodeId)));
     return nodes.flatMap((node) => {
       const address = this.#addresses.get(node.nodeId);
