@@ -14,7 +14,7 @@ test('a write that waits for a worker is not given the keys that later writes mi
   const state = new EvaluationState(
     allOnDisk,
     { begin: () => {} } as unknown as ValueValidator,
-    { clockLag: 0 } as GroupHost,
+    { groups: [], clockLag: 0 } as unknown as GroupHost,
   );
   const group = leadingGroup();
   const key = hashKey(Buffer.from('a'), 1);
@@ -27,7 +27,7 @@ test('a write that waits for a worker is not given the keys that later writes mi
 test("a peer's clock delays the retention of a retry's record by at most 30 days", () => {
   const day = 86_400_000 * REVISIONS_PER_MS;
   const startWith = (upperMedian: number): number => {
-    const host = { clockLag: 0, clusterClocks: { upperMedian } } as GroupHost;
+    const host = { clockLag: 0, clusterClocks: { upperMedian }, groups: [] } as unknown as GroupHost;
     return new EvaluationState({} as Engine, {} as ValueValidator, host).retentionStart(day);
   };
   assert.deepEqual([0, 3 * day, 400 * day].map(startWith), [day, 3 * day, 31 * day]);

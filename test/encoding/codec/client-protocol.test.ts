@@ -43,8 +43,8 @@ test('a 64-bit field of 2^53 or more is a protocol error, never rounded', () => 
 });
 
 test('unknown fields are skipped and not kept', () => {
-  // Field 1 = 9, then the unknown fields 31 (varint) and 30 (bytes).
-  const message = Uint8Array.of(0x08, 9, 0xf8, 0x01, 5, 0xf2, 0x01, 2, 1, 2);
+  // Field 1 = 9, then the unknown fields 1,023 (varint) and 1,022 (bytes).
+  const message = Uint8Array.of(0x08, 9, 0xf8, 0x3f, 5, 0xf2, 0x3f, 2, 1, 2);
   const request = decodeRequest(message, 0, message.length);
   assert.equal(request.id, 9);
   assert.equal(request.body, undefined);
