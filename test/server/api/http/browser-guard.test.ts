@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { BrowserGuard, type BrowserGuardOptions } from '../../../../src/server/api/http/browser-guard.js';
 import { hostName } from '../../../../src/base/host-name.js';
-import type { HttpRequest, HttpResponse } from '../../../../src/ports/http.js';
+import type { HttpResponse } from '../../../../src/ports/http.js';
 
 const LOOPBACK = [127, 0, 0, 1];
 const ELSEWHERE = [10, 0, 0, 7];
@@ -26,12 +26,7 @@ function verdict(
   const response = { getRemoteAddress: () => Uint8Array.from(from).buffer };
   const guard = new BrowserGuard(options);
   const { host = '', origin = '', 'sec-fetch-site': fetchSite = '' } = headers;
-  const refusal = guard.refusal(
-    { host, origin, fetchSite },
-    request as unknown as HttpRequest,
-    response as unknown as HttpResponse,
-    needsToken,
-  );
+  const refusal = guard.refusal({ host, origin, fetchSite }, request, response as unknown as HttpResponse, needsToken);
   return refusal?.code ?? 'ok';
 }
 
