@@ -287,6 +287,9 @@ function withUser(
   return isSame ? null : { ...set, users: withEntry(set.users, user) };
 }
 
+/** A keep-alive of the etcd API accepts a login for this long after its expiry, so a revocation must last as long. */
+export const LOGIN_GRACE_MS = 60_000;
+
 function withoutToken(
   set: AuthConfig,
   { id, expiresAtMs, user }: Extract<AccessChange, { what: 'no-token' }>,
@@ -296,7 +299,7 @@ function withoutToken(
   if (tokens.length < set.tokens.length) return { ...set, tokens };
   // An external issuer may choose ids that look like those of listed tokens.
   if (set.revoked.some((each) => each.id === id)) return null;
-  const revoked = set.revoked.filter((each) => each.expiresAtMs > nowMs);
+  const revoked = set.revoked.filter((each) => each.expiresAtMs + LOGIN_GRACE_MS > nowMs);
   if (user === undefined) return { ...set, revoked: [...revoked, { id, expiresAtMs }] };
   const ofOthers = revoked.filter((each) => each.user !== user);
   if (revoked.length - ofOthers.length < MAX_REVOKED_OF_USER) {

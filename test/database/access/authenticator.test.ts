@@ -279,3 +279,15 @@ test('a node that has lost what it knew of users wants to hear of them first', (
   known.confirmed(now);
   assert.equal(known.isRequired, false);
 });
+
+test('a revocation outlasts its login by the time in which keep-alives still accept that login', () => {
+  const access = peopledAccess();
+  const revoke = (id: string, leftMs: number) =>
+    access.apply({ what: 'no-token', id, nowMs: access.now, expiresAtMs: access.now + leftMs })!.revoked;
+  revoke('past-grace', -120_000);
+  revoke('in-grace', -30_000);
+  assert.deepEqual(
+    revoke('valid', 1000).map(({ id }) => id),
+    ['in-grace', 'valid'],
+  );
+});

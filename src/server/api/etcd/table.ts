@@ -2,6 +2,7 @@
 // from this table.
 
 import { CairnError } from '../../../base/errors.js';
+import { LOGIN_GRACE_MS } from '../../../database/access/auth-config.js';
 import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnNames } from '../operations/etcd-write.js';
 import { CONCURRENCY_METHODS } from './concurrency.js';
 import { AUTH_METHODS } from './auth/auth-methods.js';
@@ -93,7 +94,7 @@ export const METHODS: Readonly<Record<string, Method>> = {
     request: 'LeaseKeepAliveRequest',
     response: 'LeaseKeepAliveResponse',
     // etcd checks no token here, so some clients log in again only after another call has failed.
-    loginGraceMs: 60_000,
+    loginGraceMs: LOGIN_GRACE_MS,
     open: (stream, { etcd }, { identity }) => etcd.leases(identity).keepAliveStream(stream),
   }),
   '/etcdserverpb.Lease/LeaseTimeToLive': method({

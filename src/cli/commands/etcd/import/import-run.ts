@@ -1,5 +1,5 @@
 // One run of `cairn etcd import`. A run stores no checkpoint. It begins by comparing all keys, so it continues after
-// any interruption. Following only keeps the differences few: the run that finishes relies on no earlier run.
+// any interruption. Following only reduces the work of `--finish`, which compares all keys itself.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ConflictError } from '../../../../client/errors.js';
@@ -54,9 +54,11 @@ export class ImportRun {
     const copiedRevision = await this.#copy({ verifies: true });
     const leases = await copyLeases(this.#source, this.#target);
     const { keys, revision: sourceRevision } = await this.#source.count();
-    if (sourceRevision > copiedRevision) await this.#applyExpiries(copiedRevision, sourceRevision);
+    await this.#applyExpiries(copiedRevision, sourceRevision);
     const found = await this.#target.count();
     if (found !== keys) throw conflict(`expected the ${keys} keys of etcd, found ${found}`);
+    // Counting a large target takes time, in which a forgotten client may have written to the source.
+    await this.#applyExpiries(sourceRevision, await this.#source.revision());
     return { keys, leases, sourceRevision, revision: await this.#target.open(sourceRevision) };
   }
 
@@ -113,6 +115,7 @@ export class ImportRun {
 
   /** Leases still expire after their clients have stopped. Each revision of etcd has at least one event. */
   async #applyExpiries(after: number, upTo: number): Promise<void> {
+    if (upTo <= after) return;
     for await (const changes of this.#source.watch(after, { prevKv: true, timeoutMs: CATCH_UP_TIMEOUT_MS })) {
       const write = changes.events.find((event) => !mayBeExpiry(event));
       if (write) throw conflict(`expected no more writes to etcd, found a change of ${quoted(write.kv.key)}`);
