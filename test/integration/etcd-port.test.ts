@@ -66,10 +66,11 @@ test('the etcd port with TLS and users', async (t) => {
     connect(t, url, { ca: authority.cert, ...shown });
   const anonymous = await clientWith({});
 
-  await t.test('an anonymous client may only check the health', async () => {
-    const names = ['Range', 'Put', 'Txn', 'Watch', 'LeaseKeepAlive', 'LeaseLeases', 'Status', 'MemberList'] as const;
+  await t.test('an anonymous client may only check the health and list the members', async () => {
+    const names = ['Range', 'Put', 'Txn', 'Watch', 'LeaseKeepAlive', 'LeaseLeases', 'Status'] as const;
     for (const name of names) await assert.rejects(anonymous.call(name, {}), NO_USER);
     await anonymous.call('HealthCheck', {});
+    assert.deepEqual((await anonymous.call('MemberList', {})).members[0]!.clientURLs, [url]);
   });
 
   await t.test('a token names the user', async () => {
@@ -142,6 +143,23 @@ test('the etcd port with TLS and users', async (t) => {
     assert.match(await etcdctl('endpoint', 'status', '--cluster'), /3\.5\.13/);
     await etcdctl('endpoint', 'health');
     await assert.rejects(etcdctl('get', '/bob'), /Error: etcdserver: permission denied/);
+  });
+
+  await t.test('etcdctl finds the members before it logs in with a password', { skip }, async () => {
+    const options = ['--cacert', file('ca.crt'), '--user', 'root:correct horse', '--endpoints', url];
+    const timeouts = ['--dial-timeout', '60s', '--command-timeout', '60s'];
+    const words = [...options, ...timeouts, 'endpoint', 'status', '--cluster'];
+    assert.match((await promisify(execFile)('etcdctl', words)).stdout, /3\.5\.13/);
+  });
+
+  const noPython = spawnSync('/usr/bin/python3', ['-c', 'import etcd3']).status !== 0 && 'python3-etcd3 is missing';
+  await t.test('python-etcd3 logs in over TLS, where it sends its token twice', { skip: noPython }, async () => {
+    const program = `import etcd3, sys
+etcd = etcd3.client("127.0.0.1", int(sys.argv[1]), ca_cert=sys.argv[2], user="root", password="correct horse")
+etcd.put("/python", "yes")
+print(etcd.get("/python")[0].decode())`;
+    const words = ['-c', program, String(node.running.etcdPort), file('ca.crt')];
+    assert.equal((await promisify(execFile)('/usr/bin/python3', words)).stdout, 'yes\n');
   });
 
   await t.test('an anonymous stream ends when authentication is turned on', async () => {

@@ -128,7 +128,10 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   }
 
   get #token(): string {
-    return this.call.header('token') || this.call.header('authorization').replace(/^bearer /i, '');
+    const tokens = this.call.header('token') || this.call.header('authorization').replace(/^bearer /i, '');
+    // python-etcd3 sends the header twice over TLS, and repeated headers arrive as a list. etcd uses the first value.
+    const comma = tokens.indexOf(',');
+    return comma === -1 ? tokens : tokens.slice(0, comma);
   }
 
   get #credential(): Credential {
@@ -141,11 +144,11 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
     return this.host.admission.refusal(this.identity, this.method);
   }
 
-  /** Charges a request to the client's rate limit. */
+  /** Charges a request to the client's rate limit. Health checks and logins are exempt. */
   protected rateRefusal(request: object): CairnError | null {
     const { admission, clock } = this.host;
     const allowance = admission.allowance(this.identity, this.#connection.network);
-    if (allowance === null || this.isPublic) return null;
+    if (allowance === null || (this.isPublic && this.method.traffic === 'management')) return null;
     const refusal = allowance.take(clock.monotonicMs());
     if (refusal === null) allowance.charge(this.method.cost?.(request) ?? 1);
     return refusal;

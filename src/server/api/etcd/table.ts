@@ -119,7 +119,8 @@ export const METHODS: Readonly<Record<string, Method>> = {
   '/etcdserverpb.Cluster/MemberList': method({
     label: 'member_list',
     traffic: 'other',
-    right: 'user',
+    // Patroni and `etcdctl --cluster` request the list before they log in.
+    right: 'anybody',
     request: 'Empty',
     response: 'MemberListResponse',
     async call(_, { etcd, members }, { authority }) {
