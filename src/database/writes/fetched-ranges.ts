@@ -9,11 +9,11 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
-import { Slice } from '../../ports/slice.js';
 import type { Group } from '../../replication/groups/group.js';
 import { RowReader } from '../../replication/groups/rows.js';
 import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { visitRows } from '../../storage/engine/visit-rows.js';
 import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf } from '../../storage/lsm/row-key.js';
 import { keyName } from '../commands/key.js';
@@ -130,24 +130,15 @@ export class FetchedRanges {
     const spaces = [spaceOf(replicaId, namespace)];
     const cursor = engine.scan({ spaces, startKey, endKey, at, expiryAt: appliedRevision });
     const pin = at === LATEST ? null : engine.pinRevision(at);
-    const slice = new Slice(clock);
     try {
-      while (range.isWhole) {
-        while (!(range.scanned.length === 0 ? cursor.seekToFirst() : cursor.next())) {
-          await cursor.load();
-          if (slice.isOver) await slice.turn();
-        }
-        if (!cursor.valid) return;
-        const key = cursor.key.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength);
-        const record = cursor.value.subarray(cursor.valueStart, cursor.valueStart + cursor.valueLength);
+      await visitRows(cursor, clock, (key, record) => {
         this.#add(range, copyRow(key, record, cursor.revision, wanted));
-        if (slice.step()) await slice.turn();
-      }
+        return range.isWhole;
+      });
     } finally {
       // The installation of a snapshot can override the pin.
       range.isHistoryGone = at < engine.keptFrom;
       pin?.release();
-      cursor.close();
     }
   }
 

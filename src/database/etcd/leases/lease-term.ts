@@ -2,9 +2,9 @@ import { CairnError } from '../../../base/errors.js';
 import { ETCD_LEASES } from '../../../base/etcd-keys.js';
 import type { KeyRange } from '../../../base/key-ranges.js';
 import { sleep } from '../../../ports/backoff.js';
-import { Slice } from '../../../ports/slice.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { Group } from '../../../replication/groups/group.js';
+import { visitRows } from '../../../storage/engine/visit-rows.js';
 import { hasEtcdFields, isTombstone } from '../../../storage/lsm/record.js';
 import { ATTACHMENTS, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import { attachmentsOf, leaseIdOfName, leaseNameOfKey, ttlSecondsOf } from '../../commands/etcd/layout.js';
@@ -143,22 +143,10 @@ export class LeaseTerm {
     const { engine, clock, host } = this.#options;
     const { replicaId, appliedRevision: at } = this.#group;
     const cursor = engine.scan({ spaces: [spaceOf(replicaId, namespace)], ...range, at, expiryAt: at });
-    const slice = new Slice(clock);
-    try {
-      for (let isFirst = true; this.isCurrent; isFirst = false) {
-        while (!(isFirst ? cursor.seekToFirst() : cursor.next())) {
-          await cursor.load();
-          if (slice.isOver) await slice.turn();
-        }
-        if (!cursor.valid) return;
-        const { key, keyStart, keyLength, value, valueStart, valueLength, revision } = cursor;
-        const row = { bytes: value, recordStart: valueStart, recordLength: valueLength, revision };
-        visit(key.subarray(keyStart, keyStart + keyLength), row);
-        if (slice.step()) await slice.turn();
-      }
-      throw host.notServing(this.#group);
-    } finally {
-      cursor.close();
-    }
+    await visitRows(cursor, clock, (key, record) => {
+      visit(key, { bytes: record, recordStart: 0, recordLength: record.length, revision: cursor.revision });
+      return this.isCurrent;
+    });
+    if (!this.isCurrent) throw host.notServing(this.#group);
   }
 }
