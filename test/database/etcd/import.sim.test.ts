@@ -4,6 +4,7 @@ import { IMPORT_ACTION, type EtcdResult, type EtcdWrite } from '../../../src/enc
 import type { Fields } from '../../../src/encoding/codec/etcd-protocol.js';
 import { changes, complete, LEASE } from '../../cli/commands/etcd/keyspace-node.js';
 import { LeaseWorld } from './leases/lease-world.js';
+import { ALL, span, WatchClient } from './watch/watch-world.js';
 
 const BEGIN = { importStep: { action: IMPORT_ACTION.begin, source: 'e1' } };
 const ABORT = { importStep: { action: IMPORT_ACTION.abort } };
@@ -54,4 +55,19 @@ test('Rule etcd-imports-are-exclusive: only the newest run writes, and never to 
     await assert.rejects(write(world, 'b', late), { code: 'precondition_failed' });
   }
   assert.deepEqual(await world.keys(), ['key']);
+});
+
+test('Rule etcd-imports-are-exclusive: an earlier watch ends without an event of the import', async (t) => {
+  const world = await LeaseWorld.start(t, { nodes: 4 });
+  const clients = world.cluster.hosts.map((host) => new WatchClient(host, null));
+  const idle = new WatchClient(world.follower, null);
+  for (const client of clients) await world.run(client.create(ALL));
+  await world.run(idle.create(span('other')));
+  await write(world, 'a', BEGIN);
+  await write(world, 'a', changes({ key: '1' }));
+  await world.pass(6000);
+  for (const client of [...clients, idle]) {
+    assert.deepEqual(client.story(), []);
+    assert.match(String(client.error), /is closed/);
+  }
 });

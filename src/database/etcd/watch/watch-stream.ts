@@ -58,6 +58,8 @@ export class WatchStream implements RequestHandler<WatchRequest> {
   #timer: Timer;
   #nextId = 0;
   #positionRevision: Revision = 0;
+  /** No import had the keyspace closed at this revision. */
+  #openRevision: Revision = 0;
   #owesProgress = false;
   #isClosed = false;
 
@@ -132,6 +134,14 @@ export class WatchStream implements RequestHandler<WatchRequest> {
     this.#positionRevision = Math.max(this.#positionRevision, revision);
   }
 
+  /** Rejects if an import that began at or before `revision` is unfinished (rule etcd-imports-are-exclusive). */
+  async #requireOpen(revision: Revision): Promise<void> {
+    const { keyspace } = this.#options;
+    const { appliedRevision, isPresent } = keyspace.group;
+    const isOpenHere = isPresent && revision <= appliedRevision && (await keyspace.localPosition()) !== null;
+    this.#openRevision = isOpenHere ? appliedRevision : (await this.#position('latest')).revision;
+  }
+
   // --- Creating and cancelling watchers.
 
   async #create(request: WatchCreateRequest): Promise<void> {
@@ -191,6 +201,8 @@ export class WatchStream implements RequestHandler<WatchRequest> {
 
   async #deliver(watcher: Watcher, changes: readonly Change[]): Promise<void> {
     this.#options.keyspace.requireUsable();
+    const newest = changes.reduce((highest, { revision }) => Math.max(highest, revision), 0);
+    if (newest > this.#openRevision) await this.#requireOpen(newest);
     const error = (await this.#events.send(watcher, changes).catch(errorOrThrow)) ?? watcher.watch.refusal;
     // The cancellation must be the next response, because it makes the client discard incomplete fragments.
     if (error instanceof CairnError) await this.#cancel(watcher, error);
@@ -244,7 +256,9 @@ export class WatchStream implements RequestHandler<WatchRequest> {
   async #notify(): Promise<void> {
     if (this.#isClosed) return;
     this.#timer = this.#scheduleNotify();
-    this.#options.keyspace.requireUsable();
+    const { keyspace } = this.#options;
+    keyspace.requireUsable();
+    if (keyspace.group.isCurrent && this.#passes.watchers.size > 0) await this.#requireOpen(this.#openRevision);
     if (this.#owesProgress) await this.#reportProgress();
     const watchers = [...this.#passes.watchers.values()].filter(({ wantsProgress }) => wantsProgress);
     if (watchers.length === 0) return;
