@@ -40,7 +40,10 @@ export async function checkBackup(nodes: Nodes, address: string, { state, featur
   await restore(nodes, address);
   const client = nodes.client(TODAY);
   const copied = Object.entries(state).filter(([, { revision }]) => revision <= backupRevision!);
-  assertRestored(await readState(client), Object.fromEntries(copied));
+  const found = await readState(client);
+  // A restore compacts the etcd keyspace, which changes its state.
+  const compacted = features!.etcdKeys && { 'state{etcd}': found['state{etcd}']! };
+  assertRestored(found, { ...Object.fromEntries(copied), ...compacted });
   await checkRestoredUsers(nodes, users);
   for (const prefix of features!.indexed ?? []) await checkIndexes(nodes, prefix);
   assert.deepEqual(withoutVersions(await nodes.ask('http', 'GET', '/schemas')), withoutVersions(features!.schemas));
@@ -80,8 +83,10 @@ async function checkWritesGoOn(client: CairnClient, { state }: Written): Promise
     assert.deepEqual(await client.get(key), { value: key, revision });
   };
   await Promise.all(keys.map(check));
-  // It locks every old key that it compares, so it fails if an old lock never ends.
-  const compare = Object.entries(state).map(([key, { revision }]) => ({ key: Buffer.from(key, 'latin1'), revision }));
+  // It locks every old key that it compares, so it fails if an old lock never ends. An etcd key cannot be locked.
+  const compare = Object.entries(state)
+    .filter(([key]) => !key.includes('{etcd}'))
+    .map(([key, { revision }]) => ({ key: Buffer.from(key, 'latin1'), revision }));
   assert.ok((await client.txn({ compare, success: [{ increment: `${LATER}count` }] })).succeeded);
 }
 

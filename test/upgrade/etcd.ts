@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import type { MirrorStatusJson } from '../../src/base/mirror-json.js';
 import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.js';
+import type { CairnClient } from '../../src/client/index.js';
+import { ALL_ETCD_KEYS } from '../../src/database/commands/etcd/layout.js';
 import { changes, LEASE, LIST, listed, type Listed } from '../cli/commands/etcd/keyspace-node.js';
 import { until } from '../integration/data-directory.js';
 import { TODAY, type Build } from './builds.js';
@@ -53,4 +55,37 @@ export function untilStandbyIsRefused(standby: Nodes): Promise<void> {
 
 export async function checkKeyspace(nodes: Nodes, expected: Listed): Promise<void> {
   assert.deepEqual(listed(await writeEtcd(nodes.client(TODAY), LIST)), expected);
+}
+
+/** Like `Listed`, but JSON can hold its lease ids. */
+export type EtcdKeys = Record<string, Omit<Listed[string], 'lease'> & { readonly lease: string }>;
+
+export async function enableWithLease(nodes: Nodes): Promise<void> {
+  await nodes.ask('management', 'POST', '/etcd/enable');
+  await writeEtcd(nodes.client(TODAY), { grant: { ID: LEASE, TTL: 86_400 } });
+}
+
+/** Each call also raises the version of the key `shared`. Resolves with all keys. */
+export async function writeEtcdKeys(nodes: Nodes, prefix: string): Promise<EtcdKeys> {
+  const client = nodes.client(TODAY);
+  const [leased, freed, gone] = [`${prefix}leased`, `${prefix}freed`, `${prefix}gone`];
+  await writeEtcd(client, changes({ [leased]: '{"a":1}', [freed]: '1', [gone]: '1' }, LEASE));
+  await writeEtcd(client, changes({ [freed]: '\xff\0', [gone]: null, shared: prefix }));
+  return readEtcdKeys(client);
+}
+
+/** Changes the keys, so it must be the last check of these nodes. */
+export async function checkEtcdKeys(nodes: Nodes, expected: EtcdKeys): Promise<void> {
+  const client = nodes.client(TODAY);
+  assert.deepEqual(await readEtcdKeys(client), expected);
+  await writeEtcd(client, changes({ shared: 'new' }));
+  await writeEtcd(client, { revoke: { ID: LEASE }, writable: [ALL_ETCD_KEYS] });
+  const remaining = await readEtcdKeys(client);
+  assert.deepEqual(Object.keys(remaining), ['log:freed', 'shared', 'table:freed']);
+  assert.deepEqual(remaining['shared'], { ...expected['shared'], value: 'new', version: 3 });
+}
+
+async function readEtcdKeys(client: CairnClient): Promise<EtcdKeys> {
+  const entries = Object.entries(listed(await writeEtcd(client, LIST)));
+  return Object.fromEntries(entries.map(([key, fields]) => [key, { ...fields, lease: String(fields.lease) }]));
 }

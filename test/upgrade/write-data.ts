@@ -10,6 +10,7 @@ import { backUpSettings, backUpTo, startBackup } from './backups.js';
 import { clientUrl, hasFeature, type Build } from './builds.js';
 import { writeEdge } from './edge.js';
 import { FIXTURE_KEY_NAME, keyFlags, writeKeyFile } from './encryption.js';
+import { enableWithLease, writeEtcdKeys, type EtcdKeys } from './etcd.js';
 import { writeFeed } from './feeds.js';
 import { writeIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
@@ -42,6 +43,8 @@ export interface Features {
   readonly indexed?: readonly string[];
   /** Of a paused feed. Its node has the zone `a`, which is the leader zone. Versions below 10 have neither. */
   readonly feedSecret?: string;
+  /** Versions below 14 have no etcd keyspace. */
+  readonly etcdKeys?: EtcdKeys;
 }
 
 interface Answered {
@@ -81,6 +84,9 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   if (users !== null) await writeChanges(nodes, client, 'table:');
   const hasIndexes = hasFeature(build, 'indexes');
   if (hasIndexes) await writeIndexes(nodes, client, 'table:');
+  const hasEtcd = isAlone && hasFeature(build, 'etcd');
+  if (hasEtcd) await enableWithLease(nodes);
+  if (hasEtcd) await writeEtcdKeys(nodes, 'table:');
   if (!isAlone) await replaceNode(nodes, build);
   await flush(nodes);
   const hasBackup = isAlone && users !== null;
@@ -103,6 +109,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
 
   await writeChanges(nodes, client, 'log:');
   if (hasIndexes) await writeIndexes(nodes, client, 'log:');
+  const etcdKeys = hasEtcd ? await writeEtcdKeys(nodes, 'log:') : null;
   if (hasFeed && hasFeature(build, 'mirrors')) await writeEdge(nodes, build);
   const held = await holdLocks(nodes, build);
   const schemas = await nodes.ask('http', 'GET', '/schemas');
@@ -121,6 +128,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
     backupRevision,
     indexed: hasIndexes ? ['table:', 'log:'] : [],
     ...(feedSecret !== null && { feedSecret }),
+    ...(etcdKeys !== null && { etcdKeys }),
   };
   return { state: { ...state, ...last }, absent, history, expiredRevision, features };
 }
