@@ -107,6 +107,14 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     }
     const probe = obstacle === null ? new WriteProbe(client) : undefined;
     const past = await open(span);
+    const run = { beganAt, isDry, say: tell };
+    const keyspace = new KeyspaceRestore(client, {
+      ...run,
+      revision: plan.revision,
+      isWhole: prefix === undefined,
+      open,
+    });
+    if (options.all === true) await keyspace.prepareIfPresent();
     const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;
     const progress = startProgress(terminal, 'restore', total);
     const command =
@@ -120,13 +128,6 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     });
     // Today's schemas may refuse values of the past, after other keys were deleted.
     if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, tell);
-    const run = { beganAt, isDry, say: tell };
-    const keyspace = new KeyspaceRestore(client, {
-      ...run,
-      revision: plan.revision,
-      isWhole: prefix === undefined,
-      open,
-    });
     let result: Written;
     try {
       result = await writePast(client, past, { ...run, isSameCluster, gate, probe, keyspace, progress });

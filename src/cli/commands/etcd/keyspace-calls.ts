@@ -31,6 +31,17 @@ export async function keyspaceRevision(client: CairnClient): Promise<number | nu
   }
 }
 
+export type KeyspaceState = 'disabled' | 'open' | 'importing';
+
+export async function keyspaceState(client: CairnClient): Promise<KeyspaceState> {
+  try {
+    return (await keyspaceRevision(client)) === null ? 'disabled' : 'open';
+  } catch (error) {
+    throwUnless('importing', error);
+    return 'importing';
+  }
+}
+
 export function throwUnless(reason: EtcdReason, error: unknown): void {
   if (!(error instanceof ClientError) || error.extra['etcd'] !== reason) throw error;
 }

@@ -2,24 +2,39 @@
 // the leases. So the first line of the keyspace enables it, and each key is written with the fields of its line. The
 // leases come last, so that each has its full ttl however long the restore takes. A final Compact makes clients list
 // again. Every step is safe to repeat.
+//
+// A backup from the time of an import has an incomplete copy. The restore then writes its keys as a run of that import,
+// and leaves the keyspace closed. `cairn etcd import --finish` deletes surplus keys and copies the leases.
 
 import { startsWith } from '../../../base/bytes.js';
 import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE, etcdKindOf } from '../../../base/etcd-keys.js';
 import { ALL_KEYS, keyBehind, without, type KeyRange } from '../../../base/key-ranges.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
 import type { CairnClient } from '../../../client/index.js';
-import { etcdKeyOf, leaseIdOf, NO_LEASE } from '../../../database/commands/etcd/layout.js';
+import { etcdError } from '../../../database/commands/etcd/errors.js';
+import { etcdKeyOf, leaseIdOf, NO_LEASE, type UnfinishedImport } from '../../../database/commands/etcd/layout.js';
 import { MIN_LEASE_SECONDS } from '../../../database/commands/etcd/leases.js';
 import { storedType } from '../../../database/commands/put.js';
 import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
 import type { PastItem, PastValue } from '../../../streams/backup/format/file-reader.js';
 import type { Difference } from '../../../streams/backup/restore/differences.js';
 import type { PastState } from '../../../streams/backup/restore/past-state.js';
-import { missingRight } from '../../exit-code.js';
+import { missingRight, UsageError } from '../../exit-code.js';
 import { revisionNow } from '../backup/present-keys.js';
-import { enableKeyspace, keyspaceRevision, throwUnless, writeEtcd } from './keyspace-calls.js';
+import { Target } from './import/target.js';
+import {
+  enableKeyspace,
+  keyspaceRevision,
+  keyspaceState,
+  throwUnless,
+  writeEtcd,
+  type KeyspaceState,
+} from './keyspace-calls.js';
 
 const GRANTS_AT_ONCE = 500;
+const STATE_RANGE: KeyRange = { startKey: ETCD_STATE, endKey: keyBehind(ETCD_STATE) };
+const UNFINISHED = 'the backup has an unfinished import of etcd';
+const HOW_TO_OPEN = 'To open it, run `cairn etcd import --from URL --finish`, or `cairn etcd import --abort`';
 
 export interface KeyspaceRestoreOptions {
   /** The revision of the backup that is restored. */
@@ -39,7 +54,10 @@ export class KeyspaceRestore {
   readonly #client: CairnClient;
   readonly #options: KeyspaceRestoreOptions;
   /** Null until the cluster was asked. */
-  #isEnabled: boolean | null = null;
+  #state: KeyspaceState | null = null;
+  #isPrepared = false;
+  /** Set if the backup has an unfinished import. */
+  #import: Target | null = null;
   /** How far the revisions of the cluster are behind the revision of the backup. */
   #lag = 0;
   readonly #ttlSeconds = new Map<LeaseId, number>();
@@ -50,13 +68,42 @@ export class KeyspaceRestore {
     this.#options = options;
   }
 
+  /** Lets a restore of all keys fail before its first write, if the keyspace of the cluster cannot take the backup. */
+  async prepareIfPresent(): Promise<void> {
+    if ((await this.#client.getRaw(ETCD_STATE)) !== null) await this.#prepare();
+  }
+
+  /** Reads the backup's state separately, because its last change may come after the keys. */
+  async #prepare(): Promise<void> {
+    if (this.#isPrepared) return;
+    this.#isPrepared = true;
+    const { isDry, open, say } = this.#options;
+    this.#state ??= await keyspaceState(this.#client);
+    const unfinished = await unfinishedImport(await open(STATE_RANGE));
+    if (unfinished === null && this.#state === 'importing') throw new UsageError(etcdError('importing').message);
+    if (unfinished === null) return;
+    this.#import = new Target(this.#client);
+    if (isDry) return say(`${UNFINISHED}, so the restore would close the etcd keyspace, or fail if it is in use`);
+    await this.#import.begin(unfinished.source, 0).catch((error: Error) => {
+      error.message = `${UNFINISHED}: ${error.message}. Choose another time with --to, or other keys with --prefix`;
+      throw error;
+    });
+    this.#state = 'importing';
+  }
+
+  get #isEnabled(): boolean {
+    return this.#state !== 'disabled';
+  }
+
   /** Removes the state and the leases from a page. When it resolves, the cluster accepts the page's etcd keys. */
   async admit(page: readonly Difference[]): Promise<readonly Difference[]> {
     if (page.every(({ past }) => etcdKindOf(past.key) === null)) return page;
-    this.#isEnabled ??= (await keyspaceRevision(this.#client)) !== null;
+    this.#state ??= await keyspaceState(this.#client);
+    if (this.#options.isWhole || page.some(({ past }) => etcdKindOf(past.key) === 'key')) await this.#prepare();
     const admitted: Difference[] = [];
     for (const difference of page) {
       const { key, value } = difference.past;
+      if (this.#import !== null && value === null && etcdKindOf(key) === 'key') continue;
       const isReserved = etcdKindOf(key) === 'reserved' && (value === null ? this.#isEnabled : 'etcd' in value);
       if (!isReserved) admitted.push(difference);
       if (value?.etcd === undefined || (isReserved && !this.#options.isWhole)) continue;
@@ -78,7 +125,7 @@ export class KeyspaceRestore {
         error.message = `the backup has an etcd keyspace, which cannot be enabled here: ${error.message}`;
         throw error;
       });
-      this.#isEnabled = true;
+      this.#state = 'open';
     }
     this.#lag = Math.max(0, revision - (await revisionNow(this.#client, key)));
     if (this.#lag === 0) return;
@@ -90,7 +137,7 @@ export class KeyspaceRestore {
   async put(userKey: Uint8Array, { bytes, contentType, etcd }: PastValue): Promise<'written' | 'same'> {
     const { beganAt, isDry } = this.#options;
     const { createRevision, version, lease } = etcd!;
-    if (isDry && !this.#isEnabled) return 'written';
+    if (isDry && this.#state !== 'open') return 'written';
     const restore = {
       key: etcdKeyOf(userKey),
       value: bytes,
@@ -101,14 +148,17 @@ export class KeyspaceRestore {
       unchangedSince: beganAt ?? 0,
       isDry,
     };
-    const { isSame } = await writeEtcd(this.#client, { restore });
+    const { isSame } = await writeEtcd(this.#client, { restore, importRun: this.#import?.run ?? '' });
     if (lease !== NO_LEASE) this.#leasesToGrant.add(lease);
     return isSame === true ? 'same' : 'written';
   }
 
   /** Call it after the last key. */
   async finish(): Promise<void> {
-    if (!this.hasBegun || this.#options.isDry) return;
+    const { isDry, say } = this.#options;
+    if (isDry) return;
+    if (this.#import !== null) return say(`${UNFINISHED}, so the restored etcd keyspace is closed. ${HOW_TO_OPEN}`);
+    if (!this.hasBegun) return;
     const ids = [...this.#leasesToGrant];
     if (ids.some((id) => !this.#ttlSeconds.has(id))) await this.#readTtls();
     for (let i = 0; i < ids.length; i += GRANTS_AT_ONCE) {
@@ -116,7 +166,7 @@ export class KeyspaceRestore {
     }
     const revision = (await keyspaceRevision(this.#client))!;
     await writeEtcd(this.#client, { compact: { revision } }).catch((error: unknown) => throwUnless('compacted', error));
-    this.#options.say(`the etcd keyspace is compacted at revision ${revision}, so that its clients list again`);
+    say(`the etcd keyspace is compacted at revision ${revision}, so that its clients list again`);
   }
 
   async #grant(id: LeaseId): Promise<void> {
@@ -147,15 +197,22 @@ export async function checkKeyspaceRights(
   const mayWrite = without(ETCD_KEYS, write).length === 0;
   if ((mayWrite && isAdmin) || !(await includesKeyspace(scope))) return;
   if (!mayWrite) throw missingRight('write', 'write all keys under "{etcd}", which a restore of any etcd key needs');
-  if ((await keyspaceRevision(client)) === null) throw missingRight('admin', 'enable the etcd keyspace');
+  if ((await keyspaceState(client)) === 'disabled') throw missingRight('admin', 'enable the etcd keyspace');
 }
 
 async function includesKeyspace({ span, isWhole, open }: Scope): Promise<boolean> {
-  const state = { startKey: ETCD_STATE, endKey: keyBehind(ETCD_STATE) };
-  const keys = isWhole ? state : without(span, without(ALL_KEYS, [ETCD_KEYS]))[0];
+  const keys = isWhole ? STATE_RANGE : without(span, without(ALL_KEYS, [ETCD_KEYS]))[0];
   if (keys === undefined) return false;
   for await (const { value } of itemsOf(await open(keys))) if (value?.etcd !== undefined) return true;
   return false;
+}
+
+async function unfinishedImport(state: PastState): Promise<UnfinishedImport | null> {
+  for await (const { value } of itemsOf(state)) {
+    if (value?.etcd === undefined) continue;
+    return (JSON.parse(Buffer.from(value.bytes).toString()) as { import?: UnfinishedImport }).import ?? null;
+  }
+  return null;
 }
 
 async function* itemsOf(first: PastState): AsyncGenerator<PastItem> {

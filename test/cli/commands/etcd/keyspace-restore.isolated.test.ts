@@ -4,6 +4,7 @@ import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.js';
 import { MemoryTarget } from '../../../../sim/ports/memory-target.js';
 import { Prng } from '../../../../sim/prng.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
+import { Target } from '../../../../src/cli/commands/etcd/import/target.js';
 import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
 import type { CairnClient } from '../../../../src/client/index.js';
 import type { EtcdResult, EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.js';
@@ -146,6 +147,44 @@ test('a cluster whose clock is behind keeps the order of create_revisions, and t
   assert.match((await cairn('restore', folderOf(t, backup), '--to', 'newest')).err, /ms behind the backup/);
   const { a, b } = await list();
   assert.deepEqual([a!.createRevision - b!.createRevision, a!.value], [1, `"${value}"`]);
+});
+
+test('Rule etcd-imports-are-exclusive: a backup of an unfinished import restores a closed keyspace', async (t) => {
+  const line = (key: string, value: unknown, revision: number): string =>
+    JSON.stringify({ key, value, revision, etcd: { createRevision: 2, version: 3, lease: '0' } });
+  const state = (revision: number, run?: string): string =>
+    line('state{etcd}', { compactRevision: revision, import: run && { source: 'e1', run } }, revision);
+  // At revision 20, the restore meets the key before the state. At revision 30, the import has finished.
+  const backup = new MemoryBackup()
+    .base(10, [put('plain', '1', 4), state(5, 'a'), line('{etcd}a', 1, 6)])
+    .changes(10, 30, state(15, 'b'), state(25));
+  const { cairn, run, client, list } = await keyspaceNode(t);
+  const restore = ['restore', folderOf(t, backup), '--to'];
+  const assertRefused = async (words: readonly string[], reason: RegExp): Promise<void> => {
+    await cairn('put', 'plain', '2');
+    const before = (await cairn('range')).out;
+    const { code, err } = await run([...restore, ...words]);
+    assert.match(err, reason);
+    assert.notEqual(code, 0);
+    assert.equal((await cairn('range')).out, before);
+  };
+  for (const words of [['20'], ['10', '--all'], ['20', '--prefix', '{etcd}']]) {
+    assert.match((await cairn(...restore, ...words, '--dry-run')).err, /would close/);
+    assert.match((await cairn(...restore, ...words)).err, /is closed.*--finish/);
+    await assert.rejects(list(), /is closed/);
+  }
+  await assertRefused(['30', '--all'], /is closed/);
+  await cairn(...restore, '30', '--prefix', 's');
+
+  const target = new Target(client);
+  await assert.rejects(target.begin('e2', 0), /expected the etcd cluster e1/);
+  await target.begin('e1', 0);
+  await target.open(0);
+  await cairn('put', '{etcd}b', '1');
+  await assertRefused(['20', '--all'], /unfinished import.*in use/);
+  await assertRefused(['20', '--prefix', '{etcd}b'], /unfinished import.*in use/);
+  await cairn(...restore, '20', '--prefix', 's');
+  assert.deepEqual((await list())['a'], { value: '1', createRevision: 2, version: 3, lease: 0n });
 });
 
 test('a restore changes nothing if its user lacks a right for the etcd keyspace', async (t) => {

@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { MirrorWorld, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { ALL_ETCD_KEYS, userKeyOf } from '../../../../src/database/commands/etcd/layout.js';
 import { systemKey } from '../../../../src/database/commands/key.js';
-import type { EtcdResult, EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.js';
+import { IMPORT_ACTION, type EtcdResult, type EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.js';
 import { recordEtcdFields } from '../../../../src/storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
 import { changes, complete, LEASE, LIST, listed } from '../../../cli/commands/etcd/keyspace-node.js';
@@ -157,3 +157,22 @@ test('a node that does not know its role serves no etcd call', async (t) => {
   node.mirror.role.isKnown = false;
   assert.throws(() => node.etcd.keyspace.requireUsable(), { code: 'unavailable' });
 });
+
+for (const force of [false, true]) {
+  test(`a ${force ? 'forced' : 'planned'} promotion during an import leaves the keyspace closed`, async (t) => {
+    const world = await standby(t);
+    for (const id of [LEASE, 7n]) await keysAfterRevoke(world, id);
+    const step = (action: number, importRun: string): Promise<EtcdResult> =>
+      write(world, complete({ importStep: { action, source: 'e1' }, importRun }));
+    await step(IMPORT_ACTION.begin, 'a');
+    await write(world, complete({ ...changes({ copied: '1' }), importRun: 'a' }));
+    await world.catchUp();
+    if (force) world.cutLink();
+    await world.promote({ force });
+    await assert.rejects(write(world, LIST), /is closed.*--finish/);
+    await assert.rejects(world.run(world.b.node.etcd.keyspace.position(true)), /is closed/);
+    await step(IMPORT_ACTION.begin, 'b');
+    await step(IMPORT_ACTION.open, 'b');
+    assert.deepEqual(Object.keys(listed(await write(world, LIST))), ['copied']);
+  });
+}

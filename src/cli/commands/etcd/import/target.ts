@@ -28,8 +28,8 @@ import { enableKeyspace, throwUnless, writeEtcd } from '../keyspace-calls.js';
 const MAX_SHOWN_KEY_LENGTH = 200;
 
 export class Target {
+  readonly run: string = randomBytes(8).toString('hex');
   readonly #client: CairnClient;
-  readonly #run = randomBytes(8).toString('hex');
 
   constructor(client: CairnClient) {
     this.#client = client;
@@ -107,7 +107,7 @@ export class Target {
   }
 
   #write(write: Fields<EtcdWrite>): Promise<EtcdResult> {
-    return writeEtcd(this.#client, { ...write, importRun: this.#run });
+    return writeEtcd(this.#client, { ...write, importRun: this.run });
   }
 }
 
