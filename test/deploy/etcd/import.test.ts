@@ -51,6 +51,17 @@ test('an import survives a kill and a compaction, and ends with the keys and lea
   for (const key of ['lock/z', 'lock/a', 'lock/z']) await change(etcd, { [key]: '' }, LEASE);
   await change(etcd, { expiring: '1' }, 7n);
 
+  await t.test('a call that fails after more than a minute is repeated', async (t) => {
+    const reader = new Source({ urls: [`http://127.0.0.1:${link.port}`], tls: {}, login: null }, TIMEOUT_MS);
+    afterwards(t, () => reader.close());
+    const revision = await reader.revision();
+    link.cut();
+    const reading = reader.revision();
+    const now = performance.now.bind(performance);
+    t.mock.method(performance, 'now', () => now() + 61_000);
+    assert.equal(await reading, revision);
+  });
+
   await t.test('a key that is too long is named, and --abort empties the keyspace', async () => {
     await change(etcd, { ['x'.repeat(4091)]: '1' });
     assertFailed(await target.run(command), 'usage', /key "xxx.* is too long: expected at most 4090 bytes, found 4091/);
@@ -91,9 +102,11 @@ test('an import survives a kill and a compaction, and ends with the keys and lea
       const stream = new PassThrough();
       return new ImportRun({ stdin: stream, stdout: stream, stderr: stream, environment: {} }, reader, writer).finish();
     };
-    const put = (): Promise<unknown> => change(etcd, { compacted: '2' });
+    const put = (): Promise<number> => change(etcd, { compacted: '2' });
     const revoke = (): Promise<unknown> => etcd.call('LeaseRevoke', { ID: 7n });
     await assert.rejects(finishDuring(put), /found a change of "compacted"/);
+    const compact = async (): Promise<unknown> => etcd.call('Compact', { revision: await put().then(put) });
+    await assert.rejects(finishDuring(compact), /has compacted.*stays closed/);
     await assert.rejects(finishDuring(revoke), /before the last step/);
   });
 

@@ -116,12 +116,16 @@ export class ImportRun {
   /** Leases still expire after their clients have stopped. Each revision of etcd has at least one event. */
   async #applyExpiries(after: number, upTo: number): Promise<void> {
     if (upTo <= after) return;
-    for await (const changes of this.#source.watch(after, { prevKv: true, timeoutMs: CATCH_UP_TIMEOUT_MS })) {
-      const write = changes.events.find((event) => !mayBeExpiry(event));
-      if (write) throw conflict(`expected no more writes to etcd, found a change of ${quoted(write.kv.key)}`);
-      const counted = changes.events.filter(({ kv }) => kv.modRevision <= upTo);
-      await applyEvents(counted, this.#target);
-      if (changes.revision >= upTo) return;
+    try {
+      for await (const changes of this.#source.watch(after, { prevKv: true, timeoutMs: CATCH_UP_TIMEOUT_MS })) {
+        const write = changes.events.find((event) => !mayBeExpiry(event));
+        if (write) throw conflict(`expected no more writes to etcd, found a change of ${quoted(write.kv.key)}`);
+        const counted = changes.events.filter(({ kv }) => kv.modRevision <= upTo);
+        await applyEvents(counted, this.#target);
+        if (changes.revision >= upTo) return;
+      }
+    } catch (error) {
+      throw error instanceof CompactedError ? conflict(`${error.message}, which may have been a write`) : error;
     }
   }
 

@@ -20,6 +20,7 @@ export interface SourceAccess {
   readonly login: { readonly name: string; readonly password: string } | null;
 }
 
+const PEM_START = '-----BEGIN ';
 const NO_PASSWORD = 'other users can see the arguments of a process, so use --from-user NAME with --from-password-file';
 
 export function addSourceOptions(command: Command): Command {
@@ -36,8 +37,10 @@ export function addSourceOptions(command: Command): Command {
 export async function readSourceAccess(terminal: Terminal, flags: SourceFlags): Promise<SourceAccess> {
   const { from, fromCa, fromCert, fromUser: name, fromPasswordFile } = flags;
   if (from === undefined) throw new UsageError('expected --from with the URL of etcd, or --abort');
-  const tls = readTls(flags);
+  // A password may contain a comma, so this check precedes any error that quotes a part of the list.
+  if (from.includes('@')) throw new UsageError(`--from: expected a URL without a login; ${NO_PASSWORD}`);
   const urls = from.split(',').map((text) => parseUrl(text.trim(), (fromCa ?? fromCert) !== undefined));
+  const tls = readTls(flags);
   if (name === undefined) {
     if (fromPasswordFile !== undefined) throw new UsageError('--from-password-file: expected --from-user too');
     return { urls, tls, login: null };
@@ -49,7 +52,6 @@ export async function readSourceAccess(terminal: Terminal, flags: SourceFlags): 
 
 /** Like etcdctl, it also accepts host:port. */
 function parseUrl(text: string, hasTls: boolean): string {
-  if (text.includes('@')) throw new UsageError(`--from: expected a URL without a login; ${NO_PASSWORD}`);
   const url = text.includes('://') ? text : `${hasTls ? 'https' : 'http'}://${text}`;
   if (!/^https?:\/\/[^/?#]+\/?$/.test(url) || !URL.canParse(url)) {
     throw new UsageError(`--from: expected a URL such as https://10.0.0.1:2379, found ${JSON.stringify(text)}`);
@@ -63,8 +65,11 @@ function readTls({ fromCa, fromCert, fromKey }: SourceFlags): ConnectionOptions 
     throw new UsageError('expected both --from-cert and --from-key, found only one of them');
   }
   const files = {
-    ...(fromCa !== undefined && { ca: readPem('from-ca', fromCa) }),
-    ...(fromCert !== undefined && { cert: readPem('from-cert', fromCert), key: readPem('from-key', fromKey!) }),
+    ...(fromCa !== undefined && { ca: readPemBlocks('from-ca', fromCa) }),
+    ...(fromCert !== undefined && {
+      cert: readPemBlocks('from-cert', fromCert),
+      key: readPemBlocks('from-key', fromKey!),
+    }),
   };
   try {
     return { secureContext: createSecureContext(files) };
@@ -72,4 +77,12 @@ function readTls({ fromCa, fromCert, fromKey }: SourceFlags): ConnectionOptions 
     const expected = '--from-cert, --from-key: expected a certificate and its key in PEM format';
     throw new UsageError(`${expected}: ${messageOf(error)}`, { cause: error });
   }
+}
+
+/** Node.js ignores an empty file. For `--from-ca`, it would then trust the public authorities. */
+function readPemBlocks(flag: string, file: string): string {
+  if (file.includes(PEM_START)) throw new UsageError(`--${flag}: expected the name of a file, found its content`);
+  const text = readPem(flag, file);
+  if (!text.includes(PEM_START)) throw new UsageError(`--${flag}: expected PEM format, found no PEM block in ${file}`);
+  return text;
 }

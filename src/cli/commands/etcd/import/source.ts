@@ -128,12 +128,14 @@ export class Source {
 
   /** Until etcd has responded once, each URL gets only one attempt, so that a wrong option fails quickly. */
   async #retried<T>(attempt: (connection: Connection) => Promise<T>): Promise<T> {
-    const deadlineMs = performance.now() + MAX_OUTAGE_MS;
+    let deadlineMs: number | undefined;
     for (let attempts = 1; !this.#isClosed; attempts++) {
       const connection = (this.#connection ??= this.#connect());
       try {
         return await attempt(await connection);
       } catch (error) {
+        // The outage counts from the first failure, because one attempt may take longer than MAX_OUTAGE_MS.
+        deadlineMs ??= performance.now() + MAX_OUTAGE_MS;
         const mayRetry = this.clusterId === '' ? attempts < this.#access.urls.length : performance.now() < deadlineMs;
         if (!mayRetry || !isTransient(error)) throw this.#explained(error);
         if (this.#connection === connection) this.#disconnect();

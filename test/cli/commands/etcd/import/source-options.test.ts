@@ -29,6 +29,9 @@ test('a wrong option of the source is named, and a password in an argument is no
     [{ from: 'http://a:1', fromCa: noPem }, /expected https/],
     [{ from: 'a:1', fromCert: noPem }, /expected both/],
     [{ from: 'a:1', fromCert: noPem, fromKey: noPem }, /PEM format/],
+    [{ from: 'root:secret,1@a:1' }, /without a login(?!.*secret)/],
+    [{ from: 'a:1', fromCa: '/dev/null' }, /no PEM block/],
+    [{ from: 'a:1', fromCert: noPem, fromKey: '-----BEGIN secret' }, /--from-key.*found its content$/],
   ];
   for (const [flags, message] of mistakes) await assert.rejects(read(flags), { name: 'UsageError', message });
 });
