@@ -28,6 +28,9 @@ export const DEFAULT_GRPC_LIMITS = {
   unreadTimeoutMs: 10_000,
   /** How long a new connection may send nothing. In HTTP/1, its first headers may take as long again. */
   prefaceTimeoutMs: 10_000,
+  /** How long `url-authority.ts` waits for a first call to repair, and how much it buffers. */
+  firstCallTimeoutMs: 2000,
+  maxHandshakeBytes: 256 << 10,
   /** How long a connection of HTTP/1 may stay open between two requests. */
   idleTimeoutMs: 600_000,
   /** A connection of HTTP/1 is closed if more requests wait for their responses. */

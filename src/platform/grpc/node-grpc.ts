@@ -14,6 +14,7 @@ import { Http1Connection } from './http1-connection.js';
 import { Http2Call, type CallHost } from './http2-call.js';
 import { NodeJsonCall } from './json-call.js';
 import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from './limits.js';
+import { GO_PREFACE, repairFirstCall } from './url-authority.js';
 
 export interface NodeGrpcOptions {
   /** Default: connections are not encrypted. */
@@ -106,13 +107,18 @@ class NodeGrpcListener implements GrpcListener, CallHost {
     const timer = setTimeout(() => socket.destroy(), this.limits.prefaceTimeoutMs);
     socket.once('close', () => clearTimeout(timer));
     let first = Buffer.alloc(0);
+    const handOver = (bytes: Buffer): void => {
+      socket.pause().unshift(bytes);
+      this.#serveHttp2(socket);
+    };
     const inspect = (chunk: Buffer): void => {
       first = Buffer.concat([first, chunk]);
-      if (first.length < PREFACE_START.length) return void socket.once('data', inspect);
+      const mayBeGo = first.equals(GO_PREFACE.subarray(0, first.length));
+      if (mayBeGo && first.length < GO_PREFACE.length) return void socket.once('data', inspect);
       clearTimeout(timer);
-      if (first.toString('latin1', 0, PREFACE_START.length) !== PREFACE_START) return this.#serveHttp1(socket, first);
-      socket.pause().unshift(first);
-      this.#serveHttp2(socket);
+      if (mayBeGo) repairFirstCall(socket, this.limits, handOver);
+      else if (first.toString('latin1', 0, PREFACE_START.length) === PREFACE_START) handOver(first);
+      else this.#serveHttp1(socket, first);
     };
     socket.once('data', inspect);
   }

@@ -15,8 +15,7 @@ class Etcdctl {
   readonly ended: Promise<unknown>;
 
   constructor(t: TestContext, url: string, command: string, input = '') {
-    // With `http://`, etcdctl 3.4 sends an invalid `:authority` in maintenance calls, which `node:http2` rejects.
-    const options = ['--endpoints', new URL(url).host, '--dial-timeout', '60s', '--command-timeout', '60s'];
+    const options = ['--endpoints', url, '--dial-timeout', '60s', '--command-timeout', '60s'];
     this.child = spawn('etcdctl', [...options, ...command.split(' ')]);
     this.ended = once(this.child, 'close');
     for (const pipe of [this.child.stdout, this.child.stderr]) pipe.on('data', (text) => (this.output += String(text)));
@@ -120,6 +119,7 @@ test('etcdctl', { skip: missing('etcdctl') }, async (t) => {
 
   await t.test('endpoint status, member list, alarm list and defrag', async () => {
     assert.match(await run('endpoint status'), /, 3\.5\.13, .+, true, false, /);
+    assert.match(await run('endpoint status --cluster'), /^http:.+, 3\.5\.13, /);
     assert.match(await run('member list'), /^\w+, started, n1, /);
     assert.equal(await run('alarm list'), '');
     assert.match(await run('defrag'), /^Finished defragmenting/);

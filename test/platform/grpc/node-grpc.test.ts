@@ -21,26 +21,30 @@ const LARGE = encodeEtcd('RangeResponse', { kvs: [{ value: Buffer.alloc(1 << 20)
 async function start(t: TestContext, limits: Partial<GrpcLimits> = {}) {
   const calls = new Map<number, { call: GrpcCall; events: string[] }>();
   const budget = new BodyBudget(BUDGET_BYTES);
-  const listener = await new NodeGrpc({ limits: { sweepMs: 5, ...limits } }).listen('127.0.0.1', 0, {
-    maxMessageBytes: 16 << 20,
-    budget,
-    connectedJson: () => () => assert.fail('expected only gRPC'),
-    connected: () => (call) => {
-      const events: string[] = [];
-      calls.set(call.id, { call, events });
-      return {
-        isPublic: call.header('kind') === 'public',
-        isUnary: call.header('kind') === 'unary',
-        begin() {
-          if (call.header('kind') === 'rejected') call.end({ code: GRPC_CODES.unauthenticated, message: 'no user' });
-        },
-        receive: () => events.push('message'),
-        requestsEnded: () => events.push('end'),
-        fail: ({ code }) => call.end({ code: GRPC_CODES.internal, message: code }),
-        aborted: () => events.push('aborted'),
-      };
+  const listener = await new NodeGrpc({ limits: { sweepMs: 5, firstCallTimeoutMs: 50, ...limits } }).listen(
+    '127.0.0.1',
+    0,
+    {
+      maxMessageBytes: 16 << 20,
+      budget,
+      connectedJson: () => () => assert.fail('expected only gRPC'),
+      connected: () => (call) => {
+        const events: string[] = [];
+        calls.set(call.id, { call, events });
+        return {
+          isPublic: call.header('kind') === 'public',
+          isUnary: call.header('kind') === 'unary',
+          begin() {
+            if (call.header('kind') === 'rejected') call.end({ code: GRPC_CODES.unauthenticated, message: 'no user' });
+          },
+          receive: () => events.push('message'),
+          requestsEnded: () => events.push('end'),
+          fail: ({ code }) => call.end({ code: GRPC_CODES.internal, message: code }),
+          aborted: () => events.push('aborted'),
+        };
+      },
     },
-  });
+  );
   afterwards(t, () => listener.close());
   const url = `http://127.0.0.1:${listener.port}`;
   const client = await connect(t, url);
