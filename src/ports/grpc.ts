@@ -86,6 +86,8 @@ export interface JsonCall extends GrpcCall {
   readonly responseHeaders: Record<string, string>;
   /** Set this to send each message as a line `{"result":...}`. By default, a single message is the whole body. */
   isStream: boolean;
+  /** Set this to translate each sent message into slices of JSON, on demand. By default, a message is JSON already. */
+  toJson: (message: Uint8Array) => Iterable<Uint8Array>;
   /** Ends the call with a short body that is not a message. */
   respond(status: number, body: string): void;
 }

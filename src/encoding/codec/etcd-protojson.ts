@@ -13,6 +13,15 @@ interface Library {
   readonly protojson: typeof ProtoJson;
 }
 
+/** A message whose JSON is being written. */
+interface OpenMessage {
+  readonly type: Protobuf.Type;
+  readonly end: number;
+  previous: Protobuf.Field | null;
+}
+
+/** A slice of JSON ends with the field that reaches this length. */
+const SLICE_LENGTH = 64 << 10;
 /** Matches whole strings too, so that the digits in a string are skipped. */
 const STRING_OR_LONG_INTEGER = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\w.+-])-?\d{16,}(?![\w.])/gs;
 const BASE64 = /^[A-Za-z\d+/]*={0,2}$/;
@@ -42,41 +51,48 @@ export function protobufOfJson(name: MessageName, json: Uint8Array): Uint8Array 
   }
 }
 
-export function jsonOfProtobuf(name: MessageName, message: Uint8Array): Uint8Array {
-  const { root } = (library ??= load());
-  const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
-  return Buffer.from(messageText(root.lookupType(name), new protobuf.Reader(bytes), bytes.length));
-}
-
 /**
- * The library's JSON writer would block the node for seconds on a large range. This writer relies on `encodeEtcd`,
- * which leaves out default values and writes the items of a list in a row. No response has a packed list.
+ * Yields the JSON in slices, which the library's writer cannot do. This writer relies on `encodeEtcd`, which leaves out
+ * default values and writes the items of a list in a row. No response has a packed list.
  */
-function messageText(type: Protobuf.Type, reader: Protobuf.Reader, end: number): string {
-  const { fieldsById } = type;
-  const parts = ['{'];
-  let previous: Protobuf.Field | null = null;
-  while (reader.pos < end) {
-    const field = fieldsById[reader.uint32() >>> 3]!;
-    if (previous !== null) parts.push(previous.repeated && previous !== field ? '],' : ',');
-    if (previous !== field) parts.push('"', field.protoName, field.repeated ? '":[' : '":');
-    parts.push(valueText(field, reader));
-    previous = field;
+export function* jsonOfProtobuf(name: MessageName, message: Uint8Array): Generator<Uint8Array> {
+  const { root } = (library ??= load());
+  const reader = new protobuf.Reader(Buffer.from(message.buffer, message.byteOffset, message.length));
+  const open: OpenMessage[] = [{ type: root.lookupType(name), end: message.length, previous: null }];
+  for (let text = '{'; open.length > 0; text = '') {
+    while (open.length > 0 && text.length < SLICE_LENGTH) text += nextText(open, reader);
+    yield Buffer.from(text);
   }
-  parts.push(previous?.repeated === true ? ']}' : '}');
-  return parts.join('');
 }
 
-function valueText({ type, resolvedType }: Protobuf.Field, reader: Protobuf.Reader): string {
+/** Translates a scalar field, or the start or the end of a message. The innermost message is the last in `open`. */
+function nextText(open: OpenMessage[], reader: Protobuf.Reader): string {
+  const current = open.at(-1)!;
+  const { previous } = current;
+  const listEnd = previous?.repeated === true ? ']' : '';
+  if (reader.pos >= current.end) {
+    open.pop();
+    return `${listEnd}}`;
+  }
+  const field = current.type.fieldsById[reader.uint32() >>> 3]!;
+  current.previous = field;
+  const comma = previous === null ? '' : ',';
+  const start = previous === field ? comma : `${listEnd}${comma}"${field.protoName}":${field.repeated ? '[' : ''}`;
+  const type = field.resolvedType;
+  if (type === null || 'values' in type) return start + scalarText(field, reader);
+  const length = reader.uint32();
+  open.push({ type, end: reader.pos + length, previous: null });
+  return `${start}{`;
+}
+
+function scalarText({ type, resolvedType }: Protobuf.Field, reader: Protobuf.Reader): string {
   if (type === 'int64') return `"${integerOf(reader.int64())}"`;
   if (type === 'bytes') {
     const length = reader.uint32();
     return `"${(reader.buf as Buffer).toString('base64', reader.pos, reader.skip(length).pos)}"`;
   }
   if (resolvedType === null) return JSON.stringify(reader[type as 'bool' | 'string' | 'int32' | 'uint32']());
-  if ('values' in resolvedType) return `"${resolvedType.valuesById[reader.int32()]}"`;
-  const length = reader.uint32();
-  return messageText(resolvedType, reader, reader.pos + length);
+  return `"${(resolvedType as Protobuf.Enum).valuesById[reader.int32()]}"`;
 }
 
 function integerOf({ low, high }: Protobuf.Long): number | bigint {

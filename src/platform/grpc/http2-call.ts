@@ -160,9 +160,8 @@ export class Http2Call implements GrpcCall {
 
   send(message: Uint8Array): boolean {
     if (!this.isOpen) return true;
-    const { length } = message;
-    if (!this.#beginMessage(length)) return false;
-    this.stream.write(this.framed(message), () => this.#wasRead(length));
+    if (!this.#beginMessage(message.length)) return false;
+    this.write(message);
     return true;
   }
 
@@ -170,25 +169,39 @@ export class Http2Call implements GrpcCall {
     if (!this.isOpen) return true;
     if (!this.#beginMessage(message.length)) return false;
     this.#finish(OK_TRAILERS);
-    this.stream.end(this.framed(message));
+    this.writeLast(message);
     return true;
   }
 
   #beginMessage(bytes: number): boolean {
     const host = this.#host;
     if (host.unreadBytes > host.limits.maxUnreadBytes && this.#unreadBytes + bytes > SMALL_MESSAGE_BYTES) return false;
-    host.unreadBytes += bytes;
-    this.#unreadBytes += bytes;
+    this.addUnread(bytes);
     return true;
   }
 
+  /** The message already counts as unread. */
+  protected write(message: Uint8Array): void {
+    const { length } = message;
+    this.stream.write(this.#framed(message), () => this.wasRead(length));
+  }
+
+  protected writeLast(message: Uint8Array): void {
+    this.stream.end(this.#framed(message));
+  }
+
   /** Returns the bytes to write for a message. Sends the headers before the first message. */
-  protected framed(message: Uint8Array): Uint8Array {
+  #framed(message: Uint8Array): Uint8Array {
     if (!this.stream.headersSent) this.stream.respond(RESPONSE_HEADERS, WITH_TRAILERS);
     return withPrefix(message);
   }
 
-  #wasRead(bytes: number): void {
+  protected addUnread(bytes: number): void {
+    this.#host.unreadBytes += bytes;
+    this.#unreadBytes += bytes;
+  }
+
+  protected wasRead(bytes: number): void {
     // The callback of a write may come after the close, which has released all bytes.
     const released = Math.min(bytes, this.#unreadBytes);
     this.#host.unreadBytes -= released;
@@ -245,7 +258,7 @@ export class Http2Call implements GrpcCall {
     const last = calls.pop()!;
     last.#index = this.#index;
     if (last !== this) calls[this.#index] = last;
-    this.#wasRead(this.#unreadBytes);
+    this.wasRead(this.#unreadBytes);
     this.#abort(null);
   }
 

@@ -1,7 +1,12 @@
 // A call in the HTTP format of grpc-gateway 1, which etcd 3.4 and 3.5 use. It inherits all limits and timeouts of a gRPC
 // call, and differs only in how messages and the status are written.
+//
+// A large message is translated into JSON in slices, one in each turn of the event loop. A unary call translates the
+// next slice when its connection has taken the last slice. A stream collects the slices of a message, and writes them
+// as one line and one HTTP chunk, because some clients parse each chunk by itself.
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GRPC_CODES, type GrpcFailure, type JsonCall } from '../../ports/grpc.js';
 import { STATUS_CODES } from '../http/node-http-library.js';
 import { percentEncoded } from './framing.js';
@@ -23,11 +28,16 @@ const HTTP_STATUSES: Readonly<Record<number, number>> = {
 };
 const RESULT_START = Buffer.from('{"result":');
 const RESULT_END = Buffer.from('}\n');
+/** A message up to this size is translated at once. */
+const MAX_UNSLICED_BYTES = 32 << 10;
 
 export class NodeJsonCall extends Http2Call implements JsonCall {
   readonly headerNames: readonly string[];
   readonly responseHeaders: Record<string, string> = { 'content-type': 'application/json' };
   isStream = false;
+  toJson: JsonCall['toJson'] = (message) => [message];
+  /** Resolves when all queued output has been written. Null if no output is queued. */
+  #backlog: Promise<void> | null = null;
 
   constructor(host: CallHost, stream: CallStream, headers: IncomingHttpHeaders) {
     super(host, stream, headers, new JsonSplitter());
@@ -40,10 +50,58 @@ export class NodeJsonCall extends Http2Call implements JsonCall {
     this.end(null);
   }
 
-  /** A response of a stream is one line and one HTTP chunk, because some clients parse each chunk by itself. */
-  protected override framed(message: Uint8Array): Uint8Array {
-    this.#sendHeaders(200, this.isStream ? {} : { 'content-length': message.length });
-    return this.isStream ? Buffer.concat([RESULT_START, message, RESULT_END]) : message;
+  protected override write(message: Uint8Array): void {
+    if (this.#backlog === null && message.length <= MAX_UNSLICED_BYTES) {
+      return this.#writeWhole([...this.toJson(message)], message.length);
+    }
+    const copy = Buffer.from(message);
+    this.#enqueue(() => (this.isStream ? this.#collectSlices(copy) : this.#writeSlices(copy)));
+  }
+
+  protected override writeLast(message: Uint8Array): void {
+    this.write(message);
+    this.sendStatus(null);
+  }
+
+  get #isDisconnected(): boolean {
+    return this.stream.closed || this.stream.destroyed;
+  }
+
+  #enqueue(write: () => Promise<void> | void): void {
+    const backlog = (this.#backlog ?? Promise.resolve()).then(async () => {
+      if (!this.#isDisconnected) await write();
+      if (this.#backlog === backlog) this.#backlog = null;
+    });
+    this.#backlog = backlog;
+  }
+
+  /** The JSON counts as unread instead of its message, which has `messageBytes`. */
+  #writeWhole(slices: readonly Uint8Array[], messageBytes: number): void {
+    const json = Buffer.concat(this.isStream ? [RESULT_START, ...slices, RESULT_END] : slices);
+    this.#sendHeaders(200, this.isStream ? {} : { 'content-length': json.length });
+    this.addUnread(json.length - messageBytes);
+    this.stream.write(json, () => this.wasRead(json.length));
+  }
+
+  async #collectSlices(message: Uint8Array): Promise<void> {
+    const slices: Uint8Array[] = [];
+    for (const slice of this.toJson(message)) {
+      slices.push(slice);
+      await nextTurn();
+      if (this.#isDisconnected) return;
+    }
+    this.#writeWhole(slices, message.length);
+  }
+
+  async #writeSlices(message: Uint8Array): Promise<void> {
+    this.#sendHeaders(200, {});
+    for (const slice of this.toJson(message)) {
+      await new Promise((resolve) => this.stream.write(slice, resolve));
+      // The client makes progress, but the whole message stays in memory until the stream closes.
+      this.wasRead(0);
+      await nextTurn();
+      if (this.#isDisconnected) return;
+    }
   }
 
   protected override sendStatus(failure: GrpcFailure | null): void {
@@ -57,6 +115,11 @@ export class NodeJsonCall extends Http2Call implements JsonCall {
   }
 
   #sendRest(status: number, text: string): void {
+    if (this.#backlog === null) this.#endBody(status, text);
+    else this.#enqueue(() => this.#endBody(status, text));
+  }
+
+  #endBody(status: number, text: string): void {
     this.#sendHeaders(status, { 'content-length': Buffer.byteLength(text) });
     // The headers end the response to a HEAD request.
     if (this.stream.writable) this.stream.end(text);

@@ -42,9 +42,17 @@ test('every field of every etcd response is written as JSON, unless it has its d
     if (!(type instanceof protobuf.Type) || type.name.includes('Request')) continue;
     const name = type.name as MessageName;
     const jsonOf = (message: unknown): unknown =>
-      JSON.parse(Buffer.from(jsonOfProtobuf(name, encodeEtcd(name, message as object))).toString());
+      JSON.parse(Buffer.concat([...jsonOfProtobuf(name, encodeEtcd(name, message as object))]).toString());
     const [message, json] = exampleOf(type, 0);
     assert.deepEqual(jsonOf(message), json);
     assert.deepEqual(jsonOf(Object.fromEntries(type.fieldsArray.map((field) => [field.name, defaultOf(field)]))), {});
   }
+});
+
+test('a large list is written in small slices, also within a nested message', () => {
+  const responseOf = <Key>(key: Key) => ({ kvs: Array.from({ length: 20_000 }, () => ({ key })), more: true });
+  const message = encodeEtcd('TxnResponse', { responses: [{ responseRange: responseOf(Buffer.from('foo')) }] });
+  const slices = [...jsonOfProtobuf('TxnResponse', message)];
+  assert.ok(slices.every(({ length }) => length < 65 << 10));
+  assert.equal(String(Buffer.concat(slices)), JSON.stringify({ responses: [{ response_range: responseOf('Zm9v') }] }));
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import net from 'node:net';
 import { test, type TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { CairnError } from '../../../src/base/errors.js';
 import { JsonSplitter } from '../../../src/platform/grpc/json-splitter.js';
 import type { GrpcLimits } from '../../../src/platform/grpc/limits.js';
@@ -10,6 +11,7 @@ import { BodyBudget } from '../../../src/server/api/body-budget.js';
 import { afterwards, until } from '../../integration/data-directory.js';
 
 const MESSAGE = Buffer.from('{"a":1}');
+const LARGE_BYTES = 1 << 20;
 
 function post(path: string, length = 2): string {
   return `POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${length}\r\n\r\n{}`;
@@ -88,6 +90,55 @@ test('a JSON stream waits for a slow reader, and is aborted when the reader disc
   await writable;
   socket.destroy();
   await until('the call is aborted', () => events.includes('aborted'));
+});
+
+test('a large JSON response is translated only as fast as its client reads', async (t) => {
+  const { socket, callAt, receives } = await start(t);
+  socket.pause().write(post('/'));
+  const call = await callAt(0);
+  let slices = 0;
+  call.toJson = function* (message) {
+    for (; socket.isPaused(); slices++) yield message;
+    yield MESSAGE;
+  };
+  call.sendLast(Buffer.alloc(LARGE_BYTES));
+  for (let turn = 0; turn < 500; turn++) await nextTurn();
+  assert.ok(slices < 64, `expected only the slices that fit into the socket's buffers, found ${slices}`);
+  socket.resume();
+  await receives('{"a":1}\r\n0\r\n\r\n');
+});
+
+test('a large JSON response counts as unread until its client disconnects', async (t) => {
+  const { listener, socket, callAt } = await start(t, { maxUnreadBytes: LARGE_BYTES - 1, unreadTimeoutMs: Infinity });
+  socket.pause().write(post('/'));
+  const slow = await callAt(0);
+  slow.toJson = function* (message) {
+    for (;;) yield message;
+  };
+  slow.sendLast(Buffer.alloc(LARGE_BYTES));
+  const otherSocket = net.connect(listener.port, '127.0.0.1').on('error', () => {});
+  otherSocket.resume().write(post('/'));
+  const other = await callAt(1);
+  assert.equal(other.sendLast(Buffer.alloc(LARGE_BYTES)), false);
+  socket.destroy();
+  await until('there is room again', () => other.sendLast(Buffer.alloc(LARGE_BYTES)));
+});
+
+test('a large response of a JSON stream is translated over several turns, and keeps its chunk and order', async (t) => {
+  const { socket, callAt, receives } = await start(t);
+  socket.write(post('/stream'));
+  const call = await callAt(0);
+  call.toJson = function* (message) {
+    let hasYielded = false;
+    setImmediate(() => (hasYielded = true));
+    yield Buffer.from(`[${message[0]},`);
+    yield Buffer.from(`${hasYielded}]`);
+  };
+  const reused = Buffer.alloc(LARGE_BYTES, 1);
+  call.send(reused);
+  call.send(reused.fill(2).subarray(0, 1));
+  call.end(null);
+  await receives('14\r\n{"result":[1,true]}\n\r\n14\r\n{"result":[2,true]}\n\r\n0\r\n\r\n');
 });
 
 test('a JSON stream is reset if its unread responses exceed the limit of the server', async (t) => {

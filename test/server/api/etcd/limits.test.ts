@@ -24,9 +24,12 @@ test('large requests to the etcd port', async (t) => {
     assert.deepEqual([rest.kvs.length, rest.more], [KEYS - 64, false]);
   });
 
-  await t.test('the JSON gateway rejects a range of more than 20 MiB', async () => {
+  await t.test('the JSON gateway sends a large range to its end', async () => {
     const range = { key: base64('/'), range_end: base64('0'), limit: 20 };
-    assert.match(await callJson(`http://127.0.0.1:${node.etcdPort}/v3/kv/range`, range), /^400 .*or use gRPC/);
+    assert.match(
+      await callJson(`http://127.0.0.1:${node.etcdPort}/v3/kv/range`, range),
+      /^200 .*"more":true,"count":"70"\}$/,
+    );
   });
 
   await t.test('a Txn that is nested too deeply, or hides a second request in an operation, is rejected', async () => {

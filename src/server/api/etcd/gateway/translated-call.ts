@@ -5,9 +5,6 @@ import type { GrpcCall, GrpcFailure, GrpcReceiver, JsonCall } from '../../../../
 import type { Method } from '../method.js';
 import { METHODS } from '../table.js';
 
-/** A response is translated in one step, which blocks the node. The response to a write is always below this limit. */
-const MAX_RESPONSE_BYTES = 20 << 20;
-
 /** Stands between a JSON call and the receiver of a gRPC call, and translates the messages in both directions. */
 export class TranslatedCall implements GrpcCall, GrpcReceiver {
   readonly id: number;
@@ -24,6 +21,7 @@ export class TranslatedCall implements GrpcCall, GrpcReceiver {
     this.#call = call;
     this.#grpcPath = grpcPath;
     this.#messages = METHODS[grpcPath] ?? { request: 'Empty', response: 'Empty' };
+    call.toJson = (message) => jsonOfProtobuf(this.#messages.response, message);
     this.#receiver = receiverOf(this);
     this.isPublic = this.#receiver.isPublic;
     this.isUnary = !call.isStream;
@@ -82,13 +80,11 @@ export class TranslatedCall implements GrpcCall, GrpcReceiver {
   }
 
   send(message: Uint8Array): boolean {
-    const json = this.#translate(message);
-    return json === null || this.#call.send(json);
+    return this.#call.send(message);
   }
 
   sendLast(message: Uint8Array): boolean {
-    const json = this.#translate(message);
-    return json === null || this.#call.sendLast(json);
+    return this.#call.sendLast(message);
   }
 
   whenWritable(): Promise<void> | null {
@@ -97,14 +93,5 @@ export class TranslatedCall implements GrpcCall, GrpcReceiver {
 
   end(failure: GrpcFailure | null): void {
     this.#call.end(failure);
-  }
-
-  /** Ends the call and returns null if the response is too large. */
-  #translate(message: Uint8Array): Uint8Array | null {
-    if (message.length <= MAX_RESPONSE_BYTES) return jsonOfProtobuf(this.#messages.response, message);
-    const problem = `expected a response of at most ${MAX_RESPONSE_BYTES} bytes, found ${message.length}`;
-    const remedy = 'set "limit" for a range or "fragment" for a watch, or use gRPC';
-    this.fail(new CairnError('invalid_request', `${problem}; ${remedy}`));
-    return null;
   }
 }
