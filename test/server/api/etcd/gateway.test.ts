@@ -35,6 +35,10 @@ test('the JSON gateway of a node', async (t) => {
   await t.test('gives a stream the HTTP status of an early error', async () => {
     assert.match(await post('lease/keepalive', { ID: 1 }), /^400 \{"error":\{"grpc_code":9,.*cairn etcd enable/);
   });
+  await t.test('is alive but not healthy until the keyspace is enabled', async () => {
+    assert.match(await get('/health'), /^503 \{"health":"false","reason":"KEYSPACE UNAVAILABLE/);
+    assert.match(await get('/health?serializable=true'), /^200/);
+  });
   await enableKeyspace(management);
   const grpc = await connect(t, url);
 
@@ -87,6 +91,17 @@ test('the JSON gateway of a node', async (t) => {
     const put = (bytes: number): Promise<string> => post('kv/put', { key, value: base64('x'.repeat(bytes)) });
     assert.match(await put(1.5 * 2 ** 20 - 8), /^200/);
     for (const bytes of [1.5 * 2 ** 20 - 7, 4 << 20]) assert.match(await put(bytes), /^400 .*request is too large/);
+  });
+
+  await t.test('sends a response of many slices over HTTP/1 and HTTP/2', async () => {
+    const value = base64('v'.repeat(50_000));
+    for (let i = 0; i < 5; i++) await post('kv/put', { key: base64(`/large/${i}`), value });
+    const range = JSON.stringify({ key: base64('/large/'), range_end: base64('/large0') });
+    const stream = grpc.session.request({ ':method': 'POST', ':path': '/v3/kv/range' }).end(range);
+    for (const response of [await openJson(`${url}/v3/kv/range`, range), stream]) {
+      const { kvs } = JSON.parse(await text(response)) as { kvs: { value: string }[] };
+      assert.equal(kvs.filter((kv) => kv.value === value).length, 5);
+    }
   });
 
   await t.test('rejects web pages, unless the operator allows their origin', async () => {

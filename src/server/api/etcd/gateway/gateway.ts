@@ -10,6 +10,7 @@ import { addressOfPeer } from '../../client-address.js';
 import { BrowserGuard, type BrowserGuardOptions } from '../../http/browser-guard.js';
 import type { CallHost } from '../admitted-call.js';
 import { ETCD_VERSION } from '../members.js';
+import { HealthPage } from './health-page.js';
 import { routeOf } from './routes.js';
 import { TranslatedCall } from './translated-call.js';
 
@@ -22,11 +23,13 @@ const ALLOWED_HEADERS = 'Authorization, Content-Type, Grpc-Metadata-Hasleader, G
 export class Gateway {
   readonly #host: CallHost;
   readonly #guard: BrowserGuard;
+  readonly #health: HealthPage;
   readonly #connectGrpc: GrpcService['connected'];
 
   constructor(host: CallHost, options: BrowserGuardOptions, connectGrpc: GrpcService['connected']) {
     this.#host = host;
     this.#guard = new BrowserGuard(options);
+    this.#health = new HealthPage(host);
     this.#connectGrpc = connectGrpc;
   }
 
@@ -44,7 +47,7 @@ export class Gateway {
       const refusal = this.#browserRefusal(call, address);
       if (refusal !== null) return respondingAtOnce(() => translated().fail(refusal));
       Object.assign(call.responseHeaders, this.#corsHeaders(origin));
-      if (route === undefined) return respondingAtOnce(() => this.#servePage(call, path, query));
+      if (route === undefined) return this.#pageReceiver(call, path, query);
       if (call.header(':method') !== 'POST') return respondingAtOnce(() => serveOtherMethod(call, 'POST'));
       call.isStream = route.isStream;
       return translated();
@@ -66,19 +69,13 @@ export class Gateway {
     return Object.fromEntries(Array.from(lines, ([, name, value]) => [name!, value!]));
   }
 
-  #servePage(call: JsonCall, path: string, query: string): void {
-    if (path !== '/version' && path !== '/health') return respondWithText(call, 404, DESCRIPTION);
-    if (!['GET', 'HEAD'].includes(call.header(':method'))) return serveOtherMethod(call, 'GET, HEAD');
-    if (path === '/version') return call.respond(200, VERSIONS);
-    // Liveness probes set this parameter, so that a node is not restarted because other nodes are down.
-    const reason = new URLSearchParams(query).get('serializable') === 'true' ? '' : this.#healthProblem();
-    call.respond(reason === '' ? 200 : 503, JSON.stringify({ health: String(reason === ''), reason }));
-  }
-
-  #healthProblem(): string {
-    const { etcd, service } = this.#host;
-    if (etcd.keyspace.leader === null) return 'RAFT NO LEADER';
-    return service.readiness().ready ? '' : 'NOT READY: see /readyz on the management port';
+  #pageReceiver(call: JsonCall, path: string, query: string): GrpcReceiver {
+    if (path !== '/version' && path !== '/health')
+      return respondingAtOnce(() => respondWithText(call, 404, DESCRIPTION));
+    const isRead = ['GET', 'HEAD'].includes(call.header(':method'));
+    if (!isRead) return respondingAtOnce(() => serveOtherMethod(call, 'GET, HEAD'));
+    if (path === '/health') return this.#health.receiverOf(call, query);
+    return respondingAtOnce(() => call.respond(200, VERSIONS));
   }
 }
 
