@@ -129,9 +129,16 @@ class RequestFilter {
     if (--this.#fieldsLeft < 0) throw new RangeError(`found more than ${MAX_REQUEST_FIELDS} fields`);
     if (Array.isArray(value)) return value.map((item) => this.#value(field, item));
     if (field.bytes && typeof value === 'string') return checkedBase64(field, value);
+    if (field.long && isRounded(value)) throw new RangeError(`"${field.protoName}" must be written in plain digits`);
     const type = field.resolvedType;
     return type !== null && 'fields' in type ? this.message(type, value) : value;
   }
+}
+
+/** The library would round a long integer with a fraction or an exponent, and so change a lease id. */
+function isRounded(value: unknown): boolean {
+  const isFloat = typeof value === 'number' || (typeof value === 'string' && /[.e]/i.test(value));
+  return isFloat && Math.abs(Number(value)) > Number.MAX_SAFE_INTEGER;
 }
 
 /** etcd allows line breaks. The library would stop at padding within the text, and return uninitialized memory. */

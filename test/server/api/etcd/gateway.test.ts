@@ -74,10 +74,20 @@ test('the JSON gateway of a node', async (t) => {
     }
   });
 
+  await t.test('reads one request for Observe, also from an empty body', async () => {
+    for (const body of ['', '{} and more']) {
+      const response = await openJson(`${url}/v3/election/observe`, body);
+      assert.match(await linesOf(response)(), new RegExp(`"kv":\\{"key":"${key}"`));
+      response.destroy();
+    }
+  });
+
   await t.test('rejects malformed requests', async () => {
     for (const body of [
       '{"compare":',
       'key=a',
+      '{"compare":[{"lease":7.587848875838e18}]}',
+      { compare: [{ key, lease: '9007199254740993.0' }] },
       { compare: [{ key, target: 'mod' }] },
       { compare: [{ key: 'Zg==AAAAAAAA' }] },
       { compare: Array.from({ length: 60_000 }, () => ({})) },

@@ -43,7 +43,7 @@ export class Gateway {
       const origin = call.header('origin');
       // A browser presents its user's certificate for any page, as it does with a cookie.
       const receiverOf = origin === '' || this.#guard.trusts(origin) ? withCertificate : withoutCertificate;
-      const translated = (): GrpcReceiver => new TranslatedCall(call, route?.grpcPath ?? '', receiverOf);
+      const translated = (): GrpcReceiver => new TranslatedCall(call, route, receiverOf);
       const refusal = this.#browserRefusal(call, address);
       if (refusal !== null) return respondingAtOnce(() => translated().fail(refusal));
       Object.assign(call.responseHeaders, this.#corsHeaders(origin));

@@ -4,10 +4,12 @@ export interface Route {
   readonly grpcPath: string;
   /** The method has any number of responses. */
   readonly isStream: boolean;
+  readonly hasOneRequest: boolean;
 }
 
 const VERSION_PREFIX = /^\/v3(?:alpha|beta)?\/(.*)$/;
-const STREAMS: ReadonlySet<string> = new Set(['Watch', 'LeaseKeepAlive', 'Observe', 'Snapshot']);
+const REQUEST_STREAMS: ReadonlySet<string> = new Set(['Watch', 'LeaseKeepAlive']);
+const STREAMS: ReadonlySet<string> = new Set([...REQUEST_STREAMS, 'Observe', 'Snapshot']);
 
 const METHODS_BY_SERVICE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'etcdserverpb.KV': {
@@ -79,7 +81,7 @@ export const ROUTES: ReadonlyMap<string, Route> = new Map(
   Object.entries(METHODS_BY_SERVICE).flatMap(([service, methods]) =>
     Object.entries(methods).map(([path, name]): [string, Route] => [
       path,
-      { grpcPath: `/${service}/${name}`, isStream: STREAMS.has(name) },
+      { grpcPath: `/${service}/${name}`, isStream: STREAMS.has(name), hasOneRequest: !REQUEST_STREAMS.has(name) },
     ]),
   ),
 );

@@ -4,6 +4,7 @@ import { jsonOfProtobuf, protobufOfJson } from '../../../../encoding/codec/etcd-
 import type { GrpcCall, GrpcFailure, GrpcReceiver, JsonCall } from '../../../../ports/grpc.js';
 import type { Method } from '../method.js';
 import { METHODS } from '../table.js';
+import type { Route } from './routes.js';
 
 /** Stands between a JSON call and the receiver of a gRPC call, and translates the messages in both directions. */
 export class TranslatedCall implements GrpcCall, GrpcReceiver {
@@ -16,15 +17,15 @@ export class TranslatedCall implements GrpcCall, GrpcReceiver {
   readonly #receiver: GrpcReceiver;
   #hasRequest = false;
 
-  constructor(call: JsonCall, grpcPath: string, receiverOf: (call: GrpcCall) => GrpcReceiver) {
+  constructor(call: JsonCall, route: Route | undefined, receiverOf: (call: GrpcCall) => GrpcReceiver) {
     this.id = call.id;
     this.#call = call;
-    this.#grpcPath = grpcPath;
-    this.#messages = METHODS[grpcPath] ?? { request: 'Empty', response: 'Empty' };
+    this.#grpcPath = route?.grpcPath ?? '';
+    this.#messages = METHODS[this.#grpcPath] ?? { request: 'Empty', response: 'Empty' };
     call.toJson = (message) => jsonOfProtobuf(this.#messages.response, message);
     this.#receiver = receiverOf(this);
     this.isPublic = this.#receiver.isPublic;
-    this.isUnary = !call.isStream;
+    this.isUnary = route?.hasOneRequest ?? true;
   }
 
   // --- What the JSON call reports ---
