@@ -14,7 +14,12 @@ import { MAX_TXN_ACCESSES, MAX_TXN_OPERATIONS } from '../../src/database/command
 import { MAX_OPEN_KEEP_ALIVES } from '../../src/database/etcd/leases/keep-alive-stream.js';
 import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../src/database/etcd/leases/lease-browser.js';
 import { MAX_RANGE_RESPONSE_BYTES } from '../../src/database/etcd/range-reads.js';
-import { MAX_LARGE_RESPONSES } from '../../src/database/etcd/watch/events.js';
+import { MAX_LARGE_RESPONSES, MAX_RESPONSE_BYTES } from '../../src/database/etcd/watch/events.js';
+import { MAX_RANGE_WRITES } from '../../src/database/writes/writer.js';
+import { MAX_PAGE_BYTES } from '../../src/database/commands/etcd/selection.js';
+import { MAX_LISTS } from '../../src/database/etcd/range-counts.js';
+import { MAX_WAITING_CALLS } from '../../src/server/api/etcd/waiting-calls.js';
+import { JSON_SIZE_FACTOR } from '../../src/platform/grpc/json-splitter.js';
 import { DEFAULT_GRPC_LIMITS } from '../../src/platform/grpc/limits.js';
 import { MAX_BATCH_KEYS, MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../../src/database/commands/write-limits.js';
 import { loadConfig } from '../../src/server/config/load.js';
@@ -99,6 +104,18 @@ test('limits.md has the limits and defaults of the code', () => {
     'keys of a lease in the console and the management API': MAX_SHOWN_LEASE_KEYS,
     'concurrent keep-alives per stream': MAX_OPEN_KEEP_ALIVES,
     'unread watch responses above 4 MiB per node': MAX_LARGE_RESPONSES,
+    'concurrent writes with ranges': MAX_RANGE_WRITES,
+    'page of a Range with a `limit`, in key order': MAX_PAGE_BYTES,
+    'paged lists whose `count` a node remembers': MAX_LISTS,
+    'keys in a response to LeaseTimeToLive': MAX_RANGE_ROWS,
+    'open Lock, Campaign and Observe calls per node': MAX_WAITING_CALLS,
+    'events of one revision, without `fragment`': MAX_RESPONSE_BYTES,
+    'value in [`cairn etcd import`](../operate/move-from-etcd.md)': MAX_ETCD_REQUEST_BYTES,
+    'magnitude of a `watch_id`': Number.MAX_SAFE_INTEGER - 1,
+    'request to the JSON gateway': JSON_SIZE_FACTOR * MAX_ETCD_REQUEST_BYTES,
+    'pipelined HTTP/1 requests per connection of the etcd port': DEFAULT_GRPC_LIMITS.maxPipelinedRequests,
+    'data before a gRPC client acknowledges SETTINGS': DEFAULT_GRPC_LIMITS.maxHandshakeBytes,
+    'request of Authenticate': DEFAULT_GRPC_LIMITS.maxPublicMessageBytes,
     'gRPC connections per node': DEFAULT_GRPC_LIMITS.maxConnections,
     'open gRPC calls per connection': DEFAULT_GRPC_LIMITS.maxCallsOfConnection,
     'open gRPC calls per node': DEFAULT_GRPC_LIMITS.maxCalls,
@@ -137,6 +154,11 @@ test('limits.md has the limits and defaults of the code', () => {
     'weight of a node': MAX_WEIGHT,
   };
   assert.deepEqual(Object.fromEntries(Object.keys(limits).map((what) => [what, documented(what)])), limits);
+  const names = rows.map(([name]) => name!);
+  const firstEtcdRow = names.indexOf('etcd key');
+  for (const name of names.slice(firstEtcdRow, names.indexOf('what', firstEtcdRow))) {
+    assert.ok(name in limits, `this test lacks the etcd row "${name}"`);
+  }
 });
 
 test('the options take the most partitions and replicas that limits.md names, and no more', () => {

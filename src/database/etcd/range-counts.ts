@@ -13,7 +13,7 @@ interface KnownCount {
   readonly count: number;
 }
 
-const MAX_LISTS = 256;
+export const MAX_LISTS = 256;
 
 export class RangeCounts {
   /** The list that was used least recently comes first. */

@@ -42,7 +42,7 @@ import type { ValueValidator } from './value-validator.js';
  */
 const MAX_REPEATS = 16;
 /** This many writes may hold the rows of their ranges at the same time. */
-const MAX_RANGE_WRITES = 4;
+export const MAX_RANGE_WRITES = 4;
 
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;

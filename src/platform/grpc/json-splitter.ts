@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import { MessageSplitter } from './framing.js';
 
 /** Base64 and the names of fields make a message larger in JSON than in protobuf. */
-const JSON_SIZE_FACTOR = 2;
+export const JSON_SIZE_FACTOR = 2;
 const [QUOTE, BACKSLASH, OPEN_BRACE, CLOSE_BRACE] = [0x22, 0x5c, 0x7b, 0x7d];
 const WHITE_SPACE: ReadonlySet<number> = new Set(Buffer.from(' \t\r\n'));
 

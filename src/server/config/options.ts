@@ -99,7 +99,11 @@ export const OPTIONS = {
   clientPort: portOption('client-port', '9090', 'port of the binary protocol'),
   peerPort: portOption('peer-port', '9091', 'port for messages between nodes'),
   etcdPort: {
-    ...portOption('etcd-port', '', "port of etcd's v3 API (gRPC), usually 2379; 0 picks a free port (default: off)"),
+    ...portOption(
+      'etcd-port',
+      '',
+      "port of etcd's v3 API (gRPC and JSON), usually 2379; 0 picks a free port (default: off)",
+    ),
     unset: null,
   },
   cluster: {

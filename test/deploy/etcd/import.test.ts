@@ -74,6 +74,7 @@ test('an import survives a kill and a compaction, and ends with the keys and lea
     const follower = target.spawn(command);
     await untilPrinted(follower, 'following');
     await assert.rejects(contents(cairn), /is closed/);
+    assert.equal((await fetch(`${target.url}/health`)).status, 503);
     await assert.rejects(change(cairn, { early: '1' }), /is closed/);
     assertFailed(await target.run(['put', '{etcd}early', '1']), 'usage', /is closed/);
     assert.match((await target.cairn('etcd', 'status')).err, /is closed/);

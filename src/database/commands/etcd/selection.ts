@@ -16,7 +16,7 @@ const ORDERS: Readonly<Record<number, Order>> = {
 const OVERHEAD_BYTES = 48;
 
 /** A page in key order ends after this size, and reports `more`. Kubernetes asks for 10,000 objects of any size. */
-const MAX_PAGE_BYTES = 64 << 20;
+export const MAX_PAGE_BYTES = 64 << 20;
 
 export function keyValueBytes({ key, value }: KeyValue): number {
   return OVERHEAD_BYTES + key.length + value.length;

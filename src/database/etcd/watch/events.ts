@@ -27,7 +27,7 @@ const RESPONSE_BYTES = 1.5 * 2 ** 20;
 const LARGE_RESPONSE_BYTES = 4 << 20;
 export const MAX_LARGE_RESPONSES = 4;
 const PERMIT_TIMEOUT_MS = 30_000;
-const MAX_RESPONSE_BYTES = 64 << 20;
+export const MAX_RESPONSE_BYTES = 64 << 20;
 const PAUSE_MS = 100;
 
 export interface EventSenderOptions {
