@@ -30,6 +30,8 @@ const BACKLOG = 1024;
 /** After its last byte, the server waits this long for the client to close the connection. */
 const LINGER_MS = 1000;
 const PREFACE_START = 'PRI ';
+/** The Go client sends its preface in two writes. Another client may wait for the server between these writes. */
+const PREFACE_REST_MS = 500;
 /** A web page cannot send this type to another site without a preflight request, which this server rejects. */
 const GRPC_TYPE = /^application\/grpc(?:$|\+proto|;)/;
 /**
@@ -104,21 +106,22 @@ class NodeGrpcListener implements GrpcListener, CallHost {
   #chooseProtocol(socket: net.Socket): void {
     socket.on('error', ignore);
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') return this.#serveHttp2(socket);
-    const timer = setTimeout(() => socket.destroy(), this.limits.prefaceTimeoutMs);
+    let timer = setTimeout(() => socket.destroy(), this.limits.prefaceTimeoutMs);
     socket.once('close', () => clearTimeout(timer));
     let first = Buffer.alloc(0);
     const handOver = (bytes: Buffer): void => {
-      socket.pause().unshift(bytes);
+      socket.off('data', inspect).pause().unshift(bytes);
       this.#serveHttp2(socket);
     };
     const inspect = (chunk: Buffer): void => {
       first = Buffer.concat([first, chunk]);
-      const mayBeGo = first.equals(GO_PREFACE.subarray(0, first.length));
-      if (mayBeGo && first.length < GO_PREFACE.length) return void socket.once('data', inspect);
+      if (first.length < PREFACE_START.length) return void socket.once('data', inspect);
       clearTimeout(timer);
-      if (mayBeGo) repairFirstCall(socket, this.limits, handOver);
-      else if (first.toString('latin1', 0, PREFACE_START.length) === PREFACE_START) handOver(first);
-      else this.#serveHttp1(socket, first);
+      if (first.toString('latin1', 0, PREFACE_START.length) !== PREFACE_START) return this.#serveHttp1(socket, first);
+      if (first.equals(GO_PREFACE)) return repairFirstCall(socket, this.limits, handOver);
+      if (first.length >= GO_PREFACE.length) return handOver(first);
+      timer = setTimeout(handOver, PREFACE_REST_MS, first);
+      socket.once('data', inspect);
     };
     socket.once('data', inspect);
   }
