@@ -6,7 +6,7 @@
 // may notice the cancellation much later, and must not delete a key that the client owns by then. So every call writes
 // the key, and deletes only the version that it has written (rule locks-have-one-owner).
 
-import { compareBytes } from '../../../base/bytes.js';
+import { compareBytes, copyBytes } from '../../../base/bytes.js';
 import { errorOrThrow } from '../../../base/errors.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
@@ -43,7 +43,7 @@ interface Owner extends Candidate {
 interface QueuePosition {
   readonly revision: Revision;
   /** Null for the owner. */
-  readonly predecessor: KeyValue | null;
+  readonly predecessor: Pick<KeyValue, 'key' | 'createRevision'> | null;
 }
 
 export function queueOf(name: Uint8Array): KeySpan {
@@ -109,8 +109,11 @@ async function positionOf({ queue, key, createRevision }: Candidate, kv: EtcdKv)
   const newestFirst = { sortTarget: SORT_TARGET.create, sortOrder: SORT_ORDER.descend };
   const request = { ...queue, ...newestFirst, maxCreateRevision: createRevision, limit: 2, keysOnly: true };
   const { header, kvs } = await kv.range(withDefaults('RangeRequest', request));
-  const [own, predecessor = null] = kvs;
-  return own !== undefined && compareBytes(own.key, key) === 0 ? { revision: header.revision, predecessor } : null;
+  const [own, previous] = kvs;
+  if (own === undefined || compareBytes(own.key, key) !== 0) return null;
+  // The key in a response is a view of a shared buffer, which a waiter would keep in memory.
+  const predecessor = previous ? { key: copyBytes(previous.key), createRevision: previous.createRevision } : null;
+  return { revision: header.revision, predecessor };
 }
 
 async function dequeue(candidate: Candidate, kv: EtcdKv): Promise<void> {

@@ -28,7 +28,7 @@ export class LeaseBrowser {
     this.#service = service;
   }
 
-  /** The leases whose ids follow `after`. A lease that ends during the call is left out. */
+  /** The leases whose ids follow `after`. The call waits for a lease that is ending, and leaves that lease out. */
   async page(after: LeaseId): Promise<EtcdLeasePageJson> {
     // This rejects unless the keyspace is enabled. Until then, the range of the leases may have a user's keys.
     await this.#keyspace.position();

@@ -11,7 +11,8 @@ import type { Fields } from '../../../encoding/codec/etcd-protocol.js';
 import { succeedsWithin } from '../../../ports/backoff.js';
 import type { Clock } from '../../../ports/clock.js';
 
-export const MAX_WAITING_CALLS = 10_000;
+/** This is below the limit on a connection's calls, so that the owner's Unlock can always pass a proxy's waiters. */
+export const MAX_WAITING_CALLS = 8000;
 const MAX_WAITING_BYTES = 64 << 20;
 /** How long a stopping node tries to delete the keys of its waiters. */
 const CLEAN_UP_MS = 1000;

@@ -64,7 +64,7 @@ test('calls that wait on the etcd port', async (t) => {
     for (const call of calls) call.send({ name, value: Buffer.alloc(1 << 20) });
     const { code, message } = await Promise.race(calls.map(({ status }) => status));
     assert.equal(code, CODES.unavailable);
-    assert.match(message, /at most 10000 waiting calls/);
+    assert.match(message, /at most 8000 waiting calls/);
     await client.call('Unlock', { key: name });
     for (const call of calls) call.close();
   });

@@ -44,7 +44,7 @@ async function runImport(terminal: Terminal, options: ImportOptions): Promise<vo
     const run = new ImportRun(terminal, source, target);
     if (options.finish !== true) {
       await run.follow();
-      return say(terminal, 'another run of the import has taken over');
+      return say(terminal, 'stopped following etcd, because another run of the import, such as --finish, has begun');
     }
     const imported = await run.finish();
     const { keys, leases, revision } = imported;

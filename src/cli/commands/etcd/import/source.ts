@@ -178,7 +178,9 @@ export class Source {
     if (!(error instanceof GrpcError)) return error;
     const text = `etcd at ${this.#url}: ${error.message.trim()}`;
     if (DENIED.test(error.message)) {
-      return new CredentialsError(`${text}; expected --from-user or --from-cert of a user who may read all keys`);
+      return new CredentialsError(
+        `${text}; expected --from-user with the right password, or --from-cert, of a user who may read all keys`,
+      );
     }
     if (!isTransient(error)) return new Error(text);
     const firstAdvice = '--from takes a client URL of etcd. TLS needs https, --from-ca, and often --from-cert';
