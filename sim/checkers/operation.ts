@@ -69,10 +69,15 @@ export function valueText(json: unknown): string {
 /** A client begins each value that is not JSON with this text. */
 export const RAW_PREFIX = 'raw ';
 
+/** The key of a lock has an empty value, which is not JSON either. */
+export function isRaw(text: string): boolean {
+  return text === '' || text.startsWith(RAW_PREFIX);
+}
+
 /** As `valueText`, for a stored value. */
 export function storedText(bytes: Uint8Array): string {
   const text = Buffer.from(bytes).toString();
-  return text.startsWith(RAW_PREFIX) ? text : valueText(JSON.parse(text));
+  return isRaw(text) ? text : valueText(JSON.parse(text));
 }
 
 /** The value in a line of an export or a feed. */

@@ -54,6 +54,7 @@ const IDEMPOTENCY_KEYS_EVERY = 5;
 const ALWAYS_DEFERRING_EVERY = 3;
 /** So many seeds apart, most scans are exports and counts that workers read, unless a backup is kept. */
 const EXPORTS_EVERY = 3;
+const LOCKS_EVERY = 3;
 /** So many seeds apart, the ring of the log is as small as it can be. */
 const SMALLEST_RING_EVERY = 7;
 /** Calls to a new leader, some of them before it may answer. */
@@ -158,6 +159,7 @@ export async function runCluster({
   const queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
   const etcdDice = diceOf('etcd', seed).fork();
   const etcd = features.etcd ? new EtcdWorkload({ cluster, scheduler, history, prng: etcdDice, slowness: 1 }) : null;
+  if (seed % LOCKS_EVERY === 0) etcd?.addLocks(etcdDice.fork());
   history.etcdViews = etcd?.views ?? null;
   // A key belongs to its user, so it does not last when authentication is turned on.
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);

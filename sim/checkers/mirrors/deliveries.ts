@@ -6,7 +6,7 @@ import { modelMatches } from '../queries/filter-model.js';
 import type { BackupClaim, Restored } from '../backups.js';
 import type { FeedFolder } from '../feed-files.js';
 import { receive, type FeedRun } from '../feeds.js';
-import { RAW_PREFIX, shorten } from '../operation.js';
+import { isRaw, shorten } from '../operation.js';
 import type { RowHistory } from '../queries/row-history.js';
 import type { Row } from '../queries/written-entries.js';
 import { isInRange } from '../scan.js';
@@ -125,7 +125,7 @@ function difference(
 }
 
 function matches({ filter }: Watched, value: string | null): boolean {
-  return filter === undefined || (value !== null && !value.startsWith(RAW_PREFIX) && modelMatches(filter, value));
+  return filter === undefined || (value !== null && !isRaw(value) && modelMatches(filter, value));
 }
 
 function keysIn(range: Range, history: RowHistory): string[] {

@@ -3,17 +3,20 @@
 
 import { show, type Request, type Response } from '../../checkers/etcd/calls.js';
 import { LeaseDeadlines } from '../../checkers/etcd/leases.js';
+import { checkOwnership } from '../../checkers/etcd/locks.js';
 import { NativeViews } from '../../checkers/etcd/native-views.js';
 import { checkResponses } from '../../checkers/etcd/responses.js';
 import type { Timeline } from '../../checkers/etcd/timeline.js';
 import { checkWatch } from '../../checkers/etcd/watches.js';
 import { checkWrites } from '../../checkers/etcd/writes.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import type { Prng } from '../../prng.js';
 import type { Host } from '../host.js';
 import { checkSameState } from '../same-state.js';
 import { EtcdWorld, type EtcdWorldOptions } from './etcd-world.js';
 import { KeyClients, linearizableRead } from './key-clients.js';
 import { LeaseHolder, LONG_TTL_SECONDS } from './lease-holder.js';
+import { LockClients } from './lock-clients.js';
 import { PodSchema } from './pod-schema.js';
 import { ALL_KEYS, Requests } from './requests.js';
 import { WatchClient } from './watch-client.js';
@@ -21,6 +24,8 @@ import { WatchClient } from './watch-client.js';
 /** The longest pause of all key clients together. It keeps a run short. */
 const KEY_PAUSE_MS = 50;
 const LEASE_PAUSE_MS = 250;
+const LOCK_CLIENTS = 3;
+const LOCK_PAUSE_MS = 600;
 /** Between two Compacts, and between two flushes. */
 const LONG_PAUSES_MS = [500, 2000, 10_000];
 /** Each wait in a healed cluster ends within this time. It allows for new leaders, which restart all ttls. */
@@ -36,6 +41,7 @@ export class EtcdWorkload {
   readonly #holders: readonly LeaseHolder[];
   readonly #watchers: readonly WatchClient[];
   readonly #schema: PodSchema;
+  #locks: LockClients | null = null;
   #isEnabled = false;
   #isStopped = false;
   #busyClients = 0;
@@ -59,6 +65,11 @@ export class EtcdWorkload {
     const world = this.#world;
     const attempts = world.pause(SCHEMA_PAUSE_MS).then(() => this.#repeat(SCHEMA_PAUSE_MS, () => this.#schema.set()));
     attempts.catch((error: unknown) => world.scheduler.fail(error));
+  }
+
+  /** Adds clients of the services Lock and Election. Call this before `start`. */
+  addLocks(prng: Prng): void {
+    this.#locks = new LockClients(this.#world, prng);
   }
 
   /** Sends requests to a node that has just been elected, or has just woken and may still believe that it leads. */
@@ -108,12 +119,14 @@ export class EtcdWorkload {
     await this.#keys.enable();
     this.#isEnabled = true;
     const clients = prng.pick([3, 6]);
+    const locks = this.#locks;
     await Promise.all([
       ...Array.from({ length: clients }, () => this.#repeat(clients * KEY_PAUSE_MS, () => this.#keys.act())),
       this.#repeat(prng.pick(LONG_PAUSES_MS), () => this.#keys.compact()),
       this.#repeat(prng.pick(LONG_PAUSES_MS), () => this.#keys.deleteFromDisk()),
       ...this.#holders.map((holder) => this.#repeat(LEASE_PAUSE_MS, () => holder.act())),
       ...this.#watchers.map((watcher) => watcher.run()),
+      ...(locks ? Array.from({ length: LOCK_CLIENTS }, () => this.#repeat(LOCK_PAUSE_MS, () => locks.act())) : []),
     ]);
   }
 
@@ -132,6 +145,7 @@ export class EtcdWorkload {
     const { expiries, unacknowledged } = checkWrites(timeline, world.calls, deadlines);
     checkResponses(timeline, world.calls);
     for (const watch of world.watches) checkWatch(watch, timeline);
+    for (const ownership of world.ownerships) checkOwnership(ownership, timeline);
     this.#schema.check(timeline);
     world.count('leases expired', expiries);
     world.count('writes committed without a response', unacknowledged);

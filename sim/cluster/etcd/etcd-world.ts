@@ -1,6 +1,7 @@
 import { CairnError } from '../../../src/base/errors.js';
 import { etcdReasonOf } from '../../../src/database/commands/etcd/errors.js';
 import { show, type Call, type Outcome, type Receipt, type Request, type Response } from '../../checkers/etcd/calls.js';
+import type { Ownership } from '../../checkers/etcd/locks.js';
 import { hasKeyspaceRevision } from '../../checkers/etcd/responses.js';
 import { Timeline } from '../../checkers/etcd/timeline.js';
 import type { WatchRecord } from '../../checkers/etcd/watches.js';
@@ -51,6 +52,7 @@ export class EtcdWorld {
   readonly slowness: number;
   readonly calls: Call[] = [];
   readonly watches: WatchRecord[] = [];
+  readonly ownerships: Ownership[] = [];
   /** The highest revisions that clients have received, in ascending order. */
   readonly #revisions = [0];
   readonly #clusters: readonly SimCluster[];
@@ -111,6 +113,12 @@ export class EtcdWorld {
 
   count(situation: string, by = 1): void {
     this.cluster.reached.count(`etcd ${situation}`, by);
+  }
+
+  /** Records a write that a node may make once on behalf of a client, which never sees the outcome. */
+  allow({ name }: Host, request: Request): void {
+    const sent = { node: name, request, sentMs: this.scheduler.nowMs, floor: this.newestRevision };
+    this.calls.push({ ...sent, outcome: UNKNOWN, ...this.receipt() });
   }
 
   /** Resolves with null if the request is rejected or times out. */

@@ -19,6 +19,13 @@ test('the etcd keyspace keeps its rules under faults, beside the other features'
     assert.ok(reached.get(`etcd ${mark}`) > 0, mark);
 });
 
+test('Rule locks-have-one-owner: locks and elections exclude each other under faults', async () => {
+  const { failure, reached } = await runCluster({ seed: 3, untilMs: 4000, features: { ...NO_FEATURES, etcd: true } });
+  assert.equal(failure?.message, undefined);
+  for (const proof of ['lock', 'campaign', 'guarded write'])
+    assert.ok(reached.get(`etcd owners by ${proof}`) > 0, proof);
+});
+
 test('the etcd keyspace keeps its rules across planned promotions', async () => {
   const { failure, reached } = await runMirrors({ seed: 74, untilMs: 2500, features: { ...NO_FEATURES, etcd: true } });
   assert.equal(failure?.message, undefined);
