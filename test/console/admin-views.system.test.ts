@@ -200,6 +200,18 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     assert.deepEqual(await read('auth/roles/clerk'), { name: 'clerk', allow, rateLimit: '5000/s' });
   });
 
+  await t.test('saving a role keeps its range rules', async () => {
+    const allow = [{ start: '{etcd}a%25', end: '{etcd}c%FF', rights: ['read'] }];
+    await send('PUT', 'auth/roles/clerk', { allow });
+    await button('Users').click();
+    await button('Roles').click();
+    await page.getByText('read: range [{etcd}a%25, {etcd}c%FF)').waitFor();
+    await page.getByRole('link', { name: 'clerk' }).click();
+    await dialog.getByLabel('Rate limit').fill('9/s');
+    await confirm('Save');
+    assert.deepEqual(await read('auth/roles/clerk'), { name: 'clerk', allow, rateLimit: '9/s' });
+  });
+
   await t.test('a role that somebody has changed is not overwritten', async () => {
     await page.getByRole('link', { name: 'clerk' }).click();
     await heading('Role clerk');

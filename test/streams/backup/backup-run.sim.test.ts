@@ -168,9 +168,10 @@ for (const fault of ['fails', { slowMs: 120_000 }] as const) {
     await pass(3000);
     kept.fault = fault;
     const times: number[] = [];
+    const allow = [{ start: '{etcd}a%25', end: '{etcd}c%FF', rights: ['read'] }] as const;
     for (const name of ['clerk', 'guest']) {
       await pass(20_000);
-      await node.run(node.node.access.change('', { what: 'role', role: { name, allow: [] } }));
+      await node.run(node.node.access.change('', { what: 'role', role: { name, allow } }));
       await pass(3000);
       times.push(node.node.host.now());
     }
@@ -182,6 +183,7 @@ for (const fault of ['fails', { slowMs: 120_000 }] as const) {
       roles.map((list) => list.map(({ name }) => name)),
       [['clerk'], ['clerk', 'guest']],
     );
+    assert.deepEqual(roles[0], [{ name: 'clerk', allow }]);
   });
 }
 
