@@ -190,11 +190,14 @@ export const OPTIONS = {
     limit: wholeNumber(0),
     pageItems: wholeNumber(1, 10_000),
     keysOnly: FLAG,
+    fields: { expected: 'an array of paths, such as ["name", "address.city"]', isType: isListOfText, isUsable: any },
   } satisfies Rules<QueryOptions>,
   aggregate: {
     ...SELECTION,
     groupBy: LIST,
     compute: { expected: 'an object, such as { revenue: { $sum: "total" } }', isType: isObject, isUsable: any },
+    sort: { expected: 'an array of names, such as ["-count"]', isType: isListOfText, isUsable: any },
+    limit: wholeNumber(1, 10_000),
   } satisfies Rules<AggregateOptions>,
   versions: { ...CALL, limit: wholeNumber(1) } satisfies Rules<VersionsOptions>,
   watch: {

@@ -37,6 +37,11 @@ export interface QueryOptions extends SelectionOptions {
   readonly pageItems?: number;
   /** Yields the keys without their values. */
   readonly keysOnly?: boolean;
+  /**
+   * Up to 100 paths. Each value then has only these members. Do not `put` such a value back, because the other members
+   * would be lost. Default: whole values.
+   */
+  readonly fields?: readonly string[];
 }
 
 export interface AggregateOptions extends SelectionOptions {
@@ -44,6 +49,13 @@ export interface AggregateOptions extends SelectionOptions {
   readonly groupBy?: readonly GroupByJson[];
   /** Up to 16 results to compute for each group. Each result appears under its name in the group's `values`. */
   readonly compute?: Readonly<Record<string, ComputeJson>>;
+  /**
+   * Orders the groups by up to 4 of: a name of `compute`, `count`, or a path of `groupBy`. A leading `-` means
+   * descending. Default: the order of `by`.
+   */
+  readonly sort?: readonly string[];
+  /** Returns only the first groups, at most 10,000. Default: all groups. */
+  readonly limit?: number;
 }
 
 export interface FilteredWatchOptions extends WatchOptions {

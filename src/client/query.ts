@@ -60,12 +60,13 @@ export async function explanationOf(calls: Calls, options: QueryOptions & Aggreg
 
 function queryMembers(options: QueryOptions): Members {
   const members = selectionMembers(options, OPTIONS.query);
-  return [...members, ...givenMembers({ sort: options.sort, keysOnly: options.keysOnly })];
+  return [...members, ...givenMembers({ sort: options.sort, keysOnly: options.keysOnly, fields: options.fields })];
 }
 
 function aggregateMembers(options: AggregateOptions): Members {
   const members = selectionMembers(options, OPTIONS.aggregate);
-  return [...members, ...givenMembers({ groupBy: options.groupBy, compute: options.compute })];
+  const { groupBy, compute, sort, limit } = options;
+  return [...members, ...givenMembers({ groupBy, compute, sort, limit })];
 }
 
 function selectionMembers(options: SelectionOptions, rules: RuleSet): Members {
