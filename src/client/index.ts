@@ -80,6 +80,7 @@ export type {
   PlanJson as Plan,
 } from '../base/query-json.js';
 export type { AggregateOptions, Filter, FilteredWatchOptions, KeyItem, QueryOptions } from './query-types.js';
+export type { FilterOf, PathOf, QueryOf, SortOf } from './typed-query.js';
 export type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 export type {
   BatchOperation,

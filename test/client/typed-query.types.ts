@@ -1,0 +1,72 @@
+// The compiler runs these tests: the build fails if a valid line is rejected, or if an invalid line is accepted.
+
+import type { Filter, QueryOptions } from '../../src/client/query-types.js';
+import type { FilterOf, QueryOf } from '../../src/client/typed-query.js';
+
+interface Order {
+  status: 'open' | 'paid';
+  total: number;
+  isGift: boolean;
+  createdAt: string;
+  paidAt?: Date;
+  address?: { city: string } | null;
+  tags: readonly string[];
+  items: { sku: string; count: number }[];
+  payment: { kind: 'card'; digits: string } | { kind: 'cash' };
+  stock: Record<string, number>;
+  byShop: Record<string, { sold: number }>;
+  notes: unknown;
+  replaces?: Order;
+}
+
+const valid: FilterOf<Order>[] = [
+  {},
+  { status: 'paid', isGift: true, total: 10n, createdAt: { $gte: new Date() }, paidAt: { $lt: '2027' } },
+  { status: { $in: ['open', null], $gt: 'a', $not: { $regex: '^p' } } },
+  { address: null, 'address.city': { $exists: true } },
+  { tags: 'gift', 'items.sku': { $all: ['tea'] }, items: { $size: 1, $elemMatch: { count: { $gt: 1 } } } },
+  { tags: { $elemMatch: { $gt: 'a', $lt: 'b' } } },
+  { 'payment.kind': { $in: ['card', 'cash'] }, 'payment.digits': '1234' },
+  { 'stock.tea': { $gt: 0 }, 'byShop.oslo.sold': 3, notes: 1, 'notes.any.path': 'x' },
+  { 'replaces.replaces.replaces.replaces.replaces.total': 1, '/a.b': 1, '$.tags[0]': 'gift' },
+  { $or: [{ status: 'open' }, { $and: [{ total: 1 }] }] },
+];
+
+export const invalid: FilterOf<Order>[] = [
+  // @ts-expect-error The name is misspelled.
+  { stauts: 'paid' },
+  // @ts-expect-error The nested name is misspelled.
+  { $or: [{ total: 1, 'address.ctiy': 'Oslo' }] },
+  // @ts-expect-error There is no such status.
+  { status: { $in: ['payed'] } },
+  // @ts-expect-error A number is not compared with a string.
+  { total: { $gt: '100' } },
+  // @ts-expect-error A pattern needs a string.
+  { total: { $regex: '^1' } },
+  // @ts-expect-error Only an array has a size.
+  { createdAt: { $size: 1 } },
+  // @ts-expect-error An object is not an operand.
+  { address: { city: 'Oslo' } },
+  // @ts-expect-error An element has no such member.
+  { items: { $elemMatch: { price: 1 } } },
+  // @ts-expect-error A number in a dotted path is not a position.
+  { 'tags.0': 'gift' },
+  // @ts-expect-error The values of the record are numbers.
+  { 'stock.tea': 'many' },
+];
+
+const query: QueryOf<Order> = { prefix: '', sort: ['-total', 'address.city'], fields: ['items.sku'], limit: 1 };
+
+export const invalidQueries: QueryOf<Order>[] = [
+  // @ts-expect-error The path to sort by is misspelled.
+  { prefix: '', sort: ['-totl'] },
+  // @ts-expect-error The field is misspelled.
+  { prefix: '', fields: ['adress'] },
+];
+
+const counter: FilterOf<number> = { '': { $gt: 1 } };
+const untyped: FilterOf<unknown> = { any: 1, $or: [{ path: 2 }] };
+
+export const filtersOfCalls: Filter[] = [...valid, counter, untyped];
+export const optionsOfCalls: QueryOptions[] = [query, { prefix: '', filter: { stauts: 'paid' } }];
+export const optionsOfGenericCode = <T>(options: QueryOf<T>): QueryOptions => options;
