@@ -150,6 +150,8 @@ const VERSIONS = {
      * could not evaluate, and `isCascading` in the removal of a role.
      */
     'etcd',
+    /** `fields` in the request of a QUERY_STEP. An earlier release would ignore it, and send whole values. */
+    'projections',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -152,6 +152,30 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     await page.keyboard.press('Escape');
   });
 
+  await t.test('the node sorts and limits groups, and so does the copied command', async () => {
+    const compute = '[{"$quantile":"total","q":1}]';
+    await open({ tab: 'aggregate', prefix: 'order:', groupBy: '["total"]', compute });
+    await summary(`${ORDERS} groups`);
+    await page.getByLabel('Sort', { exact: true }).fill('"-quantile(total, 1)"');
+    await page.getByLabel('Limit').fill('2');
+    await page.keyboard.press('Enter');
+    await summary('The first 2 groups');
+    await hasRow(2, ['249', '1', '249']);
+    await page.getByRole('button', { name: 'Copy as curl' }).click();
+    assert.match(await runCopiedCode(opened, 'Command line', 'Run the aggregate'), /\n249 .*\n248 .*\s*$/);
+    await page.keyboard.press('Escape');
+  });
+
+  await t.test('a projected row opens the whole value in the editor', async () => {
+    await open({ prefix: 'order:249' });
+    await hasRow(2, ['order:249', 'paid', '249']);
+    await page.getByLabel('Show only').fill('total');
+    await page.keyboard.press('Enter');
+    await hasRow(2, ['order:249', '249']);
+    await page.getByRole('link', { name: 'order:249' }).click();
+    await page.locator('.cm-content').getByText('"paid"').waitFor();
+  });
+
   await t.test('of 10,000 groups only those in sight are in the document', async () => {
     await putMany('many:', 100, (i) => Array.from({ length: 100 }, (_, j) => 100 * i + j));
     await open({ tab: 'aggregate', prefix: 'many:', groupBy: '[""]' });

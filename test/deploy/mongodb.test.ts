@@ -19,6 +19,8 @@ const VALUES = 300;
 const FILTERS = 3000;
 const SORTS = 1000;
 const AGGREGATES = 200;
+const PROJECTIONS = 100;
+const TOP_GROUPS = 60;
 const AT_ONCE = 8;
 const INDEXES = [['a'], ['a[]', 'n'], ['b.a[]'], ['c[]'], ['n', 's'], ['mixed'], ['s'], ['flag', 'inner.n']];
 
@@ -52,6 +54,7 @@ const DIFFERENCES = [
   { row: '`$regex`', values: [{ a: 'aa' }], filter: { a: { $regex: '(a)\\1' } }, cairn: 400, mongo: [0] },
 ];
 
+type Item = { readonly key: string; readonly value?: object };
 type Values = Collection<{ _id: string }>;
 
 async function keysOfMongo(values: Values, filter: Document, sort: readonly string[] = []): Promise<string[]> {
@@ -83,15 +86,19 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
     return collection;
   }
 
-  async function keysOfCairn(query: object): Promise<string[]> {
-    const keys: string[] = [];
+  async function itemsOfCairn(query: object): Promise<Item[]> {
+    const items: Item[] = [];
     let cursor: string | undefined;
     do {
-      const page = await ask<QueryPageJson<{ key: string }>>('POST', 'query', { ...query, keysOnly: true, cursor });
-      keys.push(...page.items.map(({ key }) => key));
+      const page = await ask<QueryPageJson<Item>>('POST', 'query', { ...query, cursor });
+      items.push(...page.items);
       cursor = page.cursor;
     } while (cursor !== undefined);
-    return keys;
+    return items;
+  }
+
+  async function keysOfCairn(query: object): Promise<string[]> {
+    return (await itemsOfCairn({ ...query, keysOnly: true })).map(({ key }) => key);
   }
 
   const questions = new RandomQuestions(new Prng(SEED));
@@ -158,6 +165,55 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
       }));
       assert.deepEqual(found, expected, `seed ${SEED}: ${JSON.stringify({ filter, by })}`);
     }
+  });
+
+  await t.test('project the same members in the same order, by a scan and by an index', async () => {
+    await inParallel(PROJECTIONS, AT_ONCE, async (i) => {
+      const fields = questions.fields();
+      // A sorted scan, a sorted index read, and an equality that an index row proves.
+      const { filter, sort, index } = [
+        { filter: questions.filter(), sort: questions.sort(), index: false },
+        { filter: {}, sort: ['-n', '-s'], index: true },
+        { filter: { n: 1, s: 'a' }, sort: [], index: 'i4' },
+      ][i % 3]!;
+      const projection = Object.fromEntries(fields.map((path) => [path, 1]));
+      const projected = await values.find(filter, { projection }).toArray();
+      const texts = new Map(projected.map(({ _id, ...value }) => [_id, JSON.stringify(value)]));
+      const query = { prefix: 'v:', filter, sort, index, fields, limit: 120 };
+      assert.deepEqual(
+        (await itemsOfCairn(query)).map(({ key, value }) => [key, JSON.stringify(value)]),
+        (await keysOfMongo(values, filter, sort)).map((key) => [key, texts.get(key)]),
+        `seed ${SEED}: ${JSON.stringify(query)}`,
+      );
+    });
+  });
+
+  await t.test('give the same first groups', async () => {
+    const compute = { mean: { $avg: 'cents' }, max: { $max: 'mixed' } };
+    const group = {
+      _id: { n: { $ifNull: ['$n', null] }, s: { $ifNull: ['$s', null] } },
+      count: { $sum: 1 },
+      mean: { $avg: '$cents' },
+      max: { $max: '$mixed' },
+    };
+    const orders = [
+      { sort: ['-count'], $sort: { count: -1, _id: 1 } },
+      { sort: ['mean'], $sort: { mean: 1, _id: 1 } },
+      { sort: ['-max', 'count', '-mean'], $sort: { max: -1, count: 1, mean: -1, _id: 1 } },
+      { sort: ['-s', 'max'], $sort: { '_id.s': -1, max: 1, _id: 1 } },
+      { sort: [], $sort: { _id: 1 } },
+    ];
+    await inParallel(TOP_GROUPS, AT_ONCE, async (i) => {
+      const { sort, $sort } = orders[i % orders.length]!;
+      const request = { prefix: 'v:', filter: questions.filter(), groupBy: ['n', 's'], compute, sort, limit: i + 1 };
+      const pipeline = [{ $match: request.filter }, { $group: group }, { $sort }, { $limit: request.limit }];
+      const { groups } = await ask<GroupsJson>('POST', 'aggregate', request);
+      assert.deepEqual(
+        groups.map(({ by: [n, s], count, values: results }) => ({ _id: { n, s }, count, ...results })),
+        await values.aggregate(pipeline).toArray(),
+        `seed ${SEED}: ${JSON.stringify(request)}`,
+      );
+    });
   });
 
   await t.test('differ as the guide says', async () => {

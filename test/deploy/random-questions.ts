@@ -49,6 +49,12 @@ export class RandomQuestions {
     return [...paths].map((path) => this.#random.pick(['', '-']) + path);
   }
 
+  /** No path continues another path, because MongoDB rejects such a projection. */
+  fields(): string[] {
+    const paths = [...new Set(this.#list(1, 4, () => this.#path()))];
+    return paths.filter((path) => !paths.some((other) => other.startsWith(`${path}.`)));
+  }
+
   #operators(depth: number): JsonObject {
     const names = this.#list(1, this.#random.pick([1, 1, 2]), () =>
       this.#random.pick(depth > 0 ? OPERATORS : OPERATORS.slice(0, -2)),

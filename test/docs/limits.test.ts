@@ -31,6 +31,7 @@ import { MAX_PATCH_OPERATIONS } from '../../src/encoding/json/operations.js';
 import {
   MAX_COMPUTED,
   MAX_GROUP_PATHS,
+  MAX_PROJECTED_PATHS,
   MAX_SORT_PATHS,
   MAX_TIMEOUT_SECONDS,
 } from '../../src/encoding/json/query/request.js';
@@ -87,6 +88,7 @@ test('limits.md has the limits and defaults of the code', () => {
     'values of `$in` or `$nin`': MAX_IN_VALUES,
     'compiled `$regex` instructions per filter': MAX_REGEX_INSTRUCTIONS,
     'paths of `sort`': MAX_SORT_PATHS,
+    'paths of `fields`': MAX_PROJECTED_PATHS,
     'paths of `groupBy`': MAX_GROUP_PATHS,
     'results of `compute`': MAX_COMPUTED,
     '`timeout` of a query': MAX_TIMEOUT_SECONDS,

@@ -22,6 +22,7 @@ export interface QueryJson extends SelectionJson {
   /** Paths. A leading `-` means descending. */
   readonly sort?: readonly string[];
   readonly limit?: number;
+  readonly fields?: readonly string[];
   readonly keysOnly?: boolean;
   readonly cursor?: string;
 }
@@ -29,6 +30,8 @@ export interface QueryJson extends SelectionJson {
 export interface AggregateJson extends SelectionJson {
   readonly groupBy?: readonly GroupByJson[];
   readonly compute?: Readonly<Record<string, ComputeJson>>;
+  readonly sort?: readonly string[];
+  readonly limit?: number;
 }
 
 export interface QueryPageJson<Item> {

@@ -2,8 +2,15 @@
 import { QUERY_PATHS } from '../api/queries.js';
 import { survivesDoubles } from '../json/order.js';
 import { compact, members } from '../json/text.js';
-import { parsePathList } from '../query/paths.js';
-import { computationsOf, DEFAULT_TIMEOUT_SECONDS, requestOf, type QueryForm } from '../query/query-form.js';
+import { parsePathList, pointerOf } from '../query/paths.js';
+import {
+  computationsOf,
+  DEFAULT_TIMEOUT_SECONDS,
+  requestOf,
+  sortOf,
+  type Computation,
+  type QueryForm,
+} from '../query/query-form.js';
 import type { Action } from './code-button.js';
 import { shell } from './shell-argument.js';
 import { cli, curl, literal, typescript } from './snippets.js';
@@ -49,7 +56,7 @@ function command(form: QueryForm, more: readonly string[]): string {
   const { mode, prefix, index, timeout, at } = form;
   const filter = compact(form.filter);
   const flags = [
-    ...(mode === 'find' ? parsePathList(form.sort).map((path) => flag('sort', path)) : aggregateFlags(form, filter)),
+    ...(mode === 'find' ? findFlags(form) : aggregateFlags(form, filter)),
     ...(index === undefined ? [] : [index === false ? '--no-index' : flag('index', index)]),
     ...(timeout === DEFAULT_TIMEOUT_SECONDS ? [] : [`--timeout ${timeout}s`]),
     ...(at === undefined ? [] : [`--at ${at}`]),
@@ -62,16 +69,40 @@ function command(form: QueryForm, more: readonly string[]): string {
   return cli([word, ...operands, ...flags].join(' '));
 }
 
+function findFlags(form: QueryForm): string[] {
+  return [
+    ...parsePathList(form.fields).map((path) => flag('fields', fieldArgument(path))),
+    ...sortOf(form).map((path) => flag('sort', path)),
+  ];
+}
+
+/** The command splits `--fields` at commas, except in a JSON pointer. */
+function fieldArgument(path: string): string {
+  return path.includes(',') && !path.startsWith('/') ? pointerOf(path.split('.')) : path;
+}
+
 function aggregateFlags(form: QueryForm, filter: string): string[] {
+  const computations = computationsOf(form);
   return [
     ...(filter === '' ? [] : [flag('filter', filter)]),
     ...form.groupBy.map(({ path, by, size }) =>
       flag('group-by', by === 'value' ? path : `${path}:${by}=${size.trim()}`),
     ),
-    ...[...computationsOf(form).values()].map(({ operator, path, q }) =>
-      flag(operator, operator === 'quantile' ? `${path}:${Number(q)}` : path),
-    ),
+    ...[...computations.values()].map((each) => flag(each.operator, computationArgument(each))),
+    ...sortOf(form).map((column) => flag('sort', columnArgument(column, computations))),
+    ...(form.limit.trim() === '' ? [] : [flag('limit', form.limit.trim())]),
   ];
+}
+
+function computationArgument({ operator, path, q }: Computation): string {
+  return operator === 'quantile' ? `${path}:${Number(q)}` : path;
+}
+
+/** The command names a result after its flag and argument, so the name of a quantile differs from the console's. */
+function columnArgument(column: string, computations: ReadonlyMap<string, Computation>): string {
+  const sign = column.startsWith('-') ? '-' : '';
+  const computation = computations.get(column.slice(sign.length));
+  return computation === undefined ? column : `${sign}${computation.operator}(${computationArgument(computation)})`;
 }
 
 function flag(name: string, value: string): string {

@@ -2,10 +2,11 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useId, useRef, useState } from 'preact/hooks';
 import { readRange } from '../api/keys.js';
 import { Button } from '../parts/button.js';
-import { Select } from '../parts/fields.js';
+import { Field, Select } from '../parts/fields.js';
 import { useLoaded } from '../state/poll.js';
-import { pathsIn } from './paths.js';
+import { pathListText, pathsIn } from './paths.js';
 import {
+  computationsOf,
   NEW_COMPUTATION,
   NEW_GROUPING,
   pathBelow,
@@ -110,6 +111,29 @@ export function AggregateFields({ form, problem, onEdit }: AggregateFieldsProps)
         ))}
       </datalist>
     </div>
+  );
+}
+
+export function GroupOrderFields({ form, problem, onEdit }: AggregateFieldsProps): JSX.Element {
+  const columns = new Set(['count', ...computationsOf(form).keys(), ...form.groupBy.map(({ path }) => path)]);
+  return (
+    <>
+      <Field
+        label="Sort"
+        value={form.groupSort}
+        onInput={(groupSort) => onEdit({ groupSort })}
+        placeholder="e.g. -count"
+        suggestions={[...columns].flatMap((name) => [pathListText([`-${name}`]), pathListText([name])])}
+        isInvalid={pathBelow(problem, '/sort') !== null}
+      />
+      <Field
+        label="Limit"
+        value={form.limit}
+        onInput={(limit) => onEdit({ limit })}
+        placeholder="all groups"
+        isInvalid={pathBelow(problem, '/limit') !== null}
+      />
+    </>
   );
 }
 

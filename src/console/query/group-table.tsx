@@ -14,7 +14,7 @@ interface GroupTableProps {
   readonly groups: readonly Group[];
 }
 
-/** The page has all groups, so it sorts them itself. The chart follows the order of the table. */
+/** A click on a column sorts the returned groups in the browser. The chart follows the order of the table. */
 export function GroupTable({ form, groups }: GroupTableProps): JSX.Element {
   const [sort, setSort] = useState<readonly string[]>([]);
   const { heads, rows } = useMemo(() => layoutOf(form, groups), [form, groups]);

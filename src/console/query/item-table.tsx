@@ -28,6 +28,7 @@ export function ItemTable({ form, items, onSort }: ItemTableProps): JSX.Element 
     direction: directionOf(sort, path),
     onSort: () => onSort(pathListText(nextSort(sort, path))),
   }));
+  // An item may hold a projected value. The editor gets only the key, and reads the whole value itself.
   const routeTo = (key: string): Route => ({ view: 'data', key, ...(form.at !== undefined && { at: form.at }) });
   return (
     <>

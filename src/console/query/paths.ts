@@ -5,7 +5,10 @@ import { elements, members } from '../json/text.js';
 export function pathOf(names: readonly string[]): string {
   // At the start, `-` means descending and `$` an operator. At the end, `[]` marks an array.
   const isPlain = names.every((name) => /^[^./$-][^.]*$/.test(name) && !name.endsWith('[]'));
-  if (isPlain) return names.join('.');
+  return isPlain ? names.join('.') : pointerOf(names);
+}
+
+export function pointerOf(names: readonly string[]): string {
   return names.map((name) => `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
 }
 

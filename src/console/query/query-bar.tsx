@@ -11,7 +11,7 @@ import { Field, Segments, Select } from '../parts/fields.js';
 import { Icon } from '../parts/icons.js';
 import { clockTime, duration, visible } from '../parts/text.js';
 import { readable } from '../state/session.js';
-import { AggregateFields } from './aggregate-fields.js';
+import { AggregateFields, GroupOrderFields } from './aggregate-fields.js';
 import {
   DEFAULT_TIMEOUT_SECONDS,
   MAX_TIMEOUT_SECONDS,
@@ -107,6 +107,16 @@ export function QueryBar({ draft, asked, problem: askedProblem, run, onAsk }: Qu
             isInvalid={pathBelow(problem, '/sort') !== null}
           />
         )}
+        {form.mode === 'find' && (
+          <Field
+            label="Show only"
+            value={form.fields}
+            onInput={(fields) => edit({ fields })}
+            placeholder="all members"
+            isInvalid={pathBelow(problem, '/fields') !== null}
+          />
+        )}
+        {form.mode === 'aggregate' && <GroupOrderFields form={form} problem={problem} onEdit={edit} />}
       </div>
       {form.mode === 'aggregate' && <AggregateFields form={form} problem={problem} onEdit={edit} />}
       {problem !== null && (

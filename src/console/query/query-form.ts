@@ -29,6 +29,12 @@ export interface QueryForm {
   readonly filter: string;
   /** Paths with commas between them. */
   readonly sort: string;
+  /** The paths to return, with commas between them. Without text, the query returns whole values. */
+  readonly fields: string;
+  /** The columns by which the node sorts groups, with commas between them. */
+  readonly groupSort: string;
+  /** The number of groups to return, as it was typed. Without text, the aggregate returns all groups. */
+  readonly limit: string;
   readonly groupBy: readonly Grouping[];
   readonly compute: readonly Computation[];
   /** A name demands that index, and false a scan. Undefined: the planner chooses. */
@@ -43,6 +49,9 @@ export interface QueryParameters {
   readonly prefix?: string;
   readonly filter?: string;
   readonly sort?: string;
+  readonly fields?: string;
+  readonly groupSort?: string;
+  readonly limit?: string;
   /** A JSON array, as in the request. */
   readonly groupBy?: string;
   /** A JSON array of what the request has by name. */
@@ -60,13 +69,27 @@ export const NEW_COMPUTATION: Computation = { operator: 'sum', path: '', q: '0.9
 
 /** What is malformed in an address that somebody has edited is left out, except for the filter. */
 export function formOf(parameters: QueryParameters): QueryForm {
-  const { tab, prefix = '', filter = '', sort = '', index, scan, at } = parameters;
+  const {
+    tab,
+    prefix = '',
+    filter = '',
+    sort = '',
+    fields = '',
+    groupSort = '',
+    limit = '',
+    index,
+    scan,
+    at,
+  } = parameters;
   const timeout = Number(parameters.timeout);
   return {
     mode: tab === 'aggregate' ? 'aggregate' : 'find',
     prefix,
     filter,
     sort,
+    fields,
+    groupSort,
+    limit,
     groupBy: listOf(parameters.groupBy).flatMap(groupingOf),
     compute: listOf(parameters.compute).flatMap(computationOf),
     index: scan === undefined ? index : false,
@@ -100,7 +123,7 @@ function computationOf(text: string): Computation[] {
 
 /** The form has no `problemOf`. The fields of the other mode stay, so that it can be opened again. */
 export function parametersOf(form: QueryForm): QueryParameters {
-  const { mode, prefix, filter, sort, index, timeout, at } = form;
+  const { mode, prefix, filter, sort, fields, groupSort, limit, index, timeout, at } = form;
   const groupBy = form.groupBy.filter(isWhole).map(groupingJson);
   const compute = form.compute.filter(isWhole).map(computationJson);
   return {
@@ -108,6 +131,9 @@ export function parametersOf(form: QueryForm): QueryParameters {
     prefix,
     ...(filter.trim() !== '' && { filter }),
     ...(sort.trim() !== '' && { sort }),
+    ...(fields.trim() !== '' && { fields }),
+    ...(groupSort.trim() !== '' && { groupSort }),
+    ...(limit.trim() !== '' && { limit }),
     ...(groupBy.length > 0 && { groupBy: `[${groupBy.join()}]` }),
     ...(compute.length > 0 && { compute: `[${compute.join()}]` }),
     ...(index !== undefined && (index === false ? { scan: 'true' } : { index })),
@@ -123,10 +149,12 @@ export interface FormProblem {
 }
 
 /** Why no request can be made of the form. The node checks everything else. */
-export function problemOf({ mode, filter, groupBy, compute }: QueryForm): FormProblem | null {
+export function problemOf({ mode, filter, groupBy, compute, limit }: QueryForm): FormProblem | null {
   const syntax = filter.trim() === '' ? null : syntaxProblem(filter);
   if (syntax !== null) return { path: '/filter', message: `the filter is no JSON: ${syntax.message}` };
   if (mode === 'find') return null;
+  if (!/^(?:[1-9]\d*)?$/.test(limit.trim()))
+    return { path: '/limit', message: 'expected a number of groups, such as 10' };
   const grouping = groupBy.findIndex((each) => !isWhole(each));
   if (grouping !== -1) {
     const what = groupBy[grouping]!.by === 'chars' ? 'a number of characters' : 'a number as the step';
@@ -165,18 +193,26 @@ export function computationsOf({ compute }: QueryForm): Map<string, Computation>
   return new Map(compute.map((computation) => [nameOf(computation), computation]));
 }
 
+/** The `sort` of the request, in either mode. */
+export function sortOf({ mode, sort, groupSort }: QueryForm): string[] {
+  return parsePathList(mode === 'find' ? sort : groupSort);
+}
+
 /** The body of `POST /query` or `POST /aggregate`. The form has no `problemOf`. */
 export function requestOf(form: QueryForm, more: { readonly cursor?: string; readonly explain?: true } = {}): string {
   const { mode, prefix, filter, groupBy, index, timeout, at } = form;
-  const sort = parsePathList(form.sort);
+  const sort = sortOf(form);
+  const fields = parsePathList(form.fields);
   const compute = [...computationsOf(form)].map(([name, each]) => `${JSON.stringify(name)}:${computationJson(each)}`);
   const options = { index, timeout: timeout === DEFAULT_TIMEOUT_SECONDS ? undefined : timeout, at, ...more };
   const parts = [
     `"prefix":${JSON.stringify(prefix)}`,
     filter.trim() !== '' && `"filter":${compact(filter)}`,
-    mode === 'find' && sort.length > 0 && `"sort":${JSON.stringify(sort)}`,
+    mode === 'find' && fields.length > 0 && `"fields":${JSON.stringify(fields)}`,
     mode === 'aggregate' && groupBy.length > 0 && `"groupBy":[${groupBy.map(groupingJson).join()}]`,
     mode === 'aggregate' && compute.length > 0 && `"compute":{${compute.join()}}`,
+    sort.length > 0 && `"sort":${JSON.stringify(sort)}`,
+    mode === 'aggregate' && form.limit.trim() !== '' && `"limit":${form.limit.trim()}`,
     JSON.stringify(options).slice(1, -1),
   ];
   return `{${parts.filter((part) => part !== false && part !== '').join()}}`;

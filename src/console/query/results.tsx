@@ -63,7 +63,8 @@ function summaryOf(answer: Answer): string {
   const { tookMs } = answer;
   const size = count(sizeOf(answer), 'items' in answer ? 'key' : 'group');
   const took = tookMs < 1_000 ? `${Math.ceil(tookMs)} ms` : `${(tookMs / 1_000).toFixed(1)} s`;
-  return `${'items' in answer && answer.cursor !== null ? `The first ${size}` : size} in ${took}`;
+  const mayHaveMore = 'items' in answer ? answer.cursor !== null : sizeOf(answer) === parseInt(answer.form.limit, 10);
+  return `${mayHaveMore ? `The first ${size}` : size} in ${took}`;
 }
 
 function NoAnswer({ form, run, isRefused, onAsk }: ResultsProps): JSX.Element {

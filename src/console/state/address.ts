@@ -39,7 +39,7 @@ export function routeOf(text: string): Route {
   if (view === 'data') return { view, ...texts('key', 'prefix', 'find', 'tab'), ...moment };
   if (view !== 'query') return { view, ...texts('tab', 'name', 'filter') };
   const query = texts('tab', 'prefix', 'filter', 'sort', 'groupBy', 'compute', 'index', 'scan', 'timeout');
-  return { view, ...query, ...moment };
+  return { view, ...query, ...texts('fields', 'groupSort', 'limit'), ...moment };
 }
 
 export function addressOf({ view, ...parameters }: Route): string {

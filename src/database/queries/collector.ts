@@ -8,6 +8,7 @@ import { MAX_ORDER_KEY_BYTES, writeSortKey } from '../../encoding/json/filter/or
 import { PathReader } from '../../encoding/json/filter/path-reader.js';
 import type { PathValues } from '../../encoding/json/filter/path-values.js';
 import { Accumulator } from '../../encoding/json/query/accumulator.js';
+import { Projection } from '../../encoding/json/query/projection.js';
 import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { BestItems } from './best-items.js';
@@ -66,6 +67,7 @@ export class PageCollector implements Collects {
   readonly #request: QueryRequest;
   /** Null until a value must be matched. Index rows often prove all matches of a page. */
   #matching: Matching | null = null;
+  readonly #projection: Projection | null;
   readonly #order: Order;
   readonly #keyDirection: 1 | -1;
   readonly #after: RankView | null;
@@ -73,6 +75,7 @@ export class PageCollector implements Collects {
 
   constructor(request: QueryRequest, order: Order, after: Rank | null, bound: Rank | null) {
     this.#request = request;
+    this.#projection = request.fields === undefined ? null : new Projection(request.fields);
     this.#order = order;
     this.#keyDirection = keyDirectionOf(order);
     this.#after = after === null ? null : RankView.of(after);
@@ -127,7 +130,8 @@ export class PageCollector implements Collects {
     const { items } = this;
     if (this.#after !== null && rank.compare(this.#after, this.#keyDirection) <= 0) return true;
     if (!items.admits(rank)) return false;
-    items.add(rank, item, this.#request.keysOnly);
+    // The rank comes from the whole value, so the sort paths need not be among the projected paths.
+    items.add(rank, this.#projection === null ? item : projected(item, this.#projection), this.#request.keysOnly);
     return items.admits(rank);
   }
 }
@@ -193,6 +197,14 @@ export class GroupCollector implements Collects {
     writer.utf8(behind);
     return writer.view();
   }
+}
+
+/** The result is valid until the projection is applied again. */
+function projected(item: ItemView, projection: Projection): ItemView {
+  const { key, keyStart, keyLength, revision, expiresAtMs, contentType } = item;
+  const json = projection.apply(item.bytes, item.start, item.start + item.length);
+  const bytes = json.room(0);
+  return { key, keyStart, keyLength, revision, expiresAtMs, contentType, bytes, start: 0, length: json.length };
 }
 
 /** Raw values never match. */

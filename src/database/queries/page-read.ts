@@ -5,7 +5,7 @@
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
-import { featureMissing } from '../../base/versions.js';
+import { featureMissing, type Feature } from '../../base/versions.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { indexesOf, type Failures, type PartReads, type PartTimestamp } from '../reads/parts/part-reads.js';
@@ -122,7 +122,8 @@ export class PageRead {
     const { collector } = this;
     const { user, slice } = this.#reader;
     // The partitions have replicas here, which are chosen again when they have caught up.
-    if (!features.has('queries')) throw new CairnError('not_ready', 'the replica on this node is behind');
+    if (!features.has(stepFeatureOf(this.#task).feature))
+      throw new CairnError('not_ready', 'the replica on this node is behind');
     while (this.#shouldContinue()) {
       const step = { ...part, position: progress.position, bound: collector.bound, user };
       const { partial, examined, position } = await ask(QUERY_STEP, nodeId, step, parts.responseMs);
@@ -137,14 +138,23 @@ export class PageRead {
 
   #mustNotNeedUpgrade(partitions: readonly number[]): void {
     const { features, host } = this.#options;
-    if (features.has('queries') || partitions.every((partition) => host.groups[partition]!.isPresent)) return;
-    throw featureMissing('queries', 'a query of keys that other nodes have');
+    const { feature, what } = stepFeatureOf(this.#task);
+    if (features.has(feature) || partitions.every((partition) => host.groups[partition]!.isPresent)) return;
+    throw featureMissing(feature, `${what} of keys that other nodes have`);
   }
 
   #shouldContinue(): boolean {
     this.#reader.check();
     return !this.#isClosed;
   }
+}
+
+/** The newest feature that another node needs for a step of this task, and the task's description for an error. */
+function stepFeatureOf({ request }: Task): { readonly feature: Feature; readonly what: string } {
+  if (request.kind === 'query' && request.fields !== undefined) {
+    return { feature: 'projections', what: 'a query for "fields"' };
+  }
+  return { feature: 'queries', what: 'a query' };
 }
 
 /** A part of the result may already be merged, so no other replica may repeat the step. */

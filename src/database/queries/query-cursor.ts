@@ -82,7 +82,7 @@ function orderOf(json: string): Order {
   throw notACursor();
 }
 
-/** `limit`, `keysOnly`, `index` and `timeout` may change from page to page. */
+/** `limit`, `fields`, `keysOnly`, `index` and `timeout` may change from page to page. */
 function checksumOf(token: Buffer, { prefix, filter, sort }: QueryRequest): number {
   const bytes = Buffer.concat([token, Buffer.from(JSON.stringify([prefix, filter, sort.map(signedPath)]))]);
   return xxHash32(bytes, REVISION_AT, bytes.length - REVISION_AT);

@@ -16,6 +16,9 @@ const FORM: QueryForm = {
   prefix: 'order:',
   filter: '{ "id": 9007199254740993,\n "__proto__": 1.10 }',
   sort: '-a, "b,c"',
+  fields: 'a.b, c',
+  groupSort: '-sum()',
+  limit: '10',
   groupBy: [
     { path: 'status', by: 'value', size: '' },
     { path: 'total', by: 'step', size: '0.10' },
@@ -39,13 +42,13 @@ test('a form survives in an address', () => {
 test('a request has the digits of the form, and only the fields of its mode', () => {
   assert.equal(
     requestOf({ ...FORM, mode: 'find' }, { cursor: 'c' }),
-    `{${SELECTION},"sort":["-a","b,c"],"index":false,"timeout":60,"at":7,"cursor":"c"}`,
+    `{${SELECTION},"fields":["a.b","c"],"sort":["-a","b,c"],"index":false,"timeout":60,"at":7,"cursor":"c"}`,
   );
   assert.equal(
     requestOf({ ...FORM, compute: [...FORM.compute, ...FORM.compute] }),
     `{${SELECTION},"groupBy":["status",{"path":"total","step":0.10}],` +
       '"compute":{"sum()":{"$sum":""},"quantile(/a.b, 0.5)":{"$quantile":"/a.b","q":0.5}},' +
-      '"index":false,"timeout":60,"at":7}',
+      '"sort":["-sum()"],"limit":10,"index":false,"timeout":60,"at":7}',
   );
   assert.equal(requestOf(formOf({ filter: ' ' })), '{"prefix":""}');
 });
@@ -53,6 +56,7 @@ test('a request has the digits of the form, and only the fields of its mode', ()
 test('text that is no JSON never gets into a request', () => {
   assert.equal(problemOf(FORM), null);
   assert.equal(problemOf({ ...FORM, filter: '{},"prefix":""' })?.path, '/filter');
+  assert.equal(problemOf({ ...FORM, limit: '1,"at":1' })?.path, '/limit');
   const groupBy = [{ path: 'a', by: 'chars', size: '1}' }] as const;
   assert.equal(problemOf({ ...FORM, groupBy })?.path, '/groupBy/0');
   assert.equal(problemOf({ ...FORM, groupBy, mode: 'find' }), null);

@@ -57,6 +57,33 @@ test('nodes and their workers give the pages and groups of a model, from tables 
   for (const { scanPool } of world.nodes) assert.ok(scanPool.keys.worker > scanPool.keys.main / 4);
 });
 
+test('nodes and their workers project values, and the first groups are those of all partitions', async () => {
+  const world = await QueryWorld.start(3, SHARDED);
+  await world.fill(orders(60));
+  const pages = await world.pages(JSON.stringify({ ...ORDERS, fields: ['kind'], sort: ['-n'], limit: 25 }));
+  assert.deepEqual(
+    pages.flatMap(({ items }) => items.map(({ key, value }) => [key, value])),
+    Array.from({ length: 60 }, (_, n) => [orderKey(n), { kind: n % 3 }]).reverse(),
+  );
+  for (const { scanPool } of world.nodes) assert.ok(scanPool.keys.worker > 0);
+  const top = { ...ORDERS, groupBy: ['kind'], compute: { sum: { $sum: 'n' } }, sort: ['-sum'], limit: 1 };
+  const { groups } = await world.run(aggregate(world.service, top));
+  assert.deepEqual(groups, [{ by: [2], count: 20, values: { sum: 610 } }]);
+});
+
+test('below the version of projections, a node projects its own replicas and asks no other node', async () => {
+  const highestVersion = FEATURE_VERSIONS.projections - 1;
+  const request = { ...ORDERS, fields: ['n'] };
+  const sharded = await QueryWorld.start(3, { ...SHARDED, highestVersion });
+  await assert.rejects(sharded.run(query(sharded.service, request)), { code: 'not_implemented', message: /"fields"/ });
+  const whole = await QueryWorld.start(3, { highestVersion });
+  await whole.fill(orders(10));
+  let detours = 8;
+  watchFailpoints({ passed: () => {}, takes: (detour) => detour === 'server-part-elsewhere' && detours-- > 0 });
+  assert.deepEqual((await whole.run(query(whole.service, request))).items[1]!.value, { n: 1 });
+  assert.equal(whole.nodes[0]!.queries.stats.examined, 10);
+});
+
 test('a page that one node has filled still takes the earlier keys of a slower node', async () => {
   const world = await QueryWorld.start(3, { ...SHARDED, tuning: { queries: { stepKeys: 1 } } });
   await world.fill(orders(90));

@@ -1,6 +1,7 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import type { Compute, GroupBy } from '../../../client/index.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
+import { MAX_LIMIT } from '../../../encoding/json/query/request.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { positiveNumber, wholeNumber } from '../../input/numbers.js';
@@ -12,6 +13,8 @@ import { addSelectionOptions, printExplanation, withSelection, type SelectionFla
 type Options = SelectionFlags & {
   readonly filter?: string;
   readonly groupBy?: readonly GroupBy[];
+  readonly sort?: readonly string[];
+  readonly limit?: number;
 };
 
 const FIGURES = {
@@ -43,6 +46,9 @@ export function defineAggregate(aggregate: Command, terminal: Terminal): void {
       compute[`quantile(${text})`] = quantileOf(text);
     }),
   );
+  aggregate
+    .option('--sort <column>', 'order by this column; --sort=-count is descending; may be repeated', repeated(String))
+    .option('--limit <count>', 'print only the first groups', wholeNumber(1, MAX_LIMIT));
   addSelectionOptions(aggregate)
     .addHelpText(
       'after',
@@ -52,6 +58,7 @@ The nodes count and compute, so no value is sent. --group-by and the figures may
 
 Examples:
   cairn aggregate order: --group-by status --sum total --quantile total:0.99
+  cairn aggregate order: --group-by customer --sum total --sort='-sum(total)' --limit 10
   cairn aggregate order: '{"status":"open"}' -o raw                     how many match
   cairn aggregate order: --group-by createdAt:chars=7 --avg total       by month
   cairn aggregate order: --group-by total:step=100                      a histogram`,
@@ -77,14 +84,14 @@ function quantileOf(text: string): Compute {
 }
 
 function run(terminal: Terminal, prefix: string, compute: Record<string, Compute>, options: Options): Promise<void> {
-  const { groupBy = [], output } = options;
+  const { groupBy = [], sort, limit, output } = options;
   const groupPaths = groupBy.map((each) => (typeof each === 'string' ? each : each.path));
   const figurePaths = Object.values(compute).flatMap((figure) =>
     Object.values(figure).filter((each) => typeof each === 'string'),
   );
   warnOfOddPaths(terminal, [...groupPaths, ...figurePaths]);
   return withSelection(terminal, prefix, options.filter, options, async (client, selection) => {
-    const request = { ...selection, groupBy, compute };
+    const request = { ...selection, groupBy, compute, ...(sort && { sort }), ...(limit && { limit }) };
     if (options.explain === true) return printExplanation(terminal, output, await client.explain(request));
     const answer = await client.aggregateRaw(request);
     if (output === 'json') return write(terminal, `${textOf(answer)}\n`);

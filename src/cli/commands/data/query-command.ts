@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { warnOfOddPaths } from '../../input/path-warnings.js';
@@ -10,6 +10,7 @@ import { printItems } from './range-command.js';
 type Options = SelectionFlags & {
   readonly sort?: readonly string[];
   readonly limit?: number;
+  readonly fields?: readonly string[];
   readonly keysOnly?: true;
 };
 
@@ -17,6 +18,11 @@ export function defineQuery(query: Command, terminal: Terminal): void {
   query
     .option('--sort <path>', 'order by this path; --sort=-path is descending; may be repeated', repeated(String))
     .option('--limit <count>', 'print at most this many items', wholeNumber(1))
+    .addOption(
+      new Option('--fields <paths>', 'print only these members, such as name,address.city; may be repeated')
+        .argParser(addFields)
+        .conflicts('keysOnly'),
+    )
     .option('--keys-only', 'print no values');
   addSelectionOptions(query)
     .addHelpText(
@@ -29,6 +35,7 @@ stands for all keys. The output is that of \`cairn range\`.
 Examples:
   cairn query order: '{"status":"open"}' --sort=-createdAt --limit 10
   cairn query order: '{"total":{"$gt":100},"address.city":"Oslo"}' -o table
+  cairn query user: --fields name,address.city
   cairn query user: '{"tags":"admin"}' --keys-only -o raw
   cairn query order: '{"status":"open"}' --explain -o table     which index it takes, or would need`,
     )
@@ -36,11 +43,26 @@ Examples:
   addOutputOption(addConnectionOptions(query));
 }
 
+/** A JSON pointer may have commas in its names, so only a comma before another pointer ends it. */
+function addFields(list: string, before: readonly string[] = []): string[] {
+  const paths = list.split(list.startsWith('/') ? /,(?=\/)/ : /\s*,\s*/);
+  // The empty path selects the whole value, which a stray comma must not do.
+  if (paths.length > 1 && paths.includes(''))
+    throw new InvalidArgumentError('expected a path on both sides of a comma');
+  return [...before, ...paths];
+}
+
 function run(terminal: Terminal, prefix: string, filter: string | undefined, options: Options): Promise<void> {
-  const { sort, limit, keysOnly = false, output } = options;
+  const { sort, limit, fields, keysOnly = false, output } = options;
   warnOfOddPaths(terminal, sort ?? []);
   return withSelection(terminal, prefix, filter, options, async (client, selection) => {
-    const request = { ...selection, keysOnly, ...(sort && { sort }), ...(limit && { limit }) };
+    const request = {
+      ...selection,
+      keysOnly,
+      ...(sort && { sort }),
+      ...(limit && { limit }),
+      ...(fields && { fields }),
+    };
     if (options.explain === true) await printExplanation(terminal, output, await client.explain(request));
     else await printItems(terminal, client.queryRaw(request), output, keysOnly);
   });

@@ -8,31 +8,36 @@ import { ByteWriter } from '../../codec/items/byte-writer.js';
 import { VarintReader } from '../../codec/varint.js';
 import { PathReader } from '../filter/path-reader.js';
 import { textAt } from '../filter/values.js';
-import { byJson, compareKeys, isKey, KeyPart } from './group-key.js';
+import { byJson, isKey, KeyPart } from './group-key.js';
+import { orderGroups } from './group-order.js';
 import { GroupTable, type Group } from './group-table.js';
 import { type Measure, writeBytes, writeUnsigned } from './partial.js';
-import type { AggregateRequest } from './request.js';
+import type { AggregateRequest, GroupOrder } from './request.js';
 import { Results } from './results.js';
 
 export const MAX_GROUPS = 10_000;
+/** With a `limit`, the response stays small. MAX_GROUPS_BYTES still bounds the memory. */
+export const MAX_GROUPS_WITH_LIMIT = 100_000;
 export const MAX_GROUPS_BYTES = 16 << 20;
 /** The size charged for a group's count and its surrounding JSON. */
 const GROUP_BYTES = 48;
 const PARTIAL = 'a partial result of an aggregate';
 
-/** Keys of this size in all are compared in about 0.1 ms. */
-const COMPARED_AT_ONCE_BYTES = 8 << 10;
-
 /** The groups of one aggregate. An accumulator must not be used after it has thrown. */
 export class Accumulator {
   readonly #parts: readonly KeyPart[];
   readonly #results: Results;
+  readonly #order: GroupOrder;
+  readonly #maxGroups: number;
   readonly #key = new ByteWriter(256);
   #table = new GroupTable();
   #bytes = 0;
 
   /** Adds the paths of the request to `reader`. An accumulator that only merges needs none. */
-  constructor({ groupBy, compute }: Pick<AggregateRequest, 'groupBy' | 'compute'>, reader = new PathReader()) {
+  constructor(request: AggregateRequest, reader = new PathReader()) {
+    const { groupBy, compute, limit } = request;
+    this.#order = request;
+    this.#maxGroups = limit === undefined ? MAX_GROUPS : MAX_GROUPS_WITH_LIMIT;
     this.#parts = groupBy.map((by) => new KeyPart(by, reader.add(by.path)));
     this.#results = new Results(compute, reader);
   }
@@ -104,7 +109,7 @@ export class Accumulator {
   *groupTexts(): Generator<string | null> {
     // Without `groupBy` there is one group, even if no value has matched.
     if (this.#parts.length === 0) this.#groupOf(new Uint8Array(0), 0, 0);
-    for (const { key, count, measures } of yield* sortGroups(this.#table.groups)) {
+    for (const { key, count, measures } of yield* orderGroups(this.#table.groups, this.#order, this.#results)) {
       yield `{"by":${byJson(key)},"count":${count},"values":${this.#results.json(measures)}}`;
     }
   }
@@ -177,13 +182,18 @@ export class Accumulator {
 
   #newGroup(key: Uint8Array): Group {
     if (!isKey(key, this.#parts.length)) throw new CorruptionError(PARTIAL, 'the key of a group', 'other bytes');
-    if (this.#table.groups.length === MAX_GROUPS) throw tooManyGroups('more');
+    if (this.#table.groups.length === this.#maxGroups) throw this.#tableIsFull();
     const group = { key, count: 0, measures: this.#results.newMeasures() };
     this.#grow(
       group.measures.reduce((sum, { bytes }) => sum + bytes, GROUP_BYTES + key.length + this.#results.nameBytes),
     );
     this.#table.insert(group);
     return group;
+  }
+
+  #tableIsFull(): CairnError {
+    if (this.#order.limit !== undefined) return tooManyGroups('more before "limit" applies', MAX_GROUPS_WITH_LIMIT);
+    return tooManyGroups(`more. An aggregate with a "limit" may have ${MAX_GROUPS_WITH_LIMIT}`);
   }
 
   #grow(bytes: number): void {
@@ -197,42 +207,10 @@ export class Accumulator {
   }
 }
 
-function tooManyGroups(found: string): CairnError {
+function tooManyGroups(found: string, max = MAX_GROUPS): CairnError {
   return new CairnError(
     'too_large',
-    `expected at most ${MAX_GROUPS} groups, found ${found}. Narrow "filter", make groups wider with "chars" or ` +
+    `expected at most ${max} groups, found ${found}. Narrow "filter", make groups wider with "chars" or ` +
       '"step", or use cairn sql',
   );
-}
-
-/**
- * A merge sort by key that pauses with null, as `Array.sort` can't: 10,000 long keys that begin
- * alike take most of a second.
- */
-function* sortGroups(groups: readonly Group[]): Generator<null, readonly Group[]> {
-  const { length } = groups;
-  let from = [...groups];
-  let to = [...groups];
-  let bytes = 0;
-  for (let width = 1; width < length; width *= 2, [from, to] = [to, from]) {
-    for (let start = 0; start < length; start += 2 * width) {
-      const middle = Math.min(start + width, length);
-      const end = Math.min(middle + width, length);
-      let left = start;
-      let right = middle;
-      let at = start;
-      while (left < middle && right < end) {
-        const a = from[left]!.key;
-        const b = from[right]!.key;
-        to[at++] = compareKeys(a, b) <= 0 ? from[left++]! : from[right++]!;
-        bytes += a.length + b.length;
-        if (bytes < COMPARED_AT_ONCE_BYTES) continue;
-        bytes = 0;
-        yield null;
-      }
-      while (left < middle) to[at++] = from[left++]!;
-      while (right < end) to[at++] = from[right++]!;
-    }
-  }
-  return from;
 }

@@ -125,13 +125,16 @@ export class KeyPart {
   }
 }
 
-/** Compares value by value in the order of `sort`, but without truncating long strings and numbers. */
-export function compareKeys(a: Uint8Array, b: Uint8Array): number {
-  for (let aStart = 0, bStart = 0; aStart < a.length;) {
+/**
+ * Compares value by value in the order of `sort`, but without truncating long strings and numbers. Bit n of
+ * `descending` reverses the order of value n.
+ */
+export function compareKeys(a: Uint8Array, b: Uint8Array, descending: number): number {
+  for (let aStart = 0, bStart = 0, bit = 1; aStart < a.length; bit <<= 1) {
     const aEnd = lineEnd(a, aStart);
     const bEnd = lineEnd(b, bStart);
     const order = compareValues(a, aStart, aEnd, b, bStart, bEnd);
-    if (order !== 0) return order;
+    if (order !== 0) return (descending & bit) === 0 ? order : -order;
     aStart = aEnd + 1;
     bStart = bEnd + 1;
   }
@@ -140,6 +143,13 @@ export function compareKeys(a: Uint8Array, b: Uint8Array): number {
 
 export function byJson(key: Uint8Array): string {
   return `[${Buffer.from(key).toString().slice(0, -1).replaceAll('\n', ',')}]`;
+}
+
+/** The JSON of the value at this position of `by`. */
+export function byText(key: Uint8Array, position: number): string {
+  let start = 0;
+  for (let i = 0; i < position; i++) start = lineEnd(key, start) + 1;
+  return textAt(key, start, lineEnd(key, start));
 }
 
 /** Whether the key has exactly one line for each of `parts` paths. */

@@ -17,7 +17,7 @@ const SELECTION = [
 export const QUERY_HINTS = hints(
   ...SELECTION,
   ['skip offset page after', 'To get the next page, send the same request with the "cursor" of the answer'],
-  ['projection fields select', 'A query answers whole values, or only keys with "keysOnly": true'],
+  ['projection project $project select field', 'Use "fields", as in ["name","address.city"], or "keysOnly": true'],
   ['orderby order reverse', 'Use "sort", as in ["-createdAt"]'],
   ['groupby compute count pipeline', 'POST /api/v1/aggregate counts, groups and sums'],
 );
@@ -27,7 +27,8 @@ export const AGGREGATE_HINTS = hints(
   ['pipeline group $group id', 'Use "filter", "groupBy" and "compute", as in {"groupBy":["status"]}'],
   ['sum avg min max quantile', 'Use "compute", as in {"compute":{"revenue":{"$sum":"total"}}}'],
   ['count', 'Each group has a "count" without being asked'],
-  ['sort orderby limit skip cursor having', 'An aggregate answers all its groups, in the order of "by"'],
+  ['orderby order top $sort $limit', 'Use "sort" and "limit", as in {"sort":["-count"],"limit":10}'],
+  ['skip offset cursor having', 'An aggregate returns all its groups, or the first groups with "sort" and "limit"'],
 );
 
 export const COMPUTE_HINTS = hints(

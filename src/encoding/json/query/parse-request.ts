@@ -3,6 +3,7 @@
 import { compareNumbers, decimal } from '../decimal.js';
 import { MATCH_ALL } from '../filter/filter.js';
 import { parseFilter } from '../filter/parse-filter.js';
+import type { Path } from '../filter/path.js';
 import { shortened } from '../pointer.js';
 import { fitsFixedPoint, MAX_PLACES } from './fixed-point.js';
 import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.js';
@@ -13,19 +14,21 @@ import {
   MAX_COMPUTED,
   MAX_GROUP_PATHS,
   MAX_LIMIT,
+  MAX_PROJECTED_PATHS,
   MAX_SORT_PATHS,
   MAX_TIMEOUT_SECONDS,
   type AggregateRequest,
   type Compute,
   type GroupBy,
+  type GroupSort,
   type QueryRequest,
   type Selection,
   type SortPath,
 } from './request.js';
 
 const SELECTION_MEMBERS = ['prefix', 'filter', 'at', 'index', 'explain', 'timeout'];
-const QUERY_MEMBERS = [...SELECTION_MEMBERS, 'sort', 'limit', 'keysOnly', 'cursor'];
-const AGGREGATE_MEMBERS = [...SELECTION_MEMBERS, 'groupBy', 'compute'];
+const QUERY_MEMBERS = [...SELECTION_MEMBERS, 'sort', 'limit', 'fields', 'keysOnly', 'cursor'];
+const AGGREGATE_MEMBERS = [...SELECTION_MEMBERS, 'groupBy', 'compute', 'sort', 'limit'];
 
 const OPERATORS = ['$sum', '$avg', '$min', '$max', '$quantile'] as const;
 
@@ -34,7 +37,7 @@ export function parseQuery(body: Uint8Array): QueryRequest {
   const [sort, cursor] = [members.get('sort'), members.get('cursor')];
   // List the fields explicitly, because mixing a spread with other fields takes V8's slow path.
   const { prefix, filter, at, index, explain, timeoutMs } = parseSelection(members);
-  return {
+  const query: QueryRequest = {
     kind: 'query',
     prefix,
     filter,
@@ -48,16 +51,27 @@ export function parseQuery(body: Uint8Array): QueryRequest {
     // Accept null, because paging loops in many languages start with a null cursor.
     cursor: cursor === undefined || cursor.isNull ? null : cursor.string('the "cursor" of the page before'),
   };
+  const fields = members.get('fields');
+  if (fields === undefined) return query;
+  if (query.keysOnly) throw fields.refusal('expected either "fields" or "keysOnly", found both');
+  return { ...query, fields: parseFields(fields) };
 }
 
 export function parseAggregate(body: Uint8Array): AggregateRequest {
   const members = readRequest(body).object(AGGREGATE_MEMBERS, AGGREGATE_HINTS);
   const [groupBy, compute] = [members.get('groupBy'), members.get('compute')];
-  return {
+  const aggregate: AggregateRequest = {
     kind: 'aggregate',
     ...parseSelection(members),
     groupBy: groupBy === undefined ? [] : parseGroupBy(groupBy),
     compute: compute === undefined ? [] : parseCompute(compute),
+  };
+  const [sort, limit] = [members.get('sort'), members.get('limit')];
+  if (sort === undefined && limit === undefined) return aggregate;
+  return {
+    ...aggregate,
+    ...(sort && { sort: parseGroupSort(sort, aggregate) }),
+    ...(limit && { limit: limit.wholeNumber(1, MAX_LIMIT) }),
   };
 }
 
@@ -106,6 +120,49 @@ function sortAsArray(object: Member): string {
     return /^(?:-|"desc)/i.test(text.source(value)) ? `-${name}` : name;
   });
   return shortened(JSON.stringify(paths));
+}
+
+function parseFields(member: Member): Path[] {
+  const elements = member.list(MAX_PROJECTED_PATHS, 'paths to return, such as ["name", "address.city"]');
+  if (elements.length === 0) {
+    throw member.wrong('at least one path', 'Leave out "fields" for whole values, or use "keysOnly" for no values');
+  }
+  return elements.map((element) => {
+    const path = element.path();
+    if (path.text.startsWith('-')) {
+      const remedy = 'Members cannot be excluded. If the name begins with "-", write a JSON pointer such as "/-a"';
+      throw element.wrong('a path to return', remedy);
+    }
+    return path;
+  });
+}
+
+function parseGroupSort(member: Member, aggregate: AggregateRequest): GroupSort[] {
+  if (member.isObject) throw member.wrong('an array of names', `Write ${sortAsArray(member)}: "-" means descending`);
+  const sort: GroupSort[] = [];
+  for (const element of member.list(MAX_SORT_PATHS, 'names such as ["-count"]')) {
+    const column = parseGroupColumn(element, aggregate);
+    if (sort.some((earlier) => earlier.member === column.member && earlier.position === column.position)) {
+      throw element.wrong('each name once');
+    }
+    sort.push(column);
+  }
+  return sort;
+}
+
+/** The name of a result takes precedence, like an alias in SQL's ORDER BY. */
+function parseGroupColumn(element: Member, { groupBy, compute }: AggregateRequest): GroupSort {
+  const text = element.string('a name such as "count", or "-count" for descending');
+  const isDescending = text.startsWith('-');
+  const name = isDescending ? text.slice(1) : text;
+  const result = compute.findIndex((each) => each.name === name);
+  if (result !== -1) return { member: 'values', position: result, isDescending };
+  if (name === 'count') return { member: 'count', position: 0, isDescending };
+  const grouping = groupBy.findIndex(({ path }) => path.text === name || path.canonical === name);
+  if (grouping !== -1) return { member: 'by', position: grouping, isDescending };
+  const names = new Set([...groupBy.map(({ path }) => path.text), 'count', ...compute.map((each) => each.name)]);
+  const list = Array.from(names, (each) => JSON.stringify(shortened(each))).join(', ');
+  throw element.wrong(`one of ${list}`, 'Groups are sorted by a grouped path, their count, or a computed result');
 }
 
 function parseGroupBy(member: Member): GroupBy[] {

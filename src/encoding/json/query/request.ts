@@ -1,5 +1,5 @@
-// Checked requests as plain data, with all defaults filled in. They can be sent to a worker as they
-// are, and to another node as JSON.
+// Checked requests as plain data. They can be sent to a worker as they are, and to another node as JSON.
+// Defaults are filled in, except for the optional members, which the requests of release 0.2.0 lack.
 import type { FilterNode } from '../filter/filter.js';
 import type { Path } from '../filter/path.js';
 
@@ -8,6 +8,7 @@ export const MAX_LIMIT = 10_000;
 export const DEFAULT_TIMEOUT_SECONDS = 10;
 export const MAX_TIMEOUT_SECONDS = 300;
 export const MAX_SORT_PATHS = 4;
+export const MAX_PROJECTED_PATHS = 100;
 export const MAX_GROUP_PATHS = 4;
 export const MAX_COMPUTED = 16;
 
@@ -33,6 +34,8 @@ export interface QueryRequest extends Selection {
   readonly limit: number;
   readonly keysOnly: boolean;
   readonly cursor: string | null;
+  /** The paths of the projection. Absent for whole values. */
+  readonly fields?: readonly Path[];
 }
 
 export interface GroupBy {
@@ -48,7 +51,20 @@ export type Compute = { readonly name: string; readonly path: Path } & (
   | { readonly op: '$quantile'; readonly q: number }
 );
 
-export interface AggregateRequest extends Selection {
+/** A column of the response by which groups are sorted. */
+export interface GroupSort {
+  readonly member: 'by' | 'count' | 'values';
+  /** The position in `groupBy` or `compute`. It is 0 for the count. */
+  readonly position: number;
+  readonly isDescending: boolean;
+}
+
+export interface GroupOrder {
+  readonly sort?: readonly GroupSort[];
+  readonly limit?: number;
+}
+
+export interface AggregateRequest extends Selection, GroupOrder {
   readonly kind: 'aggregate';
   readonly groupBy: readonly GroupBy[];
   readonly compute: readonly Compute[];

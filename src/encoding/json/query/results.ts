@@ -39,6 +39,12 @@ export class Results {
     });
   }
 
+  /** The result at this position of `compute`. */
+  jsonAt(position: number, measures: readonly Measure[]): string {
+    const { compute, measure } = this.#results[position]!;
+    return resultJson(compute, measures[measure]!);
+  }
+
   /** The member `values` of a group. */
   json(measures: readonly Measure[]): string {
     return `{${this.#results.map(({ compute, name, measure }) => name + resultJson(compute, measures[measure]!)).join()}}`;

@@ -6,6 +6,7 @@ import {
   MAX_COMPUTED,
   MAX_GROUP_PATHS,
   MAX_LIMIT,
+  MAX_PROJECTED_PATHS,
   MAX_SORT_PATHS,
   MAX_TIMEOUT_SECONDS,
 } from '../../../encoding/json/query/request.js';
@@ -43,6 +44,13 @@ export const QUERY_BODY = object(
     ...SELECTION,
     sort: { ...array(path), maxItems: MAX_SORT_PATHS, description: 'a leading - means descending' },
     limit: { type: 'integer', minimum: 1, maximum: MAX_LIMIT, default: DEFAULT_LIMIT },
+    fields: {
+      ...array(path),
+      minItems: 1,
+      maxItems: MAX_PROJECTED_PATHS,
+      description: 'returns only these members of each value; cannot be combined with keysOnly',
+      examples: [['status', 'address.city']],
+    },
     keysOnly: { ...boolean, examples: [false] },
     cursor: { type: ['string', 'null'], description: 'of the page before', examples: [null] },
   },
@@ -67,6 +75,13 @@ export const AGGREGATE_BODY = object(
       maxProperties: MAX_COMPUTED,
       examples: [{ revenue: { $sum: 'total' } }],
     },
+    sort: {
+      ...array(string),
+      maxItems: MAX_SORT_PATHS,
+      description: 'names of compute, "count", or paths of groupBy; a leading - means descending',
+      examples: [['-count']],
+    },
+    limit: { type: 'integer', minimum: 1, maximum: MAX_LIMIT, description: 'returns only the first groups' },
   },
   ['prefix'],
 );

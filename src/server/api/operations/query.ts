@@ -84,7 +84,7 @@ export const AGGREGATE: HttpOperation = {
       operationId: 'aggregate',
       description: 'Counts, sums and groups the JSON values under a prefix that match a filter, at one read timestamp.',
       requestBody: jsonBody(AGGREGATE_BODY),
-      responses: { 200: ok('in the order of by', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...PROBLEMS },
+      responses: { 200: ok('the sorted groups', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...PROBLEMS },
     },
   ],
 };

@@ -52,6 +52,20 @@ test('aggregate prints exact figures in the order of its options, and tells a st
   assert.match(json, /^\{"groups":\[\{"by":\["a"\],"count":1,"values":\{\}\}\],"revision":\d+,"plan":.*\}\n$/);
 });
 
+test('query prints only the members of --fields, with every digit', async () => {
+  for (const fields of [['total, id'], ['/total,/id'], ['id', '--fields', '/a,kind', '--fields', 'total']]) {
+    const printed = await output('query', 'o:1', '--fields', ...fields);
+    assert.ok(printed.includes('"value":{"id":12345678901234567891,"total":0.1}'), printed);
+  }
+  assert.equal((await cairn('query', 'o:', '--fields', 'id,')).code, 2);
+  assert.equal((await cairn('query', 'o:', '--fields', 'id', '--keys-only')).code, 2);
+});
+
+test('aggregate sorts by the title of a column, and prints the first groups', async () => {
+  const top = ['--group-by', 'total', '--sum', 'id', '--sort=-sum(id)', '--limit', '1', '-o', 'raw'];
+  assert.equal(await output('aggregate', 'o:', ...top), '0.2\t1\t12345678901234567892\n');
+});
+
 test('aggregate takes its filter as an argument, as query does', async () => {
   assert.equal(await output('aggregate', 'o:', '{"id":3}', '-o', 'raw'), '1\n');
   assert.equal((await cairn('aggregate', 'o:', '{"id":3}', '--filter', '{}')).code, 2);

@@ -84,6 +84,11 @@ test('a mistake in a query is answered with its place and its remedy', () => {
     ['"sort":[["a",1]]', '/sort/0', /"-createdAt" for descending/],
     ['"skip":10', '/skip', /"cursor"/],
     ['"projection":{"a":1}', '/projection', /"keysOnly"/],
+    ['"fields":{"a":1}', '/fields', /an array of paths to return/],
+    ['"fields":[]', '/fields', /at least one path/],
+    [`"fields":[${'"a",'.repeat(100)}"a"]`, '/fields', /at most 100/],
+    ['"fields":["a","-b"]', '/fields/1', /cannot be excluded/],
+    ['"fields":["a"],"keysOnly":true', '/fields', /found both/],
     ['"keys_only":true', '/keys_only', /Write "keysOnly"/],
     ['"status":"open"', '/status', /expected one of "prefix", "filter"/],
     ['"groupBy":["a"]', '/groupBy', /aggregate/],
@@ -105,7 +110,11 @@ test('a mistake in a query is answered with its place and its remedy', () => {
 test('a mistake in an aggregate is answered with its place and its remedy', () => {
   const seventeen = Array.from({ length: 17 }, (_, i) => `"${i}":{"$sum":"a"}`).join();
   assertRefused(parseAggregate, [
-    ['"limit":5', '/limit', /all its groups/],
+    ['"skip":5', '/skip', /all its groups/],
+    ['"limit":0', '/limit', /from 1 to 10000/],
+    ['"sort":{"count":-1}', '/sort', /Write \["-count"\]/],
+    ['"sort":["count","-count"]', '/sort/1', /each name once/],
+    ['"groupBy":["a"],"compute":{"x":{"$sum":"b"}},"sort":["-b"]', '/sort/0', /one of "a", "count", "x", found "-b"/],
     ['"groupBy":"a"', '/groupBy', /an array of paths/],
     ['"groupBy":["a","b","c","d","e"]', '/groupBy', /at most 4/],
     ['"groupBy":["$status"]', '/groupBy/0', /"\$"/],
