@@ -46,7 +46,7 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/data/key-commands.js')).definePut,
   },
   {
-    usage: 'patch <key> [patch]',
+    usage: 'patch [key] [patch]',
     summary: 'change parts of a JSON value; the patch may come on standard input',
     load: async () => (await import('./commands/data/key-commands.js')).definePatch,
   },
@@ -57,7 +57,7 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'del [key]',
-    summary: 'delete a key, or all keys with a prefix',
+    summary: 'delete a key, or the keys with a prefix or a filter',
     load: async () => (await import('./commands/data/key-commands.js')).defineDelete,
   },
   {

@@ -23,7 +23,14 @@ import type {
   VersionsOptions,
   WriteOptions,
 } from './options.js';
-import type { AggregateOptions, FilteredWatchOptions, QueryOptions, SelectionOptions } from './query-types.js';
+import type {
+  AggregateOptions,
+  DeleteManyOptions,
+  FilteredWatchOptions,
+  PatchManyOptions,
+  QueryOptions,
+  SelectionOptions,
+} from './query-types.js';
 import type { TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /**
@@ -162,6 +169,16 @@ const SELECTION: Rules<SelectionOptions> = {
   index: { expected: 'a name, true or false', isType: (value) => isText(value) || isFlag(value), isUsable: any },
   timeout: numberRule('seconds above 0', (value) => value > 0 && value < Infinity),
 };
+const DELETE_MANY: Rules<DeleteManyOptions> = {
+  ...CALL,
+  prefix: TEXT,
+  filter: FILTER,
+  index: SELECTION.index,
+  timeout: SELECTION.timeout,
+  dryRun: FLAG,
+  ifUnchangedSince: WRITE.ifUnchangedSince,
+  onProgress: FUNCTION,
+};
 
 const isPem = (value: unknown): boolean => value === undefined || isText(value) || value instanceof Uint8Array;
 
@@ -199,6 +216,12 @@ export const OPTIONS = {
     sort: { expected: 'an array of names, such as ["-count"]', isType: isListOfText, isUsable: any },
     limit: wholeNumber(1, 10_000),
   } satisfies Rules<AggregateOptions>,
+  deleteMany: DELETE_MANY,
+  patchMany: {
+    ...DELETE_MANY,
+    patch: { expected: 'an object or an array', isType: (value) => typeof value === 'object', isUsable: any },
+    ttlSeconds: PATCH_TTL,
+  } satisfies Rules<PatchManyOptions>,
   versions: { ...CALL, limit: wholeNumber(1) } satisfies Rules<VersionsOptions>,
   watch: {
     ...CALL,

@@ -3,6 +3,7 @@
 // it to the leader of the key's partition, and repeats it until its deadline. A repeated write is
 // idempotent: it has a session slot by which a node recognises it.
 
+import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
 import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
@@ -56,7 +57,15 @@ import type {
   WriteOptions,
 } from './options.js';
 import type { ClientPorts } from './client-ports.js';
-import type { AggregateOptions, KeyItem, QueryOptions, FilteredWatchOptions } from './query-types.js';
+import { deleteMany, patchMany } from './filtered-write.js';
+import type {
+  AggregateOptions,
+  DeleteManyOptions,
+  KeyItem,
+  PatchManyOptions,
+  QueryOptions,
+  FilteredWatchOptions,
+} from './query-types.js';
 import { filterText } from './filter-text.js';
 import { aggregateAnswer, explanationOf, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
@@ -422,6 +431,29 @@ export class BinaryClient {
   async deleteRange(options: DeleteRangeOptions): Promise<{ deleted: number; revision: number }> {
     checkMembers(options, OPTIONS.deleteRange, 'options');
     return deleteRange(this.#calls, options, (key, call) => this.delete(key, call));
+  }
+
+  /**
+   * Patches the JSON values under a prefix that match a filter. Each key changes atomically, and only if it still
+   * matches. The call is not a transaction. A rejected key, such as one that would violate a schema, causes no error:
+   * check `failed` in the result.
+   *
+   * @example
+   * await cairn.patchMany({ prefix: 'order:', filter: { status: 'open' }, patch: { status: 'late' } });
+   */
+  async patchMany(options: PatchManyOptions): Promise<FilteredWriteResult> {
+    return patchMany(this.#calls, options);
+  }
+
+  /**
+   * Deletes the keys under a prefix whose JSON values match a filter. A key is deleted only if it still matches. The
+   * call is not a transaction: after an error, call it again to delete the remaining keys.
+   *
+   * @example
+   * const { changed } = await cairn.deleteMany({ prefix: 'order:', filter: { status: 'cancelled' } });
+   */
+  async deleteMany(options: DeleteManyOptions): Promise<FilteredWriteResult> {
+    return deleteMany(this.#calls, options);
   }
 
   /** Returns the user's current rights. With nodes of protocol 1.7 or earlier, the result always has all rights. */

@@ -79,7 +79,16 @@ export type {
   IndexDefinitionJson as IndexDefinition,
   PlanJson as Plan,
 } from '../base/query-json.js';
-export type { AggregateOptions, Filter, FilteredWatchOptions, KeyItem, QueryOptions } from './query-types.js';
+export type { FilteredWriteResult, KeyFailure } from '../base/filtered-write-json.js';
+export type {
+  AggregateOptions,
+  DeleteManyOptions,
+  Filter,
+  FilteredWatchOptions,
+  KeyItem,
+  PatchManyOptions,
+  QueryOptions,
+} from './query-types.js';
 export type { FilterOf, PathOf, QueryOf, SortOf } from './typed-query.js';
 export type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 export type {

@@ -1,3 +1,4 @@
+import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ComputeJson, Filter as JsonFilter, GroupByJson } from '../base/query-json.js';
 import type { CallOptions, ConsistencyOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
@@ -56,6 +57,24 @@ export interface AggregateOptions extends SelectionOptions {
   readonly sort?: readonly string[];
   /** Returns only the first groups, at most 10,000. Default: all groups. */
   readonly limit?: number;
+}
+
+export interface DeleteManyOptions extends CallOptions, Pick<SelectionOptions, 'prefix' | 'index' | 'timeout'> {
+  /** A delete needs at least one condition. A patch accepts `{}` for all JSON values. */
+  readonly filter: Filter | Uint8Array;
+  /** Counts the matching keys, and changes nothing. */
+  readonly dryRun?: boolean;
+  /** Skips the keys that were written after this revision, such as the `revision` of a dry run. */
+  readonly ifUnchangedSince?: number;
+  /** Receives the totals after each step of up to 5,000 keys. */
+  readonly onProgress?: (total: FilteredWriteResult) => void;
+}
+
+export interface PatchManyOptions extends DeleteManyOptions {
+  /** A merge patch, a JSON patch, or the JSON text of either, as in `patch`. */
+  readonly patch: object;
+  /** 0 removes the expiry. Default: each key keeps its expiry. */
+  readonly ttlSeconds?: number;
 }
 
 export interface FilteredWatchOptions extends WatchOptions {

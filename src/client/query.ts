@@ -12,6 +12,7 @@ import { ClientError } from './errors.js';
 import { bytesOf, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
 import { exactJson, filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
+import type { CallOptions } from './options.js';
 import type { AggregateOptions, QueryOptions, SelectionOptions } from './query-types.js';
 import type { RawRangeItem } from './results.js';
 
@@ -69,7 +70,7 @@ function aggregateMembers(options: AggregateOptions): Members {
   return [...members, ...givenMembers({ groupBy, compute, sort, limit })];
 }
 
-function selectionMembers(options: SelectionOptions, rules: RuleSet): Members {
+export function selectionMembers(options: SelectionOptions, rules: RuleSet): Members {
   checkMembers(options, rules, 'options');
   const { prefix, filter, at, index, timeout } = options;
   if (prefix === undefined) throw new TypeError('options.prefix: expected a string, "" for all keys; found undefined');
@@ -79,17 +80,22 @@ function selectionMembers(options: SelectionOptions, rules: RuleSet): Members {
   return filter === undefined ? members : [...members, `"filter":${filterText(filter)}`];
 }
 
-function givenMembers(members: Readonly<Record<string, unknown>>): Members {
+export function givenMembers(members: Readonly<Record<string, unknown>>): Members {
   const given = Object.entries(members).filter(([, value]) => value !== undefined);
   return given.map(([name, value]) => `"${name}":${exactJson(value, `options.${name}`)}`);
+}
+
+/** Extends the client's default deadline by the query's `timeout`. */
+export function callOptionsOf(calls: Calls, options: SelectionOptions): CallOptions {
+  const { timeout = 0, signal } = options;
+  const deadlineMs = options.deadlineMs ?? Math.min(calls.limitsOf({}).deadlineMs + timeout * 1000, MAX_DELAY_MS);
+  return { deadlineMs, ...(signal && { signal }) };
 }
 
 function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions): Promise<QueryAnswer> {
   const json = Buffer.from(`{${members.join()}}`, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
-  const { timeout = 0, signal } = options;
-  const deadlineMs = options.deadlineMs ?? Math.min(calls.limitsOf({}).deadlineMs + timeout * 1000, MAX_DELAY_MS);
-  return calls.unary({ deadlineMs, ...(signal && { signal }) }, calls.pool, {
+  return calls.unary(callOptionsOf(calls, options), calls.pool, {
     isRead: true,
     isStoppable: true,
     check: requireQueries,

@@ -37,6 +37,8 @@ export interface UnaryRequest<T> {
   readonly isRead: boolean;
   /** The request may run for a long time, so the client cancels it on the node when the caller stops waiting. */
   readonly isStoppable?: true;
+  /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
+  readonly isUnrepeatable?: boolean;
   /** Throws a ClientError if this node can't take the request. */
   readonly check?: (channel: Channel) => void;
 }
@@ -82,7 +84,7 @@ export class UnaryCall<T> implements Call {
   ) {
     this.#request = request;
     this.#slots = slots;
-    this.#slot = request.isRead ? null : (slots?.take() ?? null);
+    this.#slot = request.isRead || request.isUnrepeatable ? null : (slots?.take() ?? null);
     this.#limits = limits;
     this.#pool = pool;
     this.#clock = ports.clock;

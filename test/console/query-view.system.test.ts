@@ -267,6 +267,21 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     assert.doesNotMatch(await send('GET', 'indexes'), /"all"/);
   });
 
+  await t.test('the matching keys are patched and deleted after their number is shown', async () => {
+    await putMany('task:', 5, (n) => ({ n }));
+    await open({ prefix: 'task:', filter: '{"n":{"$gt":1}}' });
+    await summary('3 keys');
+    await button('Patch…').click();
+    await dialog.getByRole('textbox').fill('{"done":true}');
+    await button('Patch 3 keys', dialog).click();
+    await page.getByRole('columnheader', { name: 'done' }).waitFor();
+    await button('Delete…').click();
+    await dialog.getByRole('textbox').fill('delete');
+    await button('Delete 3 keys', dialog).click();
+    await heading('No value matches');
+    assert.match(await send('GET', 'kv/range?prefix=task:&count=true'), /"count":2\b/);
+  });
+
   await t.test('a user queries what it may read, and changes no index', async () => {
     const secret = fs.readFileSync(path.join(cluster.directory('n1'), 'admin-token'), 'utf8').trim();
     const ann = { user: 'ann', password: 'battery staple' };

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import type { Collection, Document } from 'mongodb';
 import { startMongo } from '../../bench/runner/mongodb.js';
 import { Prng } from '../../sim/prng.js';
+import type { FilteredWriteStepJson } from '../../src/base/filtered-write-json.js';
 import type { GroupsJson, IndexJson } from '../../src/base/query-json.js';
 import type { QueryPageJson } from '../../sim/checkers/queries/request-json.js';
 import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
@@ -21,6 +22,7 @@ const SORTS = 1000;
 const AGGREGATES = 200;
 const PROJECTIONS = 100;
 const TOP_GROUPS = 60;
+const FILTERED_WRITES = 30;
 const AT_ONCE = 8;
 const INDEXES = [['a'], ['a[]', 'n'], ['b.a[]'], ['c[]'], ['n', 's'], ['mixed'], ['s'], ['flag', 'inner.n']];
 
@@ -214,6 +216,43 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
         `seed ${SEED}: ${JSON.stringify(request)}`,
       );
     });
+  });
+
+  await t.test('have the same values after patches and deletes by random filters', async () => {
+    const prefix = 'w:';
+    await ask('PUT', 'indexes/written', { prefix, fields: ['n'] });
+    let total = 0;
+    for (let round = 0; round < FILTERED_WRITES; round++) {
+      const collection = await store(
+        prefix,
+        Array.from({ length: 40 }, () => questions.value()),
+      );
+      // Cairn rejects a delete without any condition.
+      const [toPatch, toDelete] = [questions.filter(), { $and: [questions.filter(), { absent: null }] }];
+      const what = `seed ${SEED}: ${JSON.stringify({ toPatch, toDelete })}`;
+      const patch = { n: round, s: null, added: { round } };
+      const patched = await ask<FilteredWriteStepJson>('POST', 'query/patch', { prefix, filter: toPatch, patch });
+      const deleted = await ask<FilteredWriteStepJson>('POST', 'query/delete', { prefix, filter: toDelete });
+      const { matchedCount } = await collection.updateMany(toPatch, {
+        $set: { n: round, 'added.round': round },
+        $unset: { s: '' },
+      });
+      const { deletedCount } = await collection.deleteMany(toDelete);
+      assert.deepEqual([patched.changed, deleted.changed], [matchedCount, deletedCount], what);
+      const { items } = await ask<QueryPageJson<{ key: string; value: object }>>('POST', 'query', {
+        prefix,
+        index: false,
+      });
+      const expected: unknown = JSON.parse(JSON.stringify(await collection.find().sort('_id').toArray()));
+      assert.deepEqual(
+        items.map(({ key, value }) => ({ _id: key, ...value })),
+        expected,
+        what,
+      );
+      await collection.deleteMany({});
+      total += Math.min(matchedCount, deletedCount);
+    }
+    assert.ok(total > 0);
   });
 
   await t.test('differ as the guide says', async () => {

@@ -104,6 +104,15 @@ test('requests to an edge', async (t) => {
     assert.equal(await count(), 0);
   });
 
+  await t.test('a patch and a delete by a filter reach the source', async () => {
+    const prefix = 'a/filtered/';
+    await source.api('POST', 'kv/batch', { [`${prefix}1`]: { n: 1 }, [`${prefix}2`]: { n: 2 } });
+    assert.equal((await client.patchMany({ prefix, filter: { n: 1 }, patch: { n: 3 } })).changed, 1);
+    assert.equal((await client.deleteMany({ prefix, filter: { n: { $gt: 1 } } })).changed, 2);
+    assert.equal(member((await source.api('GET', `kv/range?prefix=${prefix}&count=true`)).body, 'count'), 0);
+    await assert.rejects(client.deleteMany({ prefix: '', filter: { n: 1 } }), { code: 'not_mirrored' });
+  });
+
   await t.test('a patch can answer with the value that it has made', async () => {
     const headers = { Prefer: 'return=representation', 'Content-Type': 'application/merge-patch+json' };
     const answer = await fetch(`${edge.server.url}/api/v1/kv/a/patched`, { method: 'PATCH', headers, body: '{"n":1}' });

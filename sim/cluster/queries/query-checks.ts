@@ -4,6 +4,7 @@ import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/ro
 import type { Group } from '../../../src/replication/groups/group.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { checkAgainstModel } from '../../checkers/queries/answers.js';
+import { checkFilteredRun, type FilteredRun } from '../../checkers/queries/filtered-writes.js';
 import { IndexRowChecker, setsIn } from '../../checkers/queries/index-rows.js';
 import { checkRealTime, checkWritesKept } from '../../checkers/queries/real-time.js';
 import { RowHistory } from '../../checkers/queries/row-history.js';
@@ -26,6 +27,7 @@ export interface QueryChecksOptions {
 
 /** Checks answers and index rows at the end of a run. It must exist before the first node starts. */
 export class QueryChecks {
+  readonly filteredRuns: FilteredRun[] = [];
   readonly #options: QueryChecksOptions;
   readonly #entries = new WrittenEntries();
 
@@ -68,6 +70,7 @@ export class QueryChecks {
     }
     checkWritesKept(writes.answered, values);
     for (const answer of querying.answers) checkAgainstModel(answer, values);
+    for (const run of this.filteredRuns) checkFilteredRun(run, values);
     checkRealTime(querying.answers, writes.answered, values);
     world.reached.count('answers compared with the model', querying.answers.length);
   }

@@ -2,6 +2,7 @@ import type { Prng } from '../../prng.js';
 import type { QuerySetup } from '../sim-cluster.js';
 import { DocumentWrites } from './document-writes.js';
 import { anyQuestion, BEHIND_DOCUMENTS, documentKeys } from './documents.js';
+import { writeByAnyFilter } from './filtered-writing.js';
 import { IndexChanges } from './index-changes.js';
 import { QueryChecks } from './query-checks.js';
 import { QueryWorld, type QueryWorldOptions } from './query-world.js';
@@ -10,6 +11,7 @@ import { Querying, withMembers } from './querying.js';
 /** The longest pauses of all writers together, and of all who ask. They keep a run short. */
 const WRITE_PAUSE_MS = 25;
 const QUESTION_PAUSE_MS = 50;
+const FILTERED_WRITE_PAUSE_MS = 400;
 const ASKERS = 3;
 /** Between two pages, so that an index is removed meanwhile. */
 const PAGE_PAUSE_MS = 150;
@@ -58,6 +60,7 @@ export class QueryWorkload {
       this.#repeat(prng.pick([200, 600, 1500]) * Math.sqrt(slowness), () => this.#indexes.changeAny()),
       ...clients(writers, WRITE_PAUSE_MS, () => this.#writes.sendAny()),
       ...clients(ASKERS, QUESTION_PAUSE_MS, () => this.#askAny()),
+      ...clients(1, FILTERED_WRITE_PAUSE_MS, () => this.#writeByFilter()),
     ]).catch((error: unknown) => this.#world.scheduler.fail(error));
   }
 
@@ -72,6 +75,11 @@ export class QueryWorkload {
       await act();
       await this.#world.scheduler.sleep(this.#prng.unit() * longestPauseMs);
     }
+  }
+
+  async #writeByFilter(): Promise<void> {
+    const index = this.#prng.pick([null, ...this.#indexes.wanted.values()]);
+    this.checks.filteredRuns.push(await writeByAnyFilter(this.#world, this.#prng, index));
   }
 
   async #askAny(): Promise<void> {

@@ -40,10 +40,13 @@ export class QueryWorld {
   }
 
   /** Resolves with null if the node is down or does not answer in time. */
-  async ask<T>(what: string, call: (service: Service) => Promise<T | CairnError>): Promise<T | CairnError | null> {
+  async ask<T>(
+    what: string,
+    call: (service: Service, running: Running) => Promise<T | CairnError>,
+  ): Promise<T | CairnError | null> {
     const running = this.anyNode();
     if (running === null) return this.scheduler.sleep(5).then(() => null);
-    const asked = arriving(running, async () => call(serviceOf(running))).catch((error: unknown) => {
+    const asked = arriving(running, async () => call(serviceOf(running), running)).catch((error: unknown) => {
       if (error instanceof CairnError) return error;
       this.scheduler.fail(error);
       return null;

@@ -3,6 +3,7 @@ import { ApiError } from '../api/request.js';
 import { Button } from '../parts/button.js';
 import { Empty, Failure, Loading } from '../parts/states.js';
 import { count } from '../parts/text.js';
+import { ChangeMatches } from './change-matches.js';
 import { GroupTable } from './group-table.js';
 import { ItemTable } from './item-table.js';
 import { MAX_TIMEOUT_SECONDS, type QueryForm } from './query-form.js';
@@ -49,6 +50,9 @@ export function Results(props: ResultsProps): JSX.Element {
           >
             Load more
           </Button>
+        )}
+        {answer !== null && 'items' in answer && answer.items.length > 0 && answer.form.at === undefined && (
+          <ChangeMatches form={answer.form} onChanged={() => onAsk(form)} />
         )}
       </footer>
     </section>

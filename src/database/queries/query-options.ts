@@ -7,6 +7,8 @@ import type { Caller, ReadOptions } from '../reads/scan.js';
 export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevision' | 'onStaleness'> {
   /** The read timestamp of a request that names none. A mirror chooses it. */
   readonly readTimestamp?: Revision;
+  /** Returns the items in key order with any plan. The request must have neither `sort` nor a cursor. */
+  readonly keyOrder?: { readonly afterKey: Uint8Array | null };
   /** The query ends when the caller is gone. */
   readonly caller?: Caller;
   /** The requesting user. A node that executes a step checks the rights again. */

@@ -19,7 +19,7 @@ import { pointPlanOf } from './planner/point-plan.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
 import { CancellableSlice, type QuerySlices } from './query-slices.js';
-import type { Order } from './rank.js';
+import type { Order, Rank } from './rank.js';
 
 export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<PointQueryOptions, 'indexes' | 'gate'> {
   readonly timestamps: TimestampPins;
@@ -136,7 +136,7 @@ export class QueryRun implements PageReader {
   async #answerPointQuery(timestamp: PinnedTimestamp): Promise<Uint8Array | null> {
     const { indexes, stats } = this.#options;
     const plan = this.#request.kind === 'query' ? pointPlanOf(this.#request, this.#range, indexes.known) : null;
-    if (plan === null) return null;
+    if (plan === null || this.#client.keyOrder !== undefined) return null;
     this.check();
     this.#pointQuery = new PointQuery(this.#options, plan, this, timestamp, this.#partitions);
     const page = await this.#pointQuery.read();
@@ -192,13 +192,19 @@ export class QueryRun implements PageReader {
   /** Null if the plan may choose it. */
   #order(): Order | null {
     const request = this.#request;
-    if (request.kind === 'aggregate') return [];
+    if (request.kind === 'aggregate' || this.#client.keyOrder !== undefined) return [];
     return this.#cursor?.order ?? (request.sort.length > 0 ? request.sort : null);
+  }
+
+  /** The rank after which the page begins. */
+  #after(): Rank | null {
+    const key = this.#client.keyOrder?.afterKey;
+    return key ? { fields: new Uint8Array(0), key } : (this.#cursor?.after ?? null);
   }
 
   async #answerBy(plan: Plan, timestamp: PinnedTimestamp): Promise<Uint8Array> {
     const { stats } = this.#options;
-    const task = { request: this.#request, plan, after: this.#cursor?.after ?? null };
+    const task = { request: this.#request, plan, after: this.#after() };
     const page = (this.#page = new PageRead(this.#options, this, task, timestamp));
     try {
       await page.read(this.#partitions);

@@ -59,6 +59,19 @@ test('the line of a range delete has its bounds, and says if it was a dry run', 
   ]);
 });
 
+test('the line of a patch by a filter has its prefix, but neither the filter nor the patch', async (t) => {
+  const audit = recorder();
+  const api = await startFixture(t, { audit });
+  const body = '{"prefix":"a","filter":{"secret":1},"patch":{"secret":2},"dryRun":true}';
+  const { status } = await api.fetch('/api/v1/query/patch', {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body,
+  });
+  const call = { user: null, address: '127.0.0.1', what: 'POST /api/v1/query/patch', status };
+  assert.deepEqual(audit.lines, [{ ...call, prefix: 'a', dryRun: 'true' }]);
+});
+
 test('each binary request is one line, also those that memory answers and those whose client leaves', async (t) => {
   const access = peopledAccess();
   const audit = recorder();

@@ -9,11 +9,12 @@ import { startProgress } from '../../terminal/progress.js';
 export async function deleteRange(
   terminal: Terminal,
   prefix: Uint8Array,
-  options: ConnectionOptions & OutputOptions & { readonly yes?: true },
+  options: ConnectionOptions & OutputOptions & { readonly yes?: true; readonly dryRun?: true },
 ): Promise<void> {
-  requireYesOrTerminal(terminal, options);
+  if (!options.dryRun) requireYesOrTerminal(terminal, options);
   await withClient({ ...options, isBulk: true }, async (client) => {
     const { count, revision } = await client.count({ prefix });
+    if (options.dryRun) return writeRecord(terminal, options.output, { matched: count, revision });
     const keys = prefix.length === 0 ? 'all keys' : `the keys that begin with ${JSON.stringify(keyCell(prefix))}`;
     if (count > 0) await confirm(terminal, options, `Delete ${keys}? There are ${count}.`, 'Nothing was deleted.');
     const progress = startProgress(terminal, 'deleting', count);

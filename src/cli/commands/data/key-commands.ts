@@ -25,6 +25,7 @@ import {
   type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
+import type { FilterFlags } from './filtered-write.js';
 
 type GetOptions = PrintedKeyOptions & { readonly at?: Moment; readonly ttl?: true };
 type ConditionOptions = PrintedKeyOptions & {
@@ -32,7 +33,7 @@ type ConditionOptions = PrintedKeyOptions & {
   readonly ifExists?: true;
   readonly ifAbsent?: true;
 };
-type DeleteOptions = ConditionOptions & { readonly prefix?: string; readonly all?: true; readonly yes?: true };
+type ManyKeysOptions = ConditionOptions & FilterFlags & { readonly prefix?: string; readonly all?: true };
 type PutOptions = ConditionOptions & {
   readonly string?: true;
   readonly file?: string;
@@ -41,7 +42,7 @@ type PutOptions = ConditionOptions & {
 };
 
 type TouchOptions = ConditionOptions & { readonly ttl: number };
-type PatchCommandOptions = ConditionOptions & Pick<PutOptions, 'file' | 'ttl'>;
+type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'>;
 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
@@ -87,7 +88,10 @@ Examples:
 
 export function definePatch(patch: Command, terminal: Terminal): void {
   patch.option('--file <path>', 'read the patch from a file; - is standard input').addOption(ttlOption());
-  addConditions(patch)
+  patch
+    .option('--prefix <prefix>', 'patch the keys that begin with this and match --filter, after a question')
+    .option('--all', 'patch all keys of the store that match --filter, after a question');
+  addConditions(addFilterOptions(patch))
     .addHelpText(
       'after',
       `
@@ -98,9 +102,21 @@ Exit code 3 when there is no value to patch.
 
 Examples:
   cairn patch user:123 '{"age":31,"nickname":null}'
-  cairn patch user:123 '[{"op":"test","path":"/age","value":30},{"op":"replace","path":"/age","value":31}]'`,
+  cairn patch user:123 '[{"op":"test","path":"/age","value":30},{"op":"replace","path":"/age","value":31}]'
+  cairn patch --prefix order: --filter '{"status":"open"}' '{"status":"late"}' --dry-run
+
+With --filter, each key changes atomically and only if it still matches. The whole run is not a
+transaction. Exit code 1 when some keys were rejected, for example by a schema.`,
     )
-    .action(runPatch.bind(null, terminal));
+    .action(async (first: string | undefined, second: string | undefined, options: PatchCommandOptions) => {
+      const hasKey = (options.prefix ?? options.all) === undefined || second !== undefined;
+      checkSelection('patch', hasKey ? first : undefined, options);
+      if (hasKey) return runPatch(terminal, first!, second, options);
+      if (options.filter === undefined) throw new UsageError("expected --filter; give '{}' to patch all JSON values");
+      const bytes = await patchBytes(terminal, first, options);
+      const { writeByFilter } = await import('./filtered-write.js');
+      return writeByFilter(terminal, options.prefix ?? '', bytes, options);
+    });
   addPrintedKeyOptions(patch);
 }
 
@@ -132,9 +148,8 @@ async function runTouch(terminal: Terminal, text: string, options: TouchOptions)
 export function defineDelete(del: Command, terminal: Terminal): void {
   del
     .option('--prefix <prefix>', 'delete all keys that begin with this, after a question')
-    .option('--all', 'delete all keys of the store, after a question')
-    .option('--yes', 'do not ask');
-  addConditions(del)
+    .option('--all', 'delete all keys of the store, after a question');
+  addConditions(addFilterOptions(del))
     .addHelpText(
       'after',
       `
@@ -143,24 +158,42 @@ Examples:
   cairn del user:123 --if-exists     exit code 4 when there is none
   cairn count tmp:                   how many keys the next command deletes
   cairn del --prefix tmp: --yes      {"deleted":1204,"revision":96839417856128}
+  cairn del --prefix order: --filter '{"status":"cancelled"}' --dry-run
 
 --prefix deletes what is there when the command begins. Keys that are written meanwhile stay.
+With --filter, a key is deleted if it matches when its turn comes. Neither is a transaction.
 After an error, run the command again: it goes on with the rest.
 To undo it, give the revision that it printed to \`cairn restore --prefix tmp: --at REVISION\`.
 Nodes keep old versions for 10 minutes, or as long as their --history-window says.`,
     )
-    .action(async (key: string | undefined, options: DeleteOptions) => {
-      const { prefix, all } = options;
-      if ([key, prefix, all].filter((each) => each !== undefined).length !== 1) {
-        throw new UsageError('expected one of a key, --prefix and --all; see `cairn del --help`');
-      }
+    .action(async (key: string | undefined, options: ManyKeysOptions) => {
+      checkSelection('del', key, options);
       if (key !== undefined) return runDelete(terminal, key, options);
-      const given = prefixOf(options);
+      if (options.filter !== undefined) {
+        const { writeByFilter } = await import('./filtered-write.js');
+        return writeByFilter(terminal, options.prefix ?? '', null, options);
+      }
+      const given = options.prefix === undefined ? new Uint8Array(0) : keyOf(options.prefix, options);
       // Loads a library for the progress that other commands have no use for.
       const { deleteRange } = await import('./delete-range.js');
       return deleteRange(terminal, given, options);
     });
   addPrintedKeyOptions(del);
+}
+
+function addFilterOptions(command: Command): Command {
+  return command
+    .option('--filter <filter>', 'with --prefix or --all: only the values that match, as in `cairn query`', onlyFilter)
+    .option('--dry-run', 'with --prefix or --all: count the keys, and change nothing')
+    .option('--if-unchanged-since <revision>', 'with --filter: skip keys written after this revision', wholeNumber(1))
+    .option('--timeout <duration>', 'with --filter: how long one search may take; 10s by default', positiveSeconds)
+    .option('--yes', 'do not ask');
+}
+
+/** Dropping the first of two filters would select more keys than the user meant. */
+function onlyFilter(text: string, earlier: string | undefined): string {
+  if (earlier !== undefined) throw new UsageError('expected one --filter, found two; put all conditions into one');
+  return text;
 }
 
 function addConditions(command: Command): Command {
@@ -258,11 +291,20 @@ async function runPatch(
   options: PatchCommandOptions,
 ): Promise<void> {
   const key = keyOf(text, options);
+  const bytes = await patchBytes(terminal, patch, options);
+  const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));
+  await writeRecord(terminal, options.output, { revision }, key);
+}
+
+async function patchBytes(
+  terminal: Terminal,
+  patch: string | undefined,
+  options: PatchCommandOptions,
+): Promise<Buffer> {
   const bytes = utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
   const problem = jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
-  const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));
-  await writeRecord(terminal, options.output, { revision }, key);
+  return bytes;
 }
 
 /** The value or patch from the command line, a file or standard input. */
@@ -280,14 +322,26 @@ async function givenBytes(
   return text === undefined ? await readAll(file ?? '-', terminal) : Buffer.from(text, 'utf8');
 }
 
-/** The prefix of the keys to delete. An empty variable in a script must not delete everything. */
-function prefixOf(options: DeleteOptions): Uint8Array {
-  const { prefix, ifRevision, ifExists, ifAbsent } = options;
-  if ((ifRevision ?? ifExists ?? ifAbsent) !== undefined) {
+/** Rejects flags that would have no effect, because each of them is meant to protect keys. */
+function checkSelection(command: 'patch' | 'del', key: string | undefined, options: ManyKeysOptions): void {
+  const { prefix, all, filter, dryRun, ifRevision, ifExists, ifAbsent, ifUnchangedSince, timeout } = options;
+  if ([key, prefix, all].filter((each) => each !== undefined).length !== 1) {
+    throw new UsageError(`expected one of a key, --prefix and --all; see \`cairn ${command} --help\``);
+  }
+  if (key === undefined && (ifRevision ?? ifExists ?? ifAbsent) !== undefined) {
     throw new UsageError('expected a condition with a key only, found one for many keys');
   }
-  if (prefix === '') throw new UsageError('expected a prefix, found an empty one. To delete all keys, use --all');
-  return prefix === undefined ? new Uint8Array(0) : keyOf(prefix, options);
+  if (key !== undefined && (filter ?? dryRun) !== undefined) {
+    throw new UsageError('expected --filter and --dry-run with --prefix or --all only, found a key');
+  }
+  if (filter === undefined && (ifUnchangedSince ?? timeout) !== undefined) {
+    throw new UsageError('expected --if-unchanged-since and --timeout with --filter only, found no filter');
+  }
+  // An empty variable in a script must not select everything.
+  if (prefix === '') {
+    const verb = command === 'del' ? 'delete' : 'patch';
+    throw new UsageError(`expected a prefix, found an empty one. To ${verb} all keys, use --all`);
+  }
 }
 
 async function runDelete(terminal: Terminal, text: string, options: ConditionOptions): Promise<void> {

@@ -33,7 +33,11 @@ const AGGREGATE_MEMBERS = [...SELECTION_MEMBERS, 'groupBy', 'compute', 'sort', '
 const OPERATORS = ['$sum', '$avg', '$min', '$max', '$quantile'] as const;
 
 export function parseQuery(body: Uint8Array): QueryRequest {
-  const members = readRequest(body).object(QUERY_MEMBERS, QUERY_HINTS);
+  return queryOf(readRequest(body).object(QUERY_MEMBERS, QUERY_HINTS));
+}
+
+/** Members that the request does not allow get their defaults. */
+export function queryOf(members: Members): QueryRequest {
   const [sort, cursor] = [members.get('sort'), members.get('cursor')];
   // List the fields explicitly, because mixing a spread with other fields takes V8's slow path.
   const { prefix, filter, at, index, explain, timeoutMs } = parseSelection(members);

@@ -39,6 +39,7 @@ import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-reque
 
 /** What the connections of one server share. */
 export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObservers {
+  readonly clock: HandshakeHost['clock'];
   readonly logger: Logger;
   /** Executes the requests of anonymous clients. */
   readonly requests: UnaryRequests;

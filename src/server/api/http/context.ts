@@ -36,7 +36,7 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
   readonly storeBegin?: () => number;
   readonly metrics: Metrics;
-  readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
+  readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
   readonly logger: Logger;
 }
@@ -53,7 +53,7 @@ export class HttpContext {
   readonly storeBegin: () => number;
   readonly admission: Admission;
   readonly metrics: Metrics;
-  readonly clock: Pick<Clock, 'monotonicMs' | 'defer'>;
+  readonly clock: Clock;
   readonly logger: Logger;
   readonly mistakes: Mistakes;
   readonly requestIds: RequestIds;

@@ -15,7 +15,7 @@ import { array, boolean, integer, item, object, revision, string, type Schema } 
 const path: Schema = { ...string, description: 'names with dots between them, or a JSON pointer' };
 const prefix: Schema = { ...string, description: 'the keys that begin with this; "" for all' };
 
-const SELECTION = {
+export const SELECTION: Readonly<Record<'prefix' | 'filter' | 'at' | 'index' | 'explain' | 'timeout', Schema>> = {
   prefix,
   filter: {
     type: 'object',
@@ -37,7 +37,7 @@ const SELECTION = {
     maximum: MAX_TIMEOUT_SECONDS,
     default: DEFAULT_TIMEOUT_SECONDS,
   },
-} satisfies Record<string, Schema>;
+};
 
 export const QUERY_BODY = object(
   {

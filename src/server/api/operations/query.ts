@@ -33,7 +33,7 @@ const PARSERS: Readonly<Record<number, Parse>> = {
   [wire.QueryKind.AGGREGATE]: parseAggregate,
 };
 
-const PROBLEMS: Schema = {
+export const QUERY_PROBLEMS: Schema = {
   400: problem('invalid_query, with the path of the mistake in the request; invalid_json, invalid_cursor'),
   404: problem('index_not_found'),
   409: problem('index_refused: the demanded index is not ready or does not fit'),
@@ -58,7 +58,7 @@ export const QUERY: Operation<'query'> = {
       requestBody: jsonBody(QUERY_BODY),
       responses: {
         200: ok('a page of at most 4 MiB', { oneOf: [QUERY_PAGE, EXPLANATION] }, LIST_HEADERS),
-        ...PROBLEMS,
+        ...QUERY_PROBLEMS,
       },
     },
   ],
@@ -84,7 +84,7 @@ export const AGGREGATE: HttpOperation = {
       operationId: 'aggregate',
       description: 'Counts, sums and groups the JSON values under a prefix that match a filter, at one read timestamp.',
       requestBody: jsonBody(AGGREGATE_BODY),
-      responses: { 200: ok('the sorted groups', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...PROBLEMS },
+      responses: { 200: ok('the sorted groups', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...QUERY_PROBLEMS },
     },
   ],
 };
@@ -122,11 +122,12 @@ function parseMessage({ kind, json }: FieldsOf<'query'>): AnyRequest {
 }
 
 /** The audit log gets no filter, as its operands are values. */
-function auditedPrefix({ json }: FieldsOf<'query'>): AuditedCall['names'] {
+export function auditedPrefix({ json }: Pick<FieldsOf<'query'>, 'json'>): AuditedCall['names'] {
   if (!json || json.length > MAX_QUERY_BYTES) return {};
   try {
-    const { prefix } = JSON.parse(Buffer.from(json).toString('utf8')) as { readonly prefix?: unknown };
-    return typeof prefix === 'string' ? { prefix: keyText(Buffer.from(prefix, 'utf8')) } : {};
+    const { prefix, dryRun } = JSON.parse(Buffer.from(json).toString('utf8')) as Record<string, unknown>;
+    if (typeof prefix !== 'string') return {};
+    return { prefix: keyText(Buffer.from(prefix, 'utf8')), ...(dryRun === true && { dryRun: 'true' }) };
   } catch {
     // The handler refuses such a request, and says why.
     return {};

@@ -14,6 +14,7 @@ import { CLUSTER_MAP, HELLO, PING, RIGHTS } from './connection.js';
 import { DELETE } from './delete.js';
 import { ENABLE_ETCD } from './enable-etcd.js';
 import { ETCD_WRITE } from './etcd-write.js';
+import { DELETE_MANY, PATCH_MANY } from './filtered-write.js';
 import { GET } from './get.js';
 import { INDEXES } from './indexes.js';
 import { LOGIN } from './login.js';
@@ -68,6 +69,8 @@ const OPERATIONS = {
   enableEtcd: ENABLE_ETCD,
   query: QUERY,
   aggregate: AGGREGATE,
+  patchMany: PATCH_MANY,
+  deleteMany: DELETE_MANY,
   indexes: INDEXES,
   schemas: SCHEMAS,
   watch: WATCH,

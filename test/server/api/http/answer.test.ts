@@ -42,11 +42,11 @@ class SlowSocket {
   }
 }
 
-function contextWith(clock: HttpContextOptions['clock']): HttpContext {
+function contextWith(clock: Pick<HttpContextOptions['clock'], 'monotonicMs' | 'defer'>): HttpContext {
   return new HttpContext({
     service: new MemoryService(),
     metrics: new Metrics(),
-    clock,
+    clock: { ...clock, wallMs: () => 0, setTimer: () => assert.fail('expected no timer') },
     random: { uint32: () => 1 },
     logger: SILENT_LOGGER,
     host: '127.0.0.1',

@@ -1,0 +1,80 @@
+// `cairn patch --filter` and `cairn del --filter`: count the matching keys, ask for confirmation, and change them.
+
+import type { CairnClient, DeleteManyOptions, FilteredWriteResult } from '../../../client/index.js';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
+import { printable, say, writeRecord, type Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+import { confirm, requireYesOrTerminal } from '../../terminal/questions.js';
+import { withSelection, type SelectionFlags } from './query-options.js';
+
+export interface FilterFlags {
+  readonly filter?: string;
+  readonly dryRun?: true;
+  readonly ifUnchangedSince?: number;
+  readonly timeout?: number;
+  readonly yes?: true;
+}
+
+type Flags = SelectionFlags & FilterFlags & { readonly ttl?: number; readonly keyBase64?: true };
+type Send = (options: Partial<DeleteManyOptions>) => Promise<FilteredWriteResult>;
+
+/** Deletes the matching keys if `patch` is null. */
+export async function writeByFilter(
+  terminal: Terminal,
+  prefix: string,
+  patch: Buffer | null,
+  flags: Flags,
+): Promise<void> {
+  if (flags.keyBase64) throw new UsageError('expected a prefix as text with --filter, found --key-base64');
+  if (!flags.dryRun) requireYesOrTerminal(terminal, flags);
+  await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
+    const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
+    const counted = await send({ dryRun: true });
+    const { matched, skipped, revision } = counted;
+    if (flags.dryRun) return writeRecord(terminal, flags.output, { matched, skipped, revision });
+    // There is nothing to confirm, so the command must not change keys that match a moment later.
+    if (matched === skipped) return report(terminal, counted, flags);
+    if (!flags.yes) {
+      // The total reveals a filter that matches everything, such as $ne with a misspelled path.
+      const { count } = await client.count({ prefix });
+      const keys = prefix === '' ? 'keys of the store' : `keys that begin with ${printable(JSON.stringify(prefix))}`;
+      await confirm(
+        terminal,
+        flags,
+        `${patch === null ? 'Delete' : 'Patch'} ${matched - skipped} of the ${count} ${keys}?`,
+      );
+    }
+    if (patch?.toString('utf8').trimStart().startsWith('[') && flags.ifUnchangedSince === undefined) {
+      // This is printed first, because a killed command could not print it.
+      say(terminal, `If this run is cut off, repeat it with --if-unchanged-since ${revision} to patch no key twice.`);
+    }
+    const progress = startProgress(terminal, patch === null ? 'deleting' : 'patching', matched);
+    let changed = 0;
+    const onProgress = (total: FilteredWriteResult): void => {
+      changed = total.changed;
+      progress.update(total.matched);
+    };
+    const result = await send({ onProgress })
+      .finally(() => progress.stop())
+      .catch((error: unknown) => {
+        say(terminal, `The command stopped after at least ${changed} of ${matched} keys.`);
+        throw error;
+      });
+    return report(terminal, result, flags);
+  });
+}
+
+function senderOf(client: CairnClient, selection: DeleteManyOptions, patch: Buffer | null, flags: Flags): Send {
+  const { ifUnchangedSince, timeout, ttl } = flags;
+  const given = { ...selection, ...(ifUnchangedSince && { ifUnchangedSince }), ...(timeout && { timeout }) };
+  if (patch === null) return (options) => client.deleteMany({ ...given, ...options });
+  return (options) => client.patchMany({ ...given, ...options, patch, ...(ttl !== undefined && { ttlSeconds: ttl }) });
+}
+
+async function report(terminal: Terminal, result: FilteredWriteResult, { output }: Flags): Promise<void> {
+  const { changed, matched, skipped, failed, failures, revision } = result;
+  await writeRecord(terminal, output, { changed, matched, skipped, failed, revision });
+  for (const { key, code, message } of failures) say(terminal, printable(`${key}: ${code}: ${message}`));
+  if (failed > failures.length) say(terminal, `and ${failed - failures.length} more`);
+  if (failed > 0) throw new ReportedError(EXIT_CODES.error);
+}

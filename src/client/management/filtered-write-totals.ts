@@ -1,0 +1,25 @@
+// Adds up the steps of a patch or a delete by a filter, for the client and the console.
+
+import type { FilteredWriteResult } from '../../base/filtered-write-json.js';
+
+const MAX_KEPT_FAILURES = 10;
+
+export const NO_STEPS: FilteredWriteResult = {
+  matched: 0,
+  changed: 0,
+  skipped: 0,
+  failed: 0,
+  failures: [],
+  revision: 0,
+};
+
+export function withStep(total: FilteredWriteResult, step: FilteredWriteResult): FilteredWriteResult {
+  return {
+    matched: total.matched + step.matched,
+    changed: total.changed + step.changed,
+    skipped: total.skipped + step.skipped,
+    failed: total.failed + step.failed,
+    failures: [...total.failures, ...step.failures].slice(0, MAX_KEPT_FAILURES),
+    revision: step.revision,
+  };
+}

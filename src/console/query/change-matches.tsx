@@ -1,0 +1,96 @@
+import type { JSX } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { FilteredWriteResult } from '../../base/filtered-write-json.js';
+import { writeByFilter } from '../api/filtered-write.js';
+import { syntaxProblem } from '../json/syntax.js';
+import { Button } from '../parts/button.js';
+import { Confirm } from '../parts/confirm.js';
+import { Field } from '../parts/fields.js';
+import { Failure } from '../parts/states.js';
+import { count } from '../parts/text.js';
+import { say, sayError } from '../parts/toasts.js';
+import { useLoaded } from '../state/poll.js';
+import { useBlocked } from '../state/session.js';
+import type { QueryForm } from './query-form.js';
+
+interface ChangeProps {
+  /** The query whose results are shown. */
+  readonly form: QueryForm;
+  readonly onChanged: () => void;
+}
+
+interface DialogProps extends ChangeProps {
+  readonly action: 'Patch' | 'Delete';
+  readonly onClose: () => void;
+}
+
+/** The buttons that patch or delete all keys that a query matches. */
+export function ChangeMatches({ form, onChanged }: ChangeProps): JSX.Element {
+  const [action, setAction] = useState<DialogProps['action'] | null>(null);
+  const unwritable = useBlocked('write', { prefix: form.prefix });
+  const blocked = unwritable ?? (/^[\s{}]*$/.test(form.filter) ? 'Run a query with a filter first' : null);
+  return (
+    <>
+      <Button blocked={blocked} onClick={() => setAction('Patch')}>
+        Patch…
+      </Button>
+      <Button blocked={blocked} onClick={() => setAction('Delete')}>
+        Delete…
+      </Button>
+      {action !== null && (
+        <ChangeDialog form={form} action={action} onChanged={onChanged} onClose={() => setAction(null)} />
+      )}
+    </>
+  );
+}
+
+function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.Element {
+  const isPatch = action === 'Patch';
+  const stop = useMemo(() => new AbortController(), []);
+  useEffect(() => () => stop.abort(), []);
+  const { prefix, filter, timeout } = form;
+  const selection = { prefix, filter, timeout, signal: stop.signal };
+  const { value: found, error } = useLoaded(() => writeByFilter({ ...selection, dryRun: true }), [form]);
+  const [typed, setTyped] = useState('');
+  const [progress, setProgress] = useState(0);
+  const whyBlocked = (): string | null => {
+    if (found === null) return error === null ? 'Counting the keys' : 'The keys could not be counted';
+    if (isPatch) return syntaxProblem(typed) === null ? null : 'Type a patch in JSON first';
+    return typed === 'delete' ? null : 'Type "delete" first';
+  };
+  const run = async (): Promise<void> => {
+    if (found === null || whyBlocked() !== null) return;
+    // With the revision of the count, a second attempt after an error patches no key twice.
+    const request = { ...selection, ifUnchangedSince: found.revision, ...(isPatch && { patch: typed }) };
+    report(isPatch ? 'Patched' : 'Deleted', await writeByFilter(request, setProgress));
+    onChanged();
+  };
+  return (
+    <Confirm
+      title={`${action} all matching keys`}
+      action={found === null ? action : `${action} ${count(found.matched, 'key')}`}
+      isDangerous
+      blocked={whyBlocked()}
+      onClose={onClose}
+      onConfirm={run}
+    >
+      {error !== null && <Failure error={error} isSmall />}
+      <p>
+        This changes the keys with the prefix <code>{JSON.stringify(prefix)}</code> that match <code>{filter}</code>.
+        Keys that are written after this dialog opened are skipped. If you cancel, the changes so far remain.
+      </p>
+      <Field
+        label={isPatch ? 'Merge patch or JSON patch' : 'To go on, type "delete"'}
+        value={typed}
+        onInput={setTyped}
+      />
+      {progress > 0 && <p role="status">{count(progress, 'key')} done</p>}
+    </Confirm>
+  );
+}
+
+function report(verb: string, { changed, skipped, failed, failures: [first] }: FilteredWriteResult): void {
+  const summary = `${verb} ${count(changed, 'key')}${skipped > 0 ? `, skipped ${count(skipped, 'key')}` : ''}`;
+  if (first === undefined) say(summary);
+  else sayError(new Error(`${summary}. ${count(failed, 'key')} failed, such as ${first.key}: ${first.message}`));
+}

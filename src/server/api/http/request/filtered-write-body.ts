@@ -1,0 +1,78 @@
+// The bodies of POST /query/patch and POST /query/delete. The binary protocol carries the same JSON.
+
+import type { FilteredWrite } from '../../../../database/service/filtered-write.js';
+import type { FilterNode } from '../../../../encoding/json/filter/filter.js';
+import { JsonPatch } from '../../../../encoding/json/json-patch.js';
+import { MergePatch } from '../../../../encoding/json/merge-patch.js';
+import { queryOf } from '../../../../encoding/json/query/parse-request.js';
+import { readRequest, type Member, type Members } from '../../../../encoding/json/query/request-object.js';
+import { decodeCursor } from './pages.js';
+import { parseTtl, secondsOfJson } from './ttl.js';
+
+export type ChangeKind = FilteredWrite['change']['kind'];
+
+export interface FilteredWriteRequest extends FilteredWrite {
+  /** The members that a cursor is bound to. */
+  readonly parameters: string;
+}
+
+const STEP_KEYS = 5000;
+const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
+const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'ttl'];
+const DELETE_ALL = 'To delete all keys with a prefix, use a range delete';
+
+export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): FilteredWriteRequest {
+  const members = readRequest(body).object(kind === 'patch' ? PATCH_MEMBERS : DELETE_MEMBERS);
+  const filter = members.required('filter', kind === 'patch' ? 'Give {} to patch all JSON values' : DELETE_ALL);
+  const query = queryOf(members);
+  // JSON.stringify turns {status: undefined} into {}.
+  if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
+  const change = kind === 'patch' ? parsePatch(members) : { kind };
+  const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
+  const isDry = members.get('dryRun')?.flag() ?? false;
+  const parameters = JSON.stringify([query.prefix, query.filter, change, unchangedSince, isDry]);
+  return {
+    query: { ...query, keysOnly: true, limit: STEP_KEYS, cursor: null },
+    change,
+    unchangedSince,
+    isDry,
+    position: query.cursor === null ? null : decodeCursor(query.cursor, parameters),
+    parameters,
+  };
+}
+
+function isUnconditional(filter: FilterNode): boolean {
+  if (filter.op === '$and') return filter.children.every(isUnconditional);
+  return filter.op === '$or' && filter.children.some(isUnconditional);
+}
+
+/** An invalid patch is rejected here, instead of failing for each key. */
+function parsePatch(members: Members): FilteredWrite['change'] {
+  const expected = 'an object (a merge patch) or an array (a JSON patch)';
+  const member = members.required('patch', `Give ${expected}`);
+  if (member.isObject) rejectUpdateOperators(member);
+  else if (!member.text.isArray(member.value)) throw member.wrong(expected);
+  const patch = Buffer.from(sourceOf(member), 'utf8');
+  const { isEmpty } = member.isObject ? new MergePatch(patch) : new JsonPatch(patch);
+  const ttl = members.get('ttl');
+  if (isEmpty && ttl === undefined) throw member.wrong('a patch that changes something, or a "ttl"');
+  const expiry = ttl === undefined ? null : { ttlSeconds: ttlSecondsOf(sourceOf(ttl)), expiresAtMs: 0 };
+  return { kind: 'patch', format: member.isObject ? 'merge' : 'json', patch, expiry };
+}
+
+/** As a merge patch, MongoDB's {"$set":{...}} would add a member named "$set" to every value. */
+function rejectUpdateOperators(patch: Member): void {
+  const operator = patch.entries('an object').find(([name]) => name.startsWith('$'));
+  if (operator === undefined) return;
+  const remedy = 'Write {"status":"late"} to set a member. To write a name that begins with "$", use a JSON patch';
+  throw operator[1].refusal('expected a merge patch, found an update operator', remedy);
+}
+
+/** 0 removes the expiry. */
+function ttlSecondsOf(json: string): number {
+  return secondsOfJson(json) === 0 ? 0 : parseTtl(json);
+}
+
+function sourceOf({ text, value }: Member): string {
+  return text.source(value);
+}

@@ -1,0 +1,164 @@
+// Patches and deletes by a filter have their own routes and messages. An older node therefore rejects them, whereas it
+// might ignore a new field `filter` in an existing message.
+
+import { invalidRequest } from '../../../base/errors.js';
+import type { FilteredWriteStepJson } from '../../../base/filtered-write-json.js';
+import { prefixRange } from '../../../base/key-ranges.js';
+import type { Identity } from '../../../database/access/identity.js';
+import { FilteredWriteStep, type StepContext } from '../../../database/service/filtered-write.js';
+import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
+import { PageStream } from '../binary/page-stream.js';
+import type { Exchange } from '../http/exchange.js';
+import { receiveJson } from '../http/request/body.js';
+import { parseFilteredWrite, type ChangeKind, type FilteredWriteRequest } from '../http/request/filtered-write-body.js';
+import { encodeCursor } from '../http/request/pages.js';
+import { throwIf } from '../problem.js';
+import type { Session } from './binary-request.js';
+import {
+  array,
+  boolean,
+  duration,
+  integer,
+  jsonBody,
+  LIST_HEADERS,
+  object,
+  ok,
+  problem,
+  revision,
+  string,
+  type Schema,
+} from './openapi-parts.js';
+import type { Operation } from './operation.js';
+import { SELECTION } from './query-schemas.js';
+import { auditedPrefix, QUERY_PROBLEMS } from './query.js';
+
+const DELETE_MEMBERS = {
+  prefix: SELECTION.prefix,
+  filter: SELECTION.filter,
+  dryRun: { ...boolean, description: 'only counts the matching keys', default: false },
+  ifUnchangedSince: { ...revision, description: 'skips the keys that were written after this revision' },
+  index: SELECTION.index,
+  timeout: SELECTION.timeout,
+  cursor: { type: ['string', 'null'], description: 'from the previous response' },
+};
+const PATCH_MEMBERS = {
+  ...DELETE_MEMBERS,
+  patch: { type: ['object', 'array'], description: 'a merge patch (RFC 7396) or a JSON patch (RFC 6902)' },
+  ttl: { ...duration, description: '0: never; missing: each key keeps its expiry' },
+};
+const EXAMPLE = { prefix: 'order:', filter: { status: 'open' }, dryRun: true };
+const STEP = object(
+  {
+    matched: integer,
+    changed: integer,
+    skipped: { ...integer, description: 'keys that no longer matched, or were written after ifUnchangedSince' },
+    failed: { ...integer, description: 'keys whose write was rejected; failures lists up to 10' },
+    failures: array(object({ key: string, code: string, message: string }, ['key', 'code', 'message'])),
+    revision: { ...revision, description: 'at which the first step began' },
+    lastRevision: { ...revision, description: 'includes all writes of this step' },
+    cursor: string,
+  },
+  ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],
+);
+
+export const PATCH_MANY: Operation<'patchMany'> = filteredWrite('patch', {
+  ...object(PATCH_MEMBERS, ['prefix', 'filter', 'patch']),
+  examples: [{ ...EXAMPLE, patch: { status: 'late' } }],
+});
+
+export const DELETE_MANY: Operation<'deleteMany'> = filteredWrite('delete', {
+  ...object(DELETE_MEMBERS, ['prefix', 'filter']),
+  examples: [EXAMPLE],
+});
+
+function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Operation<`${Kind}Many`> {
+  return {
+    label: `${kind}_many`,
+    traffic: 'write',
+    routes: [
+      {
+        method: 'post',
+        path: `/api/v1/query/${kind}`,
+        right: 'keys',
+        operationId: `${kind}Many`,
+        description: `Runs one step of a ${kind} by a filter. Each key changes atomically, but the step is no transaction.`,
+        requestBody: jsonBody(body),
+        responses: {
+          200: ok('the counts of this step; if there is a cursor, send the request again with it', STEP, LIST_HEADERS),
+          ...QUERY_PROBLEMS,
+          504: problem('deadline_exceeded: some keys may have changed'),
+          507: problem('disk_full'),
+        },
+        handle: (target) =>
+          receiveJson(target, (exchange, json) => exchange.failOn(answer(exchange, kind, json)), MAX_QUERY_BYTES),
+      },
+    ],
+    request: {
+      cost: () => 1,
+      audited: auditedPrefix,
+      isForwarded: false,
+      handle(session, { id, idempotencyKey }, { json }) {
+        if (idempotencyKey) throw invalidRequest(`expected no idempotency key for a ${kind} by a filter, found one`);
+        const stream = new StepStream(id, parseFilteredWrite(kind, json ?? new Uint8Array(0)), session);
+        if (session.addStream(stream)) stream.start();
+      },
+    },
+  };
+}
+
+async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): Promise<void> {
+  const { context, service, identity, audited } = exchange;
+  if (audited !== null) Object.assign(audited.names, auditedPrefix({ json }));
+  const step = await runStep(
+    { service, clock: context.clock, caller: exchange },
+    identity,
+    parseFilteredWrite(kind, json),
+  );
+  exchange.answer(200, `application/json${context.dataHeaders(-1)}`, step);
+}
+
+/** Returns the JSON of the response. */
+async function runStep(
+  context: StepContext,
+  identity: Identity | null,
+  request: FilteredWriteRequest,
+): Promise<string> {
+  // The service checks each key too, but a missing right would then stop the run halfway.
+  throwIf(identity?.rangeRefusal('write', prefixRange(request.query.prefix)) ?? null);
+  const { next, ...result } = await new FilteredWriteStep(context, request).run();
+  const step: FilteredWriteStepJson = { ...result, ...(next && { cursor: encodeCursor(next, request.parameters) }) };
+  return JSON.stringify(step);
+}
+
+/** A step is a stream of one page, like a query, so that the client can cancel it. */
+class StepStream extends PageStream<Session> {
+  readonly #request: FilteredWriteRequest;
+
+  constructor(id: number, request: FilteredWriteRequest, session: Session) {
+    super(id, 1, session);
+    this.#request = request;
+  }
+
+  get isOpen(): boolean {
+    return !this.isStopped;
+  }
+
+  override get endsWithInput(): boolean {
+    return true;
+  }
+
+  start(): void {
+    this.begin(() => Promise.resolve());
+  }
+
+  protected async sendPage(): Promise<boolean> {
+    const { service, host, identity } = this.owner;
+    const step = await runStep({ service, clock: host.clock, caller: this }, identity, this.#request);
+    if (this.isOpen) this.owner.answer({ id: this.id, query: { json: Buffer.from(step, 'utf8') } });
+    return true;
+  }
+
+  protected close(): void {
+    // The step ends by itself when `isOpen` is false.
+  }
+}

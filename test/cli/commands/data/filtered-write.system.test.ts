@@ -1,0 +1,144 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import net from 'node:net';
+import { test } from 'node:test';
+import { CairnClient } from '../../../../src/client/index.js';
+import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../../../src/encoding/codec/client-protocol.js';
+import { proxy } from '../../../client/proxy.js';
+import { afterwards, until } from '../../../integration/data-directory.js';
+import { GuardedNode } from '../../../server/node/guarded-node.js';
+import { WatchedNode } from '../../../server/node/watched-node.js';
+import { runCli, type Ran } from '../../run-cli.js';
+
+const node = await WatchedNode.shared();
+const ORIGIN = `http://127.0.0.1:${node.running.httpPort}`;
+/** Takes words that are separated by single spaces. */
+const cli = (line: string): Promise<Ran> => runCli([...line.split(' '), '--url', ORIGIN]);
+const APPEND = { op: 'add', path: '/log/-', value: 1 };
+
+async function send(method: string, path: string, body: object): Promise<string> {
+  const headers = { 'Content-Type': 'application/json' };
+  const response = await fetch(`${ORIGIN}/api/v1/${path}`, { method, headers, body: JSON.stringify(body) });
+  return `${response.status} ${await response.text()}`;
+}
+
+test('patch and del change the matching keys, keep digits and expiries, and report schema violations', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('a:1', { n: 1 }, { ttlSeconds: 3600 });
+  await cairn.put(Buffer.from('a:\xff', 'latin1'), { n: 1 });
+  await cairn.put('a:2', { n: 1, full: true });
+  await cairn.put('a:3', { n: 3 });
+  assert.match(await send('PUT', 'schemas/a:', { maxProperties: 2 }), /^20/);
+  const patch = 'patch --prefix a: --filter {"n":1} {"id":12345678901234567891}';
+  assert.equal((await cli(`${patch} --dry-run -o raw`)).out, '3\n');
+  assert.equal((await cli('del --prefix a: --dry-run --yes -o raw')).out, '4\n');
+  assert.deepEqual((await cairn.get('a:1'))!.value, { n: 1 });
+  const { code, out, err } = await cli(`${patch} --yes`);
+  assert.equal(code, 1);
+  assert.match(out, /^\{"changed":2,"matched":3,"skipped":0,"failed":1,/);
+  assert.match(err, /a:2: schema_violation/);
+  assert.ok((await cairn.get('a:1'))!.expiresAt);
+  await cli('patch --prefix a: --filter {} {} --ttl 0 --yes');
+  assert.equal((await cairn.get('a:1'))!.expiresAt, undefined);
+  assert.equal((await cli('del --all --filter {"id":12345678901234567891} --yes -o raw')).out, '2\n');
+  assert.equal((await cairn.count({ prefix: 'a:' })).count, 2);
+});
+
+test('a mistake in a command, a request or a call changes nothing', async (t) => {
+  const cairn = node.client(t);
+  const { revision } = await cairn.put('b:1', { n: 1 });
+  const filters = [
+    '--filter=',
+    '--filter {}',
+    '--filter null',
+    '--filtr {"n":2}',
+    '{"n":2}',
+    '--filter {"n":2} --filter {"n":1}',
+    '--if-unchanged-since 1',
+  ];
+  const patches = ['{"$set":{"n":2}}', '7', '{}', '[{"op":"no"}]', 'b:1 {"n":2}'];
+  for (const line of [
+    ...filters.map((words) => `del --prefix b: ${words}`),
+    ...patches.map((words) => `patch --prefix b: --filter {} ${words}`),
+    'del b:1 --dry-run',
+    'del b:1 --filter {"n":2}',
+    'del --prefix= --filter {"n":1}',
+    'patch b:1 {"n":2} --dry-run',
+    'patch --prefix b: {"n":2}',
+    'patch',
+  ]) {
+    assert.equal((await cli(`${line} --yes`)).code, 2, line);
+  }
+  const selection = { prefix: 'b:', filter: { n: 1 } };
+  const empty = [undefined, { n: {} }, { $and: [] }, { $or: [{}, { n: 2 }] }].map((filter) => ({ filter }));
+  for (const more of [
+    ...empty,
+    { dryrun: true },
+    { limit: 1 },
+    { patch: {} },
+    { cursor: 'x' },
+    { ifUnchangedSince: 2 ** 52 },
+  ]) {
+    assert.match(await send('POST', 'query/delete', { ...selection, ...more }), /^400/);
+    await assert.rejects(cairn.deleteMany({ ...selection, ...(more as object) }));
+  }
+  assert.match(await send('POST', 'kv/range/delete', selection), /^400/);
+  await assert.rejects(cairn.deleteRange(selection), TypeError);
+  assert.equal((await cairn.get('b:1'))!.revision, revision);
+});
+
+test('a patch is applied once, although it moves keys ahead in the index, or its connection is lost', async (t) => {
+  const cairn = node.client(t, { deadlineMs: 60_000 });
+  const keys = 5100;
+  await cairn.batch(Array.from({ length: keys }, (_, n) => ({ put: `c:${n}`, value: { n, log: [] } })));
+  await until('the index is ready', async () =>
+    (await send('PUT', 'indexes/n', { prefix: 'c:', fields: ['n'] })).includes('"ready"'),
+  );
+  const countWith = async (entries: number): Promise<number> =>
+    (await cairn.deleteMany({ prefix: 'c:', filter: { log: { $size: entries } }, dryRun: true })).matched;
+  const patch = [APPEND, { op: 'replace', path: '/n', value: 1e6 }];
+  const options = { prefix: 'c:', filter: { n: { $gte: 0 } }, index: 'n', patch };
+  assert.equal((await cairn.patchMany(options)).changed, keys);
+  assert.equal(await countWith(1), keys);
+
+  const relay = await proxy(t, () => node.running.clientPort);
+  const relayed = node.client(t, { endpoints: [`127.0.0.1:${relay.port}`], routing: false });
+  const rejected = assert.rejects(relayed.patchMany(options), { outcome: 'unknown' });
+  while ((await cairn.get<{ log: number[] }>('c:0'))!.value.log.length === 1);
+  relay.cut();
+  await rejected;
+  assert.equal(await countWith(3), 0);
+});
+
+test('a write by a filter needs the rights to read and write the whole prefix', async (t) => {
+  const guarded = await GuardedNode.start(t, ['--memtable-size-mb', '16']);
+  const allow = [
+    { prefix: 'r:', rights: ['read'] },
+    { prefix: 'r:w:', rights: ['write'] },
+    { prefix: 'w:', rights: ['write'] },
+  ];
+  await guarded.admin('PUT', 'roles/some', { allow });
+  await guarded.admin('PUT', 'users/ann', { roles: ['some'] });
+  const token = (await guarded.admin('POST', 'tokens', { user: 'ann' }))['token'] as string;
+  const cairn = new CairnClient({ endpoints: [`127.0.0.1:${guarded.running.clientPort}`], token });
+  afterwards(t, () => cairn.close());
+  const filter = { n: 1 };
+  await cairn.put('r:w:1', filter);
+  for (const prefix of ['r:', 'w:']) await assert.rejects(cairn.deleteMany({ prefix, filter }), { code: 'forbidden' });
+  assert.equal((await cairn.deleteMany({ prefix: 'r:w:', filter })).changed, 1);
+});
+
+test('the client sends no delete by a filter to a node of an older release', async (t) => {
+  const server = net.createServer((socket) => {
+    const hello = encodeResponseFrame({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: 10 } });
+    socket.on('error', () => socket.destroy());
+    socket.once('data', () => socket.write(hello));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  afterwards(t, () => void server.close());
+  const cairn = node.client(t, {
+    endpoints: [`127.0.0.1:${(server.address() as net.AddressInfo).port}`],
+    routing: false,
+  });
+  await assert.rejects(cairn.deleteMany({ prefix: '', filter: { n: 1 } }), { code: 'not_implemented' });
+});

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { deletionOf, putOf, write } from '../../../sim/writing.js';
+import { CairnError } from '../../../src/base/errors.js';
+import type { Patch } from '../../../src/database/commands/command.js';
+import {
+  FilteredWriteStep,
+  type RunPosition,
+  type StepContext,
+  type StepResult,
+} from '../../../src/database/service/filtered-write.js';
+import { parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
+import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from '../queries/query-world.js';
+
+const OPEN = '{"open":true,"log":[]}';
+const APPEND = { patch: [{ op: 'add', path: '/log/-', value: 1 }] };
+
+/** Runs before each write of a step. An error that it returns replaces the write. */
+type Interference = (key: string) => Promise<unknown>;
+
+async function worldWith(keys: number): Promise<QueryWorld> {
+  const world = await QueryWorld.start(1);
+  await world.fill(Array.from({ length: keys }, (_, i) => [orderKey(i), OPEN] as const));
+  return world;
+}
+
+function step(
+  world: QueryWorld,
+  members: object,
+  interfere?: Interference,
+  position: RunPosition | null = null,
+): Promise<StepResult> {
+  const body = Buffer.from(JSON.stringify({ prefix: 'order:', filter: { open: true }, ...members }));
+  const request = parseFilteredWrite('patch' in members ? 'patch' : 'delete', body);
+  const service: StepContext['service'] = {
+    partitionCount: PARTITIONS,
+    query: (...given) => world.service.query(...given),
+    get: (...given) => world.service.get(...given),
+    write: (command, done) =>
+      void Promise.resolve(interfere?.(Buffer.from((command as Patch).key.bytes).toString())).then((outcome) =>
+        outcome instanceof CairnError ? done(outcome) : world.service.write(command, done),
+      ),
+  };
+  const context = { service, clock: world.machines[0]!.clock, caller: { isOpen: true } };
+  return world.run(new FilteredWriteStep(context, { ...request, position }).run());
+}
+
+async function keysWith(world: QueryWorld, filter: object): Promise<string[]> {
+  return keysOf(await world.run(query(world.service, JSON.stringify({ prefix: 'order:', filter }))));
+}
+
+test('filtered-writes-match: a key that changes after the query is checked against the filter again', async () => {
+  for (const members of [{ patch: { open: 'patched' } }, {}]) {
+    const world = await worldWith(6);
+    const rivals = [
+      [putOf(PARTITIONS, orderKey(0), '{"open":false}')],
+      [deletionOf(PARTITIONS, orderKey(1))],
+      [putOf(PARTITIONS, orderKey(2), OPEN, { contentType: 'text/plain' })],
+      [putOf(PARTITIONS, orderKey(3), OPEN)],
+      Array.from({ length: 20 }, () => putOf(PARTITIONS, orderKey(4), OPEN)),
+    ];
+    const { matched, changed, skipped, failures } = await step(world, members, async (key) => {
+      const rival = rivals[Number(key.at(-1))]?.pop();
+      return rival && write(world.service, rival);
+    });
+    assert.deepEqual([matched, changed, skipped], [6, 2, 3]);
+    assert.deepEqual(
+      failures.map(({ key, code }) => [key, code]),
+      [[orderKey(4), 'precondition_failed']],
+    );
+    assert.deepEqual(await keysWith(world, { open: { $ne: 'patched' } }), [0, 4].map(orderKey));
+    assert.deepEqual(await keysWith(world, { open: 'patched' }), 'patch' in members ? [3, 5].map(orderKey) : []);
+  }
+});
+
+test('a slow step ends early, and the next step needs no history of the first', async () => {
+  const world = await worldWith(70);
+  const first = await step(world, APPEND, () => world.scheduler.sleep(3100));
+  const second = await step(world, APPEND, undefined, { ...first.next!, revision: 1 });
+  assert.deepEqual([first.changed, second.changed, second.next], [64, 6, null]);
+  assert.equal((await keysWith(world, { log: { $size: 1 } })).length, 70);
+});
+
+test('an interrupted step reports an unknown outcome, and ifUnchangedSince repeats it safely', async () => {
+  const world = await worldWith(5);
+  const { revision } = await step(world, { ...APPEND, dryRun: true });
+  const down = new CairnError('unavailable', 'no leader');
+  await assert.rejects(
+    step(world, APPEND, async () => down),
+    { code: 'unavailable' },
+  );
+  await assert.rejects(
+    step(world, APPEND, async (key) => key === orderKey(2) && down),
+    { code: 'deadline_exceeded' },
+  );
+  const busy = [new CairnError('overloaded', 'retry')];
+  const { changed, skipped } = await step(world, { ...APPEND, ifUnchangedSince: revision }, async () => busy.pop());
+  assert.deepEqual([changed, skipped], [1, 4]);
+  assert.equal((await keysWith(world, { log: { $size: 1 } })).length, 5);
+});
