@@ -49,7 +49,7 @@ async function keysWith(world: QueryWorld, filter: object): Promise<string[]> {
   return keysOf(await world.run(query(world.service, JSON.stringify({ prefix: 'order:', filter }))));
 }
 
-test('filtered-writes-match: a key that changes after the query is checked against the filter again', async () => {
+test('Rule filtered-writes-match: a key that changes after the query is checked against the filter again', async () => {
   for (const members of [{ patch: { open: 'patched' } }, {}]) {
     const world = await worldWith(6);
     const rivals = [
