@@ -8,7 +8,7 @@ export type Path = readonly string[];
 /** Makes JSON text from the cells of a row. */
 export type RowJson = (cells: readonly string[]) => string;
 
-/** The path of each column. `typed` are the names in --key, --text and --columns. */
+/** The path of each column. `typed` are the names in --key, --text, --json and --columns. */
 export function columnPaths(names: readonly string[], typed: readonly string[], { warn }: Source): Path[] {
   const objects = new Set<string>();
   for (const path of typed) {

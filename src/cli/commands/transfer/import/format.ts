@@ -15,10 +15,14 @@ export interface ReadOptions {
   readonly key?: string;
   readonly partial?: true;
   readonly leased?: 'keep' | 'skip';
+  /** What happens to MongoDB's type wrappers (extended-json.ts). */
+  readonly extendedJson?: 'unwrap' | 'keep';
   readonly delimiter?: string;
   readonly decimal?: Decimal;
   /** The columns that stay text. Each entry is a name, or several between commas. */
   readonly text?: readonly string[];
+  /** The columns whose cells are JSON, in the notation of `text`. */
+  readonly json?: readonly string[];
   /** The names for a table without a header, between commas. */
   readonly columns?: string;
   readonly literalQuotes?: true;

@@ -41,6 +41,12 @@ export function defineImport(command: Command, terminal: Terminal): void {
     .addOption(
       new Option('--leased <rule>', 'for keys with a lease in etcd; kept ones never expire').choices(['keep', 'skip']),
     )
+    .addOption(
+      new Option(
+        '--extended-json <rule>',
+        "for MongoDB's $date, $oid and $number...: unwrap stores plain values",
+      ).choices(['unwrap', 'keep']),
+    )
     .option(
       '--delimiter <character>',
       'of a table: what stands between cells, or tab; by default its header tells',
@@ -53,6 +59,11 @@ export function defineImport(command: Command, terminal: Terminal): void {
       ]),
     )
     .option('--text <columns>', 'of a table: these columns stay text, as in zip,phone', repeated(String))
+    .option(
+      '--json <columns>',
+      'of a table: these columns hold booleans or other JSON, as in active,tags',
+      repeated(String),
+    )
     .option('--columns <names>', 'of a table without a header: the names of its columns, as in id,name')
     .option('--literal-quotes', 'of a table: a quote is a character like any other')
     .option('--dry-run', 'check the file and show its first keys; write nothing')
@@ -79,6 +90,8 @@ Examples:
   cairn import all.ndjson.gz
   cairn import users.json --key 'user:{id}' --dry-run
   cairn import prices.csv --key 'price:{sku}' --decimal comma
+  cairn import users.csv --key 'user:{id}' --json active,tags
+  mongoexport -d shop -c orders | cairn import --key 'order:{_id}' --extended-json unwrap
   consul kv export app/ | cairn import
   cairn import all.ndjson.gz --from-line 120001  go on where an import has stopped
   head -100 all.ndjson | cairn import --partial`,
@@ -112,7 +125,7 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
  * them.
  */
 function readingFlags(command: Command): string[] {
-  const names = new Set<string>(['format', 'duplicates', 'partial', ...FORMAT_OPTIONS]);
+  const names = new Set<string>(['format', 'duplicates', 'partial', 'extendedJson', ...FORMAT_OPTIONS]);
   return command.options.flatMap((option) => {
     const name = option.attributeName();
     if (!names.has(name) || command.getOptionValueSource(name) !== 'cli') return [];

@@ -8,6 +8,7 @@ import { UsageError } from '../../../exit-code.js';
 import { sourceName, unpacked } from '../../../input/input.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { keyCell, say, warn, type Terminal } from '../../../terminal/output.js';
+import { extendedJsonStep } from './extended-json.js';
 import { positionOf, type Format, type Item, type ReadOptions, type Source } from './format.js';
 import { FORMATS, type FormatName } from './formats.js';
 import type { ImportProgress } from './import-progress.js';
@@ -61,8 +62,10 @@ export async function* readItems(
     };
     const { duplicates = options.key === undefined ? 'last' : 'error' } = options;
     const seen = duplicates === 'error' ? new SeenKeys() : null;
+    const convert = extendedJsonStep(options, source);
     for await (const read of format.read(source, options)) {
-      const items = (Array.isArray(read) ? read : [read]).filter(({ number }) => number >= options.fromLine);
+      const wanted = (Array.isArray(read) ? read : [read]).filter(({ number }) => number >= options.fromLine);
+      const items = convert === null ? wanted : wanted.map(convert);
       if (seen === null) yield items;
       else yield* untilDuplicate(seen, items, source);
     }

@@ -60,24 +60,23 @@ function withoutZeroFraction(number: string): string {
   return number.replace(/\.0+$/, '');
 }
 
-/**
- * The relaxed and the canonical form of a value from mongoexport give the same text. Null for
- * another object.
- */
 function unwrapped(members: ReadonlyMap<string, Buffer>): string | null {
-  if (members.size !== 1) return null;
-  const [type, value] = [...members][0]!;
+  return members.size === 1 ? wrappedText(...[...members][0]!) : null;
+}
+
+/** The text of a wrapper `{type: value}`, which is the same for its relaxed and canonical form. Null for other types. */
+export function wrappedText(type: string, value: Buffer): string | null {
   if (WRAPPED_TEXTS.includes(type)) return stringOf(value);
   if (type === '$numberDouble') return withoutZeroFraction(stringOf(value) ?? '');
   if (type === '$date') return dateOf(value);
   return type === '$binary' && value[0] === OPEN_BRACE ? uuidOf(membersOf(value)) : null;
 }
 
-/** Always with milliseconds, so that the keys sort by time. */
+/** Always with milliseconds, so that the texts sort by time. */
 function dateOf(value: Buffer): string | null {
   const ms = value[0] === OPEN_BRACE ? stringOf(membersOf(value).get('$numberLong')) : value.toString();
   const text = stringOf(value);
-  // Without a zone, the key would depend on this machine.
+  // Without a zone, the text would depend on this machine.
   if (text !== null && !/T.*(?:Z|[+-]\d\d:?\d\d)$/.test(text)) return null;
   const date = new Date(text ?? Number(ms ?? Number.NaN));
   return Number.isNaN(date.getTime()) ? null : date.toISOString();

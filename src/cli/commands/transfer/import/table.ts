@@ -4,7 +4,7 @@
  */
 import { UsageError } from '../../../exit-code.js';
 import { Spool } from '../spool.js';
-import { asText, ColumnType, type ToJson } from '../table/column-type.js';
+import { asJson, asText, ColumnType, type ToJson } from '../table/column-type.js';
 import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutOptions } from '../table/layout.js';
 import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
 import type { Item, ReadOptions, Source } from './format.js';
@@ -15,6 +15,8 @@ import { columnPaths } from './column-paths.js';
 
 type Text = () => AsyncIterable<Buffer>;
 
+/** The options that set the type of columns. */
+const TYPE_FLAGS = ['text', 'json'] as const;
 const ONLY_ONCE = 'Further lines like it get no warning';
 
 export async function* readTable(source: Source, options: ReadOptions): AsyncGenerator<Item> {
@@ -90,13 +92,14 @@ async function readerOf(
   if (template === null) return isExport(names) ? exportReader(names, options.decimal, null) : keyValueReader(names);
   if (isExport(names)) {
     const reader = exportReader(names, options.decimal, template);
-    const problem = options.text === undefined ? await exportProblem(text, layout, reader, source) : '--text is given';
+    const flag = TYPE_FLAGS.find((each) => options[each] !== undefined);
+    const problem = flag === undefined ? await exportProblem(text, layout, reader, source) : `--${flag} is given`;
     if (problem === null) return reader;
     source.warn('export', `whole rows are stored, since the table can't be read as an export: ${problem}`);
   }
   const typed = [
     ...template.members.map(({ name }) => name),
-    ...textNames(names, options),
+    ...TYPE_FLAGS.flatMap((flag) => listedNames(names, options[flag])),
     ...(options.columns === undefined ? [] : names),
   ];
   return recordReader(names, columnPaths(names, typed, source), template);
@@ -115,8 +118,8 @@ async function exportProblem(text: Text, layout: Layout, reader: RowReader, sour
   }
 }
 
-function textNames(names: readonly string[], { text = [] }: ReadOptions): string[] {
-  return text.flatMap((list) => (columnOf(names, list) === -1 ? list.split(',') : list));
+function listedNames(names: readonly string[], lists: readonly string[] = []): string[] {
+  return lists.flatMap((list) => (columnOf(names, list) === -1 ? list.split(',') : list));
 }
 
 /** The first reading. Returns the types of the columns that are kept. */
@@ -128,7 +131,8 @@ async function checkRows(
   options: ReadOptions,
 ): Promise<Map<number, ToJson>> {
   const { names, header, titles, headerLine } = layout;
-  const textColumns = new Set(textNames(names, options).map((name) => typedColumn(name, layout, reader)));
+  const given = givenTypes(layout, reader, options);
+  const jsonColumns = [...given].filter(([, toJson]) => toJson !== asText);
   const columns = reader.typed.map((column) => ({ column, type: new ColumnType(names[column]!) }));
   if (titles.length > 0) {
     const first = JSON.stringify(titles[0]!.cells.join(layout.delimiter).slice(0, 60));
@@ -142,6 +146,7 @@ async function checkRows(
       warnOfQuotes(row, reader, source);
       checkWidth(row, layout, source);
       inRow(row, reader.check);
+      for (const [column, toJson] of jsonColumns) inRow(row, (cells) => toJson(cells[column] ?? ''));
     }
   }
   const unused = reader.unused.map((column) => header[column]!).filter((name) => name !== '');
@@ -160,17 +165,31 @@ async function checkRows(
       takesJson: options.key === undefined,
       warn: (message: string) => source.warn(`type ${column}`, message),
     };
-    types.set(column, textColumns.has(column) ? asText : type.decide(typeOptions));
+    types.set(column, given.get(column) ?? type.decide(typeOptions));
   }
   return types;
 }
 
-function typedColumn(name: string, { names }: Layout, { typed }: RowReader): number {
+/** The types that --text and --json set, by column. */
+function givenTypes(layout: Layout, reader: RowReader, options: ReadOptions): Map<number, ToJson> {
+  const columnsOf = (flag: (typeof TYPE_FLAGS)[number]): number[] =>
+    listedNames(layout.names, options[flag]).map((name) => typedColumn(name, flag, layout, reader));
+  const types = new Map(columnsOf('text').map((column) => [column, asText]));
+  for (const column of columnsOf('json')) {
+    const name = layout.names[column]!;
+    if (types.get(column) === asText)
+      throw new UsageError(`expected ${listOf([name])} in --text or --json, found it in both`);
+    types.set(column, asJson(name));
+  }
+  return types;
+}
+
+function typedColumn(name: string, flag: string, { names }: Layout, { typed }: RowReader): number {
   const column = columnOf(names, name);
   if (typed.includes(column)) return column;
-  if (typed.length === 0) throw new UsageError('--text has no effect on an export, whose cells tell their types');
+  if (typed.length === 0) throw new UsageError(`--${flag} has no effect on an export, whose cells tell their types`);
   const expected = listOf(typed.map((each) => names[each]!));
-  throw new UsageError(`expected one of ${expected} for --text, found ${JSON.stringify(name)}`);
+  throw new UsageError(`expected one of ${expected} for --${flag}, found ${JSON.stringify(name)}`);
 }
 
 /** Yields the rows below the header, without the repeated headers of concatenated files. */

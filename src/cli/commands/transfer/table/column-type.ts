@@ -38,10 +38,23 @@ const NOTATIONS: Readonly<Record<Notation, RegExp>> = {
   comma: /^(-?(?:0|[1-9]\d*|[1-9]\d{0,2}(?:[.'’\p{Zs}]\d{3})+))(?:,(\d+))?([eE](?:[+-]|(?<=,\d+.))\d+)?$/u,
 };
 const SMALL_INTEGER = /^(?:0|-?[1-9]\d{0,14})$/;
+/** Spreadsheets write TRUE, and Python writes True. */
+const BOOLEAN = /^(?:true|false)$/i;
 const MAX_NUMBER_LENGTH = 400;
 const MAX_SAFE_DIGITS = 15;
 
 export const asText: ToJson = (cell) => JSON.stringify(cell);
+
+/** The type of a column in `--json`. An empty cell is null. The function throws a UsageError for invalid JSON. */
+export function asJson(column: string): ToJson {
+  return (padded) => {
+    const cell = padded.trim() || 'null';
+    if (BOOLEAN.test(cell)) return cell.toLowerCase();
+    if (isJson(cell)) return cell;
+    const found = JSON.stringify(cell.slice(0, 60));
+    throw new UsageError(`expected true, false or other JSON in the column ${JSON.stringify(column)}, found ${found}`);
+  };
+}
 
 /**
  * JSON text with all digits of the cell. Null if it is no number, or one that programs would read
@@ -69,6 +82,7 @@ export class ColumnType {
   #cells = 0;
   #numbers = 0;
   #isAllJson = true;
+  #isAllBoolean = true;
   /** For each notation, the first cell that is no number in it. */
   readonly #misfits: Partial<Record<Notation, CellAt>> = {};
   /** The first cell that is a number with either decimal sign, but has a different value with each. */
@@ -87,6 +101,7 @@ export class ColumnType {
     if (cell === '') return;
     this.#cells++;
     this.#isAllJson &&= isJsonContainer(cell);
+    this.#isAllBoolean &&= BOOLEAN.test(cell);
     if (SMALL_INTEGER.test(cell)) return void this.#numbers++;
     const mayBeNumber = /^-?\d/.test(cell);
     const read = (notation: Notation): string | null => {
@@ -103,6 +118,10 @@ export class ColumnType {
   decide({ decimal, suspectsComma, takesJson, warn }: TypeOptions): ToJson {
     if (this.isEmpty) return asText;
     if (takesJson && this.#isAllJson) return (cell) => cell.trim() || 'null';
+    if (this.#isAllJson || this.#isAllBoolean) {
+      const kind = this.#isAllJson ? 'JSON' : 'booleans';
+      warn(`the column ${this.#name} is stored as text. --json ${this.#name} stores it as ${kind}`);
+    }
     const { plain, point, comma } = this.#misfits;
     if (decimal === undefined && plain !== undefined && (point === undefined || comma === undefined)) {
       throw new UsageError(this.#doubt(plain));

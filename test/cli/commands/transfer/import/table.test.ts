@@ -223,3 +223,14 @@ test('a path that is typed for a column leads to its cells, or a warning names t
     assert.match(ran.err, message);
   }
 });
+
+test('--json reads booleans and JSON cells, which otherwise stay text with a warning', async () => {
+  assert.equal(await columnOf(['TRUE', 'false', '', '[1.10]', '7'], '--json', 'n'), 'true false null [1.10] 7');
+  const table = 'id,on,tags\n1,true,[]\n';
+  const plain = await dryRun(table, ...KEY);
+  assert.deepEqual(pairsOf(plain), ['u:1 {"id":1,"on":"true","tags":"[]"}']);
+  assert.match(plain.err, /--json "on" stores it as booleans\n.*--json "tags" stores it as JSON/);
+  assert.match(await refusalOf(`${table}2,yes,[]\n`, ...KEY, '--json', 'on,tags'), /line 3: .*"on", found "yes"/);
+  assert.match(await refusalOf(table, ...KEY, '--json', 'on', '--text', 'on'), /found it in both/);
+  assert.match(await refusalOf(table, ...KEY, '--json', 'off'), /for --json, found "off"/);
+});
