@@ -25,7 +25,7 @@ const ENTRIES = 'dist/if-missing-reinstall-with-npm-scripts-on';
 /** Code for browsers. */
 const CONSOLE = 'src/console';
 /** All folders whose code the console may import. */
-const CONSOLE_INPUTS = [CONSOLE, 'src/client/management', 'src/encoding/import'];
+const CONSOLE_INPUTS = [CONSOLE, 'src/client/management', 'src/encoding/import', 'src/encoding/text'];
 const CONSOLE_STAMP = 'dist/.console-stamp';
 /** Has the id of the process that is at work here. */
 const LOCK = '.build/lock';

@@ -36,8 +36,8 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/dev/playground-command.js')).definePlayground,
   },
   {
-    usage: 'get <key>',
-    summary: 'print the value of a key; exit code 3 if there is none',
+    usage: 'get <key> [keys...]',
+    summary: 'print the values of keys; exit code 3 if a key is missing',
     load: async () => (await import('./commands/data/key-commands.js')).defineGet,
   },
   {
@@ -49,6 +49,11 @@ const COMMANDS: readonly CommandEntry[] = [
     usage: 'patch [key] [patch]',
     summary: 'change parts of a JSON value; the patch may come on standard input',
     load: async () => (await import('./commands/data/key-commands.js')).definePatch,
+  },
+  {
+    usage: 'incr <key> [amount]',
+    summary: 'add to a counter in one atomic step',
+    load: async () => (await import('./commands/data/incr-command.js')).defineIncrement,
   },
   {
     usage: 'touch <key>',

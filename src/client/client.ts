@@ -161,10 +161,18 @@ export class BinaryClient {
 
   /** Reads many keys from one snapshot. The entries are in the order of `keys`, with null for a missing key. */
   async getMany<T = unknown>(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
-    options = this.#calls.tolerated(options, TOLERANCES.read);
+    return (await this.#getMany(keys, options)).map((raw) => (raw === null ? null : parsed<T>(raw)));
+  }
+
+  /** Works like `getMany`, but returns the stored bytes. */
+  async getManyRaw(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(RawEntry | null)[]> {
+    return [...(await this.#getMany(keys, options))];
+  }
+
+  async #getMany(keys: readonly Key[], given: ReadOptions): Promise<ReadEntries['entries']> {
+    const options = this.#calls.tolerated(given, TOLERANCES.read);
     const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#calls.isStrict));
-    const { entries } = await this.#readMany(keyBytes, options);
-    return entries.map((raw) => (raw === null ? null : parsed<T>(raw)));
+    return (await this.#readMany(keyBytes, options)).entries;
   }
 
   #readMany(

@@ -92,6 +92,10 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     await filter.press('Control+Enter');
     await page.getByRole('alert').getByText('/filter/total/$above').waitFor();
     assert.equal(await page.locator('.cm-violation').textContent(), '"total": {"$above": 1}}');
+    await replaceText(filter, '{a: 1, b: 1, c: {$no:\n1}}');
+    await filter.press('Control+Enter');
+    await page.getByRole('alert').getByText('/filter/c/$no').waitFor();
+    await page.locator('.cm-violation').getByText('$no').waitFor();
     await replaceText(filter, '{"total": "7"}');
     await button('Run').click();
     await heading('No value matches');

@@ -3,12 +3,14 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import type { Collection, Document } from 'mongodb';
+import { BSON, Decimal128, type Collection, type Document } from 'mongodb';
 import { startMongo } from '../../bench/runner/mongodb.js';
 import { Prng } from '../../sim/prng.js';
 import type { FilteredWriteStepJson } from '../../src/base/filtered-write-json.js';
 import type { GroupsJson, IndexJson } from '../../src/base/query-json.js';
 import type { QueryPageJson } from '../../sim/checkers/queries/request-json.js';
+import { sameNumber } from '../../src/encoding/json/decimal.js';
+import { runCli } from '../cli/run-cli.js';
 import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
 import { call, keepAliveAgent } from '../integration/http-call.js';
 import { startInProcess } from '../integration/node-in-process.js';
@@ -253,6 +255,34 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
       total += Math.min(matchedCount, deletedCount);
     }
     assert.ok(total > 0);
+  });
+
+  await t.test('agree on ranges of dates and sums of decimals after an import of Extended JSON', async () => {
+    // The relaxed form omits zero milliseconds, and writes a date before 1970 as a number.
+    const dates = [-1e12, -1000, 0, 1e11, 1.7e12].flatMap((ms) => [0, 1, 500, -1].map((more) => new Date(ms + more)));
+    const totals = ['0.10', '0.20', '-19.99', '12345678901234567890.01', '1.5E+3', '1E-7'];
+    const orders = mongo.database.collection('orders');
+    await orders.insertMany(dates.map((at, i) => ({ at, total: Decimal128.fromString(totals[i % totals.length]!) })));
+    const cairn = async (words: readonly string[], input?: string): Promise<string> => {
+      const { code, out, err } = await runCli([...words, '--endpoints', `127.0.0.1:${node.clientPort}`], input);
+      assert.equal(code, 0, err);
+      return out.trim();
+    };
+    for (const relaxed of [true, false]) {
+      const prefix = relaxed ? 'relaxed:' : 'canonical:';
+      const lines = (await orders.find().toArray()).map((order) => BSON.EJSON.stringify(order, { relaxed }));
+      await cairn(['import', '--key', `${prefix}{_id}`, '--extended-json', 'unwrap'], lines.join('\n'));
+      for (const from of [0, 5, 8, 11, 14, 16].map((i) => dates[i]!)) {
+        const $match = { at: { $gt: from, $lte: dates[17]! } };
+        const found = await orders.find($match).sort('at').toArray();
+        const keys = found.map(({ _id }) => prefix + _id.toHexString());
+        assert.deepEqual(await keysOfCairn({ prefix, filter: $match, sort: ['at'] }), keys);
+        const group = await orders.aggregate([{ $match }, { $group: { _id: null, sum: { $sum: '$total' } } }]).next();
+        const filter = `{at: {$gt: '${from.toISOString()}', $lte: '${dates[17]!.toISOString()}'}}`;
+        const sum = (await cairn(['aggregate', prefix, filter, '--sum', 'total', '-o', 'raw'])).split('\t').at(-1)!;
+        assert.ok(sameNumber(sum, String(group!['sum'])), `${filter}: ${sum} and ${group!['sum']}`);
+      }
+    }
   });
 
   await t.test('differ as the guide says', async () => {

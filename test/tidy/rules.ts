@@ -44,7 +44,7 @@ const CLIENT_USERS: ReadonlySet<string> = new Set(['cli', 'plugins/models', 'plu
 const CLIENT_CONNECTION = /^src\/client\/(?:channel|first-channel)\.ts$/;
 
 /** The console, and the folders that it shares with the command. scripts/prepare.mjs lists them too. */
-const BROWSER_CODE = /^src\/(?:console|client\/management|encoding\/import)\//;
+const BROWSER_CODE = /^src\/(?:console|client\/management|encoding\/(?:import|text))\//;
 
 /** The composition roots: where the real ports are chosen. */
 const PLATFORM_IMPORTERS = [

@@ -146,15 +146,13 @@ export async function readJson(file: string, terminal: Terminal): Promise<Buffer
 export function checkJson(text: Buffer, name: string): void {
   const problem = jsonProblem(text, 0, text.length);
   if (problem === null) return;
-  const [, offset, reason] = /^offset (\d+): (.*)$/s.exec(problem.message) ?? [];
-  if (offset === undefined) throw problem;
-  const lines = text.toString('utf8', 0, Number(offset)).split(/\r\n?|\n/);
-  throw new UsageError(`${name}:${lines.length}:${lines.at(-1)!.length + 1}: ${reason}`);
+  throw new UsageError(syntaxErrorText(problem, name, (offset) => text.toString('utf8', 0, offset)));
 }
 
-/** A filter as JSON text, which keeps every digit. Throws a UsageError that says where it is no JSON. */
-export function filterArgument(text: string): Buffer {
-  const bytes = Buffer.from(text, 'utf8');
-  checkJson(bytes, 'the filter');
-  return bytes;
+/** Formats a result of `jsonProblem` with its line and column. Throws a problem that has no offset. */
+export function syntaxErrorText(problem: Error, name: string, textBefore: (offset: number) => string): string {
+  const [, offset, reason] = /^offset (\d+): (.*)$/s.exec(problem.message) ?? [];
+  if (offset === undefined) throw problem;
+  const lines = textBefore(Number(offset)).split(/\r\n?|\n/);
+  return `${name}:${lines.length}:${lines.at(-1)!.length + 1}: ${reason}`;
 }

@@ -83,6 +83,11 @@ export function entryMembers(entry: RawEntry): Record<string, string | undefined
   };
 }
 
+/** The line that `cairn get` prints for a key. */
+export function entryLine(key: Uint8Array, entry: RawEntry): string {
+  return `${jsonObject({ ...keyMembers(key), ...entryMembers(entry), stalenessMs: entry.stalenessMs?.toString() })}\n`;
+}
+
 const LONGEST_CELL = 80;
 
 /** Text for one line or cell: a dot stands for each control character or line separator. */

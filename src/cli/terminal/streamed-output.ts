@@ -1,7 +1,7 @@
 import { table, write, type Terminal } from './output.js';
 
 /** Columns are aligned for this many rows at a time, so that a long list prints as it arrives. */
-const TABLE_ROWS = 1000;
+export const TABLE_ROWS = 1000;
 const WRITE_BYTES = 64 << 10;
 const LINE_FEED = Buffer.from('\n');
 

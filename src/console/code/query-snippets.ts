@@ -1,4 +1,5 @@
 // Code for the query or aggregate of a form that has no `problemOf`.
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { QUERY_PATHS } from '../api/queries.js';
 import { survivesDoubles } from '../json/order.js';
 import { compact, members } from '../json/text.js';
@@ -54,7 +55,7 @@ function clientOptions(form: QueryForm): string {
 
 function command(form: QueryForm, more: readonly string[]): string {
   const { mode, prefix, index, timeout, at } = form;
-  const filter = compact(form.filter);
+  const filter = compact(fromRelaxedJson(form.filter).json);
   const flags = [
     ...(mode === 'find' ? findFlags(form) : aggregateFlags(form, filter)),
     ...(index === undefined ? [] : [index === false ? '--no-index' : flag('index', index)]),

@@ -1,6 +1,7 @@
 // What the user has typed into the dialogs of feeds, and the requests that follow from it.
 import type { FeedStartJson, SinkJson } from '../../base/feed-json.js';
 import type { FeedDefinition } from '../../client/management/bodies.js';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { syntaxProblem } from '../json/syntax.js';
 
 export interface StartForm {
@@ -76,7 +77,8 @@ export function whyNotCreated(form: FeedForm, taken: readonly string[]): string 
   const kind = kindOf(to);
   if (!/^[A-Za-z0-9][\w.-]{0,63}$/.test(name)) return 'Type a name of up to 64 letters, digits and . _ -';
   if (taken.includes(name)) return `There is a feed ${name} already`;
-  if (filter.trim() !== '' && syntaxProblem(filter) !== null) return 'The filter is not valid JSON';
+  if (filter.trim() !== '' && syntaxProblem(fromRelaxedJson(filter).json) !== null)
+    return 'The filter is not valid JSON';
   if (kind === null) return 'Type a sink: https://hooks.example/path, nats://host:4222, s3://bucket/prefix or /folder';
   if (kind === 'nats' && subject.trim() === '') return 'Type a subject first';
   if (kind === 's3' && (accessKeyId === '') !== (secretAccessKey === '')) return 'Give both parts of the key, or none';
@@ -96,7 +98,7 @@ export function definitionOf(form: FeedForm): FeedDefinition {
   const { prefix, filter, content } = form;
   return {
     prefix,
-    filter: filter.trim() || undefined,
+    filter: fromRelaxedJson(filter).json.trim() || undefined,
     sink: sinkOf(form),
     ...startOf(form),
     ...(content !== 'values' && { [content]: true }),

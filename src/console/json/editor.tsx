@@ -11,7 +11,7 @@ import {
 } from '@codemirror/language';
 import { linter, lintGutter, type Diagnostic } from '@codemirror/lint';
 import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/search';
-import { Compartment, EditorState, type Extension } from '@codemirror/state';
+import { Compartment, EditorState, Facet, type Extension } from '@codemirror/state';
 import {
   Decoration,
   drawSelection,
@@ -25,6 +25,7 @@ import { tags } from '@lezer/highlight';
 import { effect, type ReadonlySignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import { fromRelaxedJson, type Rewritten } from '../../encoding/text/relaxed-json.js';
 import type { Violation } from '../../base/errors.js';
 import { violationText } from '../api/schemas.js';
 import { syntaxProblem } from './syntax.js';
@@ -33,6 +34,8 @@ import { pointerFinder } from './text.js';
 interface EditorProps {
   readonly text: ReadonlySignal<string>;
   readonly isJson: boolean;
+  /** Accepts relaxed JSON, in which names need no quotes. */
+  readonly isRelaxed?: boolean;
   readonly isReadOnly: boolean;
   readonly label: string;
   readonly placeholder?: string;
@@ -116,6 +119,8 @@ const REPORT_MS = 250;
 /** Wrapping a line of a megabyte would take seconds. */
 const LONGEST_WRAPPED = 20_000;
 
+const IS_RELAXED = Facet.define<boolean, boolean>({ combine: (values) => values.includes(true) });
+
 const DELAY_MS = 250;
 const VIOLATED_LINE = Decoration.line({ class: 'cm-violation' });
 
@@ -170,6 +175,7 @@ export function Editor(props: EditorProps): JSX.Element {
         extensions: [
           isCompact ? COMPACT : [lineNumbers(), codeFolding(), foldGutter(), highlightActiveLine()],
           props.placeholder === undefined ? [] : placeholder(props.placeholder),
+          IS_RELAXED.of(props.isRelaxed === true),
           history(),
           drawSelection(),
           indentOnInput(),
@@ -250,20 +256,25 @@ function errorMarks(violations: readonly Violation[]): Extension {
 /** Finds the position of each violation, in the order of the text. */
 function diagnosticsOf(state: EditorState, violations: readonly Violation[]): Diagnostic[] {
   if (violations.length === 0) return [];
-  const text = state.doc.toString();
+  const { json: text, sourceOffset } = jsonOf(state);
   if (syntaxProblem(text) !== null) return [];
   const find = pointerFinder(text);
   const diagnostics = violations.map((violation): Diagnostic => {
-    const from = find(violation.path);
+    const from = sourceOffset(find(violation.path));
     return { from, to: state.doc.lineAt(from).to, severity: 'error', message: violationText(violation) };
   });
   return diagnostics.sort((a, b) => a.from - b.from);
 }
 
-function syntaxErrors(state: EditorState): Diagnostic[] {
+function jsonOf(state: EditorState): Rewritten {
   const text = state.doc.toString();
+  return state.facet(IS_RELAXED) ? fromRelaxedJson(text) : { json: text, sourceOffset: (offset) => offset };
+}
+
+function syntaxErrors(state: EditorState): Diagnostic[] {
+  const { json: text, sourceOffset } = jsonOf(state);
   const problem = text.trim() === '' ? null : syntaxProblem(text);
   if (problem === null) return [];
-  const from = Math.max(0, Math.min(problem.at, text.length - 1));
-  return [{ from, to: Math.min(text.length, from + 1), severity: 'error', message: problem.message }];
+  const from = Math.max(0, Math.min(sourceOffset(problem.at), state.doc.length - 1));
+  return [{ from, to: Math.min(state.doc.length, from + 1), severity: 'error', message: problem.message }];
 }

@@ -1,4 +1,5 @@
 // How JSON values become the columns and cells of a table.
+import { quotedIfAmbiguous } from '../../encoding/text/table-columns.js';
 import { kindOf, type JsonKind } from '../json/order.js';
 import { members } from '../json/text.js';
 import { visible } from '../parts/text.js';
@@ -9,18 +10,12 @@ export interface Cell {
   readonly text: string;
 }
 
-export const MAX_COLUMNS = 40;
 const MAX_CELL_CHARACTERS = 240;
-/** Without their quotes, these strings would look like another value or like none. */
-const AMBIGUOUS = /^(?:$|null$|true$|false$|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?$|["[{\s])|\s$/;
 
 /** A number keeps its digits, and a string loses its quotes where that misleads nobody. */
 export function cellOf(json: string): Cell {
   const kind = kindOf(json);
-  if (kind === 'string') {
-    const text = shown(JSON.parse(json) as string);
-    return { kind, text: AMBIGUOUS.test(text) ? `"${text}"` : text };
-  }
+  if (kind === 'string') return { kind, text: quotedIfAmbiguous(shown(JSON.parse(json) as string)) };
   // JSON has line breaks and tabs only between its tokens.
   return { kind, text: shown(json.slice(0, 8 * MAX_CELL_CHARACTERS).replace(/[\n\r\t]\s*/g, ' ')) };
 }
@@ -35,21 +30,6 @@ export function shown(text: string): string {
 export function fieldsOf(value: string): Map<string, string> {
   if (!value.startsWith('{')) return new Map([['', value]]);
   return new Map([...members(value)].map(([name, member]) => [pathOf([name]), member]));
-}
-
-/**
- * Returns the paths that get a column, in order of first appearance. If there are too many, the most frequent paths are
- * chosen. `kept` is always included.
- */
-export function columnsOf(
-  rows: readonly ReadonlyMap<string, string>[],
-  kept: readonly string[],
-): { paths: string[]; leftOut: number } {
-  const counts = new Map<string, number>();
-  for (const row of rows) for (const path of row.keys()) counts.set(path, (counts.get(path) ?? 0) + 1);
-  const rank = (path: string): number => (kept.includes(path) ? rows.length + 1 : counts.get(path)!);
-  const chosen = new Set([...counts.keys()].sort((a, b) => rank(b) - rank(a)).slice(0, MAX_COLUMNS));
-  return { paths: [...counts.keys()].filter((path) => chosen.has(path)), leftOut: counts.size - chosen.size };
 }
 
 /** The title of a path's column: the name of its member, as the value has it. */

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { FilteredWriteResult } from '../../base/filtered-write-json.js';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { writeByFilter } from '../api/filtered-write.js';
 import { syntaxProblem } from '../json/syntax.js';
 import { Button } from '../parts/button.js';
@@ -49,7 +50,7 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
   const stop = useMemo(() => new AbortController(), []);
   useEffect(() => () => stop.abort(), []);
   const { prefix, filter, timeout } = form;
-  const selection = { prefix, filter, timeout, signal: stop.signal };
+  const selection = { prefix, filter: fromRelaxedJson(filter).json, timeout, signal: stop.signal };
   const { value: found, error } = useLoaded(() => writeByFilter({ ...selection, dryRun: true }), [form]);
   const [typed, setTyped] = useState('');
   const [progress, setProgress] = useState(0);

@@ -1,9 +1,10 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { columnsOf, MAX_COLUMNS } from '../../encoding/text/table-columns.js';
 import type { FoundItem } from '../api/queries.js';
 import { count } from '../parts/text.js';
 import { addressOf, go, type Route } from '../state/address.js';
-import { columnsOf, fieldsOf, MAX_COLUMNS, shapeOf, shown, titleOf } from './cells.js';
+import { fieldsOf, shapeOf, shown, titleOf } from './cells.js';
 import { directionOf, nextSort, parsePathList, pathListText } from './paths.js';
 import type { QueryForm } from './query-form.js';
 import { JsonCell, ResultTable, type Column } from './result-table.js';

@@ -90,9 +90,10 @@ export function QueryBar({ draft, asked, problem: askedProblem, run, onAsk }: Qu
           <Editor
             text={filter}
             isJson
+            isRelaxed
             isReadOnly={false}
             label="Filter"
-            placeholder={'e.g. {"total": {"$gt": 100}}'}
+            placeholder={'e.g. {total: {$gt: 100}}'}
             isCompact
             violations={violations}
             onChange={(text) => edit({ filter: text })}

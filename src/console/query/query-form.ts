@@ -1,5 +1,6 @@
 // A query has three forms: the fields that the user fills in, the parameters of the page's address,
 // and the body of the request. All three keep JSON as text, so numbers keep their digits.
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { syntaxProblem } from '../json/syntax.js';
 import { compact, elements, members } from '../json/text.js';
 import { parsePathList } from './paths.js';
@@ -25,7 +26,7 @@ export interface Computation {
 export interface QueryForm {
   readonly mode: Mode;
   readonly prefix: string;
-  /** As it was typed. Without text, all values match. */
+  /** Relaxed JSON, as it was typed. Without text, all values match. */
   readonly filter: string;
   /** Paths with commas between them. */
   readonly sort: string;
@@ -150,7 +151,7 @@ export interface FormProblem {
 
 /** Why no request can be made of the form. The node checks everything else. */
 export function problemOf({ mode, filter, groupBy, compute, limit }: QueryForm): FormProblem | null {
-  const syntax = filter.trim() === '' ? null : syntaxProblem(filter);
+  const syntax = filter.trim() === '' ? null : syntaxProblem(fromRelaxedJson(filter).json);
   if (syntax !== null) return { path: '/filter', message: `the filter is no JSON: ${syntax.message}` };
   if (mode === 'find') return null;
   if (!/^(?:[1-9]\d*)?$/.test(limit.trim()))
@@ -207,7 +208,7 @@ export function requestOf(form: QueryForm, more: { readonly cursor?: string; rea
   const options = { index, timeout: timeout === DEFAULT_TIMEOUT_SECONDS ? undefined : timeout, at, ...more };
   const parts = [
     `"prefix":${JSON.stringify(prefix)}`,
-    filter.trim() !== '' && `"filter":${compact(filter)}`,
+    filter.trim() !== '' && `"filter":${compact(fromRelaxedJson(filter).json)}`,
     mode === 'find' && fields.length > 0 && `"fields":${JSON.stringify(fields)}`,
     mode === 'aggregate' && groupBy.length > 0 && `"groupBy":[${groupBy.map(groupingJson).join()}]`,
     mode === 'aggregate' && compute.length > 0 && `"compute":{${compute.join()}}`,

@@ -63,6 +63,12 @@ test('text that is no JSON never gets into a request', () => {
   assert.equal(parametersOf({ ...FORM, groupBy, mode: 'find' }).groupBy, undefined);
 });
 
+test('a filter without quotes around names is sent as JSON', () => {
+  const form = { ...FORM, filter: "{n: {$gt: 1.10}, s: 'a b'}" };
+  assert.equal(problemOf(form), null);
+  assert.ok(requestOf(form).includes('"filter":{"n":{"$gt":1.10},"s":"a b"}'));
+});
+
 test('an address that somebody has damaged gives a form', () => {
   const form = formOf({ groupBy: '[1,"a",{"path":2}]', compute: '[{"$sum":', timeout: 'soon' });
   assert.deepEqual([form.groupBy.map(({ path }) => path), form.compute, form.timeout], [['a'], [], 10]);

@@ -9,16 +9,15 @@ import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { readAll, sourceName } from '../../input/input.js';
-import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
+import { momentOption, readAt } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { positiveSeconds, wholeNumber } from '../../input/numbers.js';
 import {
-  entryMembers,
+  entryLine,
   jsonObject,
   keyCell,
   keyMembers,
   table,
-  valueCell,
   warn,
   write,
   writeRecord,
@@ -26,8 +25,8 @@ import {
   type Terminal,
 } from '../../terminal/output.js';
 import type { FilterFlags } from './filtered-write.js';
+import type { GetOptions } from './get-many.js';
 
-type GetOptions = PrintedKeyOptions & { readonly at?: Moment; readonly ttl?: true };
 type ConditionOptions = PrintedKeyOptions & {
   readonly ifRevision?: number;
   readonly ifExists?: true;
@@ -53,15 +52,22 @@ export function defineGet(get: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
+Several keys are read from one snapshot. If some are missing, the others are printed, and the exit code is 3.
+
 Examples:
   cairn get user:123                 {"key":"user:123","value":{"name":"John"},"revision":96839417856000}
   cairn get user:123 -o raw          {"name":"John"}
+  cairn get user:1 user:2 -o table   a row for each key, a column for each member
   cairn get user:123 --at 5m         as it was 5 minutes ago
   cairn get session:9 --ttl -o raw   3541
   cairn get flags --consistency stale   at a mirror, also while it is offline
   cairn get logo.png -o raw > logo.png`,
     )
-    .action(runGet.bind(null, terminal));
+    .action(async (key: string, more: string[], options: GetOptions) => {
+      if (more.length === 0) return runGet(terminal, key, options);
+      const { runGetMany } = await import('./get-many.js');
+      return runGetMany(terminal, [key, ...more], options);
+    });
   addPrintedKeyOptions(addConsistencyOptions(get));
 }
 
@@ -224,12 +230,9 @@ async function runGet(terminal: Terminal, text: string, options: GetOptions): Pr
     // JSON is text, which ends with a line break. Other bytes are printed as they are.
     if (entry.contentType === 'application/json') await write(terminal, '\n');
   } else if (options.output === 'table') {
-    const row = [keyCell(key), String(entry.revision), entry.expiresAt?.toISOString() ?? '', valueCell(entry)];
-    await write(terminal, table(['KEY', 'REVISION', 'EXPIRES', 'VALUE'], [row]));
-  } else {
-    const staleness = entry.stalenessMs === undefined ? {} : { stalenessMs: String(entry.stalenessMs) };
-    await write(terminal, `${jsonObject({ ...keyMembers(key), ...entryMembers(entry), ...staleness })}\n`);
-  }
+    const { printValueTable } = await import('./value-table.js');
+    await printValueTable(terminal, [{ ...entry, keyBytes: key }], { showsExpiry: true });
+  } else await write(terminal, entryLine(key, entry));
 }
 
 async function writeTtl(

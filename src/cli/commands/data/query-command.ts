@@ -30,11 +30,11 @@ export function defineQuery(query: Command, terminal: Terminal): void {
       `
 The filter is JSON in the syntax of MongoDB; - reads it from standard input. It has the operators
 $eq $ne $gt $gte $lt $lte $in $nin $all $size $exists $regex $not $elemMatch $and $or. The prefix ''
-stands for all keys. The output is that of \`cairn range\`.
+stands for all keys. The output is that of \`cairn range\`. Names in the filter need no quotes.
 
 Examples:
   cairn query order: '{"status":"open"}' --sort=-createdAt --limit 10
-  cairn query order: '{"total":{"$gt":100},"address.city":"Oslo"}' -o table
+  cairn query order: '{total: {$gt: 100}, address.city: "Oslo"}' -o table
   cairn query user: --fields name,address.city
   cairn query user: '{"tags":"admin"}' --keys-only -o raw
   cairn query order: '{"status":"open"}' --explain -o table     which index it takes, or would need`,

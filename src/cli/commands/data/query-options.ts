@@ -8,7 +8,7 @@ import { commandName } from '../../command-name.js';
 import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
 import { withClient } from '../../connect/connection.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { filterArgument, readJson } from '../../input/input.js';
+import { readFilter } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { positiveSeconds } from '../../input/numbers.js';
 import { printable, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
@@ -38,7 +38,7 @@ export function addSelectionOptions(command: Command): Command {
     );
 }
 
-/** Connects and runs `work`. `filter` is JSON text, or `-` for standard input. */
+/** Connects and runs `work`. `filter` is relaxed JSON, or `-` for standard input. */
 export async function withSelection(
   terminal: Terminal,
   prefix: string,
@@ -46,12 +46,12 @@ export async function withSelection(
   flags: SelectionFlags,
   work: (client: CairnClient, selection: SelectionOptions) => Promise<void>,
 ): Promise<void> {
-  if (filter === undefined && /^\s*\{\s*["}]/.test(prefix))
+  if (filter === undefined && /^\s*\{\s*(?:["'}]|[\w$.]+\s*:[\s"'{[])/.test(prefix))
     warn(
       terminal,
       "the first argument is the prefix, and this one looks like a filter. For all keys, put '' before it",
     );
-  const json = filter === undefined ? null : filter === '-' ? await readJson('-', terminal) : filterArgument(filter);
+  const json = filter === undefined ? null : await readFilter(filter, terminal);
   const { timeout } = flags;
   const index = flags.anyIndex ?? flags.index;
   try {

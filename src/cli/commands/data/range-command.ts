@@ -20,13 +20,14 @@ import {
   keyCell,
   keyMembers,
   textOf,
-  valueCell,
+  warn,
   writeRecord,
   type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
 import { printLines, printTable } from '../../terminal/streamed-output.js';
 import { rawKey, rawValue } from '../../terminal/raw-lines.js';
+import { printValueTable } from './value-table.js';
 
 /** Selects the keys and the read timestamp. */
 export type KeysOptions = ConnectionOptions & {
@@ -59,6 +60,7 @@ export function defineRange(range: Command, terminal: Terminal): void {
       'after',
       `
 Each line is one JSON object. With -o raw each line is a value, or with --keys-only a key.
+-o table has a column for each member of the values.
 
 Examples:
   cairn range user:                              every key that begins with user:
@@ -168,7 +170,21 @@ export async function keysOf(
   const probe = async (at: number): Promise<void> => {
     for await (const _ of client.rangeKeys({ ...keys, at, limit: 1 })) return;
   };
-  return { ...keys, ...(await readAt(terminal, moment, probe)) };
+  const selected = { ...keys, ...(await readAt(terminal, moment, probe)) };
+  if (prefix?.includes('*') === true) await warnOfWildcard(terminal, client, prefix, selected);
+  return selected;
+}
+
+/** Users of Redis type `user:*`. Keys may contain a star, so the warning appears only if no key has the prefix. */
+async function warnOfWildcard(
+  terminal: Terminal,
+  client: CairnClient,
+  prefix: string,
+  keys: CountOptions,
+): Promise<void> {
+  for await (const _ of client.rangeKeys({ ...keys, limit: 1 })) return;
+  const meant = JSON.stringify(prefix.slice(0, prefix.indexOf('*')));
+  warn(terminal, `found no key that begins with ${JSON.stringify(prefix)}. A prefix has no wildcards: try ${meant}`);
 }
 
 async function runCount(
@@ -219,11 +235,8 @@ export function printItems(
   keysOnly: boolean,
 ): Promise<void> {
   if (output !== 'table') return printLines(terminal, items, (item) => line(terminal, item, output, keysOnly));
-  const header = keysOnly ? ['KEY', 'REVISION'] : ['KEY', 'REVISION', 'VALUE'];
-  return printTable(terminal, header, items, (item) => {
-    const row = [keyCell(item.keyBytes), String(item.revision)];
-    return keysOnly ? row : [...row, valueCell(item)];
-  });
+  if (!keysOnly) return printValueTable(terminal, items);
+  return printTable(terminal, ['KEY', 'REVISION'], items, (item) => [keyCell(item.keyBytes), String(item.revision)]);
 }
 
 interface ListOptions {

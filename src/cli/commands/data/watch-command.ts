@@ -7,7 +7,7 @@ import {
   type FilteredWatchOptions,
 } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
-import { filterArgument } from '../../input/input.js';
+import { filterArgument } from '../../input/filter-argument.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';

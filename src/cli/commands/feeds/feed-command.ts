@@ -13,7 +13,7 @@ import {
   type ManagementPort,
 } from '../../connect/call-management.js';
 import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
-import { filterArgument } from '../../input/input.js';
+import { filterArgument } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.js';

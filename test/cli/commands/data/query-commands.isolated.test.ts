@@ -108,7 +108,7 @@ test('an index is created, used, listed and deleted', async () => {
 test('the exit code tells a mistake, an unknown index and a refused one apart', async () => {
   const cases: [string[], number, RegExp][] = [
     [['query'], 2, /missing required argument 'prefix'/],
-    [['query', 'o:', '{id:3}'], 2, /the filter:1:2: /],
+    [['query', 'o:', '{id:x}'], 2, /the filter:1:5: /],
     [['query', 'o:', ''], 2, /the filter:1:1: /],
     [['query', 'o:', '{"id":{"$near":1}}'], 2, /invalid_query: \/filter\/id/],
     [['query', 'o:', '--timeout', '6m'], 2, /at most 300/],

@@ -1,0 +1,41 @@
+// `cairn get` with several keys. All keys are read from one snapshot, and printed in the order of the arguments.
+
+import { withClient } from '../../connect/connection.js';
+import { NotFoundError, UsageError } from '../../exit-code.js';
+import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { readAt, type Moment } from '../../input/moment-option.js';
+import { entryLine, write, type Terminal } from '../../terminal/output.js';
+import { rawValue } from '../../terminal/raw-lines.js';
+import { printValueTable } from './value-table.js';
+
+export type GetOptions = PrintedKeyOptions & { readonly at?: Moment; readonly ttl?: true };
+
+const MAX_NAMED_KEYS = 10;
+
+export async function runGetMany(terminal: Terminal, texts: readonly string[], options: GetOptions): Promise<void> {
+  if (options.ttl === true) {
+    throw new UsageError(
+      `expected one key with --ttl, found ${texts.length}. Without --ttl, the output has each expiry`,
+    );
+  }
+  const keys = texts.map((text) => keyOf(text, options));
+  const entries = await withClient(options, async (client) =>
+    client.getManyRaw(keys, await readAt(terminal, options.at, (at) => client.getManyRaw(keys, { at }))),
+  );
+  const items = entries.flatMap((entry, i) => (entry === null ? [] : { ...entry, keyBytes: keys[i]! }));
+  if (options.output === 'table') await printValueTable(terminal, items, { showsExpiry: true });
+  else if (options.output === 'json') for (const item of items) await write(terminal, entryLine(item.keyBytes, item));
+  else {
+    // A raw line does not name its key, so a missing key gets an empty line.
+    for (const entry of entries) {
+      if (entry !== null) await write(terminal, rawValue(terminal, entry));
+      await write(terminal, '\n');
+    }
+  }
+  const missing = texts.filter((_, i) => entries[i] === null).map((text) => JSON.stringify(text));
+  if (missing.length === 0) return;
+  const more = missing.length > MAX_NAMED_KEYS ? ` and ${missing.length - MAX_NAMED_KEYS} more` : '';
+  throw new NotFoundError(
+    `key_not_found: there is nothing under ${missing.slice(0, MAX_NAMED_KEYS).join(', ')}${more}`,
+  );
+}

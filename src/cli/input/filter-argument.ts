@@ -1,0 +1,33 @@
+import { jsonProblem } from '../../encoding/codec/json-scan.js';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
+import { UsageError } from '../exit-code.js';
+import type { Terminal } from '../terminal/output.js';
+import { readText, sayIfTyped, sourceName, syntaxErrorText } from './input.js';
+
+/** Frequent causes of a syntax error. */
+const ADVICE: readonly (readonly [RegExp, string])[] = [
+  [/[{,]\s*:/, 'A shell removes words such as $gt from text in double quotes, so put the filter in single quotes'],
+  [/\b(?:ISODate|Date|ObjectId)\(/, 'Write a date or an id as a string, such as "2026-01-31T12:00:00.000Z"'],
+  [/:\s*\/[^/]/, 'Write a regular expression as {$regex: "^a"}'],
+  [/:\s*(?!true\b|false\b|null\b)\p{L}/u, 'A string needs quotes, as in {status: "paid"}'],
+];
+
+/** Converts a filter in relaxed JSON to JSON text, with every digit. Throws a UsageError that locates a mistake. */
+export function filterArgument(text: string, name = 'the filter'): Buffer {
+  const { json, sourceOffset } = fromRelaxedJson(text);
+  const bytes = Buffer.from(json, 'utf8');
+  const problem = jsonProblem(bytes, 0, bytes.length);
+  if (problem === null) return bytes;
+  const textBefore = (offset: number): string => text.slice(0, sourceOffset(bytes.toString('utf8', 0, offset).length));
+  const message = syntaxErrorText(problem, name, textBefore);
+  const withoutStrings = json.replaceAll(/"[^"\\]*(?:\\[^][^"\\]*)*"?/g, '""');
+  const advice = ADVICE.find(([pattern]) => pattern.test(withoutStrings))?.[1];
+  throw new UsageError(advice === undefined ? message : `${message}. ${advice}`);
+}
+
+/** Works like `filterArgument`, but reads standard input for `-`. */
+export async function readFilter(argument: string, terminal: Terminal): Promise<Buffer> {
+  if (argument !== '-') return filterArgument(argument);
+  sayIfTyped(terminal, '-', 'JSON');
+  return filterArgument((await readText('-', terminal)).toString(), sourceName('-'));
+}

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { startServer } from '../../../server/api/binary/harness.js';
+import { runCli, type Ran } from '../../run-cli.js';
+
+/** Starts a node with these values. The function takes a command line with spaces between its words. */
+async function nodeWith(t: TestContext, values: Record<string, string>): Promise<(line: string) => Promise<Ran>> {
+  const endpoints = ['--endpoints', `127.0.0.1:${(await startServer(t)).server.port}`];
+  for (const entry of Object.entries(values)) await runCli(['put', ...entry, ...endpoints]);
+  return (line) => runCli([...line.split(' '), ...endpoints]);
+}
+
+test('incr adds to a value or a member, and starts at 0', async (t) => {
+  const cairn = await nodeWith(t, { page: '{"price":1.10,"stats":{"views":7}}' });
+  assert.match((await cairn('incr n')).out, /^\{"key":"n","value":1,"revision":\d+\}\n$/);
+  assert.equal((await cairn('incr n -3 -o raw')).out, '-2\n');
+  assert.equal((await cairn('incr page 2 --path stats.views -o raw')).out, '9\n');
+  assert.equal((await cairn('incr page --path /likes -o raw')).out, '1\n');
+  assert.equal((await cairn('get page -o raw')).out, '{"price":1.10,"stats":{"views":9},"likes":1}\n');
+  assert.match((await cairn('incr page --path price')).err, /^error: patch_failed: "page": /);
+  for (const wrong of ['1.5', '9007199254740992', '--path a..b'])
+    assert.equal((await cairn(`incr n ${wrong}`)).code, 2);
+});
+
+test('incr --ttl sets the expiry of a new key only', async (t) => {
+  const cairn = await nodeWith(t, {});
+  const expiry = async (): Promise<string> => /"expiresAt":"(.*?)"/.exec((await cairn('get n')).out)![1]!;
+  assert.equal((await cairn('incr n --ttl 1h -o raw')).out, '1\n');
+  const first = await expiry();
+  assert.equal((await cairn('incr n --ttl 9h -o raw')).out, '2\n');
+  assert.equal(await expiry(), first);
+});
+
+test('get prints several keys in the given order, and names the missing keys', async (t) => {
+  const cairn = await nodeWith(t, { a: '12345678901234567890', b: '[1,\n2]' });
+  const both = await cairn('get b a');
+  assert.deepEqual([both.code, both.out], [0, (await cairn('get b')).out + (await cairn('get a')).out]);
+  const { code, out, err } = await cairn('get b x a b -o raw');
+  assert.deepEqual([code, out], [3, '[1, 2]\n\n12345678901234567890\n[1, 2]\n']);
+  assert.match(err, /nothing under "x"\n/);
+  assert.equal((await cairn('get a b --ttl')).code, 2);
+});
+
+test('a table has a column for each member, and VALUE for other values', async (t) => {
+  const wide = JSON.stringify(Object.fromEntries(Array.from({ length: 41 }, (_, i) => [`m${i}`, i])));
+  const cairn = await nodeWith(t, { u1: '{"name":"Ann","n":1.10}', u2: ' {"n":"7","KEY":[1,\n  2]}', u3: '{}', wide });
+  const { out } = await cairn('range u -o table');
+  const withoutRevision = (line: string): string =>
+    line.slice(0, out.indexOf('REVISION')) + line.slice(out.indexOf('name'));
+  assert.deepEqual(out.split('\n').map(withoutRevision), [
+    'KEY  name  n     "KEY"   VALUE',
+    'u1   Ann   1.10',
+    'u2         "7"   [1, 2]',
+    'u3                       {}',
+    '',
+  ]);
+  assert.match((await cairn('get u1 u3 -o table')).out, /^KEY +REVISION +EXPIRES +name +n +VALUE\n/);
+  assert.match((await cairn('get wide -o table')).err, /only the 40 most frequent members/);
+});
+
+test('a prefix with a star gets a warning only if no key has it', async (t) => {
+  const cairn = await nodeWith(t, { 'user:1': '1', 'a*b': '1' });
+  for (const command of ['range', 'ls', 'count']) {
+    const { code, err } = await cairn(`${command} user:*`);
+    assert.equal(code, 0);
+    assert.match(err, /A prefix has no wildcards: try "user:"/);
+  }
+  for (const prefix of ['a*', 'none']) assert.equal((await cairn(`range ${prefix}`)).err, '');
+});
