@@ -42,6 +42,8 @@ export type ComputeJson =
 export interface PlanJson {
   /** Null for a scan of the prefix. */
   readonly index: string | null;
+  /** The index of each branch, if an `$or` is read branch by branch. `index` is then the first of them. */
+  readonly indexes?: readonly string[];
   /** Absent for an aggregate. */
   readonly sortsInMemory?: boolean;
   /** How many keys under the prefix were examined. Absent in the result of `explain`. */
@@ -58,6 +60,8 @@ export interface GroupsJson {
   readonly groups: readonly GroupJson[];
   readonly revision: number;
   readonly plan: PlanJson;
+  /** Probable mistakes in the request. Absent if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 export interface IndexDefinitionJson {
@@ -70,6 +74,8 @@ export interface ExplanationJson {
   readonly plan: PlanJson;
   readonly rejected: readonly { readonly index: string; readonly reason: string }[];
   readonly suggestedIndex?: IndexDefinitionJson;
+  /** Probable mistakes in the request. Absent if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 export interface IndexJson extends IndexDefinitionJson {

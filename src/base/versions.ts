@@ -152,6 +152,10 @@ const VERSIONS = {
     'etcd',
     /** `fields` in the request of a QUERY_STEP. An earlier release would ignore it, and send whole values. */
     'projections',
+    /** `union` in the plan of a QUERY_STEP. An earlier release would ignore it, and read only the first index. */
+    'index-unions',
+    /** Paths such as `$.loc[0]` in a QUERY_STEP, an index or a feed. An earlier release cannot evaluate them. */
+    'array-positions',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

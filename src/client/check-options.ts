@@ -168,6 +168,7 @@ const SELECTION: Rules<SelectionOptions> = {
   filter: FILTER,
   index: { expected: 'a name, true or false', isType: (value) => isText(value) || isFlag(value), isUsable: any },
   timeout: numberRule('seconds above 0', (value) => value > 0 && value < Infinity),
+  onWarning: FUNCTION,
 };
 const DELETE_MANY: Rules<DeleteManyOptions> = {
   ...CALL,

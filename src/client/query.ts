@@ -95,7 +95,7 @@ export function callOptionsOf(calls: Calls, options: SelectionOptions): CallOpti
 function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions): Promise<QueryAnswer> {
   const json = Buffer.from(`{${members.join()}}`, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
-  return calls.unary(callOptionsOf(calls, options), calls.pool, {
+  const answered: Promise<QueryAnswer> = calls.unary(callOptionsOf(calls, options), calls.pool, {
     isRead: true,
     isStoppable: true,
     check: requireQueries,
@@ -105,6 +105,18 @@ function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptio
       return { json: answer.json ?? NO_BYTES, stalenessMs: answer.stalenessMs ?? 0 };
     },
   });
+  const { onWarning } = options;
+  if (onWarning === undefined) return answered;
+  return answered.then((answer) => {
+    for (const warning of warningsOf(answer.json)) onWarning(warning);
+    return answer;
+  });
+}
+
+function warningsOf(json: Uint8Array): readonly string[] {
+  // Few answers have warnings, and the search saves parsing the other answers twice.
+  if (!Buffer.from(json.buffer, json.byteOffset, json.length).includes('"warnings":')) return [];
+  return (parseJson(json) as Pick<ExplanationJson, 'warnings'>).warnings ?? [];
 }
 
 /** An earlier node would ignore the filter of a watch, and send every change. */

@@ -25,8 +25,19 @@ const AGGREGATES = 200;
 const PROJECTIONS = 100;
 const TOP_GROUPS = 60;
 const FILTERED_WRITES = 30;
+const UNIONS = 100;
+const POSITIONS = 150;
 const AT_ONCE = 8;
-const INDEXES = [['a'], ['a[]', 'n'], ['b.a[]'], ['c[]'], ['n', 's'], ['mixed'], ['s'], ['flag', 'inner.n']];
+const INDEXES = [
+  ['a'],
+  ['a[]', 'n'],
+  ['b.a[]'],
+  ['c[]'],
+  ['n', 's'],
+  ['mixed'],
+  ['s', '$.pair[1]'],
+  ['flag', 'inner.n'],
+];
 
 /** The rows of the guide's table, by their first column. `cairn` and `mongo` are the places of the values found. */
 const DIFFERENCES = [
@@ -53,6 +64,21 @@ const DIFFERENCES = [
     cairn: [1],
     mongo: [0, 1],
   },
+  {
+    row: 'a position beyond the end of an array',
+    values: [{ a: [1] }],
+    filter: { '$.a[1]': null },
+    cairn: [0],
+    mongo: [],
+  },
+  {
+    row: 'a position in an array of objects',
+    values: [{ a: [{ b: 1 }] }],
+    filter: { '$.a[0].b': null },
+    cairn: [],
+    mongo: [0],
+  },
+  { row: 'an array at a position', values: [{ a: [[1]] }], filter: { '$.a[0]': 1 }, cairn: [0], mongo: [] },
   { row: 'operands', values: [{ a: [1] }], filter: { a: [1] }, cairn: 400, mongo: [0] },
   { row: 'operands', values: [{ a: true }], filter: { a: { $gt: false } }, cairn: 400, mongo: [0] },
   { row: '`$regex`', values: [{ a: 'aa' }], filter: { a: { $regex: '(a)\\1' } }, cairn: 400, mongo: [0] },
@@ -61,9 +87,17 @@ const DIFFERENCES = [
 type Item = { readonly key: string; readonly value?: object };
 type Values = Collection<{ _id: string }>;
 
+/** Rewrites each path such as `$.a[0].b` to MongoDB's `a.0.b`. */
+function withDottedPositions<T>(json: T): T {
+  const dotted = (_: string, path: string): string => path.replaceAll(/\[(\d+)\]/g, '.$1');
+  return JSON.parse(JSON.stringify(json).replaceAll(/\$\.([^"]+)/g, dotted)) as T;
+}
+
 async function keysOfMongo(values: Values, filter: Document, sort: readonly string[] = []): Promise<string[]> {
-  const order = sort.map((path) => [path.replace(/^-/, ''), path.startsWith('-') ? -1 : 1] as [string, 1 | -1]);
-  const cursor = values.find(filter, { projection: { _id: 1 }, batchSize: VALUES + 1 });
+  const order = withDottedPositions(sort).map(
+    (path) => [path.replace(/^-/, ''), path.startsWith('-') ? -1 : 1] as [string, 1 | -1],
+  );
+  const cursor = values.find(withDottedPositions(filter), { projection: { _id: 1 }, batchSize: VALUES + 1 });
   return (await cursor.sort([...order, ['_id', order.at(-1)?.[1] ?? 1]]).toArray()).map(({ _id }) => _id);
 }
 
@@ -116,7 +150,10 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
   );
 
   /** Asks by a scan, and by an index if one fits. Without `sort` the order does not count. */
-  async function compare(filter: JsonObject, sort?: string[]): Promise<{ found: number; hasIndex: boolean }> {
+  async function compare(
+    filter: JsonObject,
+    sort?: string[],
+  ): Promise<{ found: number; hasIndex: boolean; isUnion: boolean }> {
     const query = { prefix: 'v:', filter, sort, limit: sort === undefined ? VALUES : 70 };
     const [expected, explained] = await Promise.all([
       keysOfMongo(values, filter, sort),
@@ -128,7 +165,7 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
       if (sort === undefined) found.sort();
       assert.deepEqual(found, expected, `seed ${SEED}: ${JSON.stringify({ ...query, index })}`);
     }
-    return { found: expected.length, hasIndex };
+    return { found: expected.length, hasIndex, isUnion: explained.body.includes('"indexes":') };
   }
 
   await t.test('find the same keys for random filters, by a scan and by an index', async () => {
@@ -283,6 +320,22 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
         assert.ok(sameNumber(sum, String(group!['sum'])), `${filter}: ${sum} and ${group!['sum']}`);
       }
     }
+  });
+
+  await t.test('find the same keys in the same order for an $or with an index for each branch', async () => {
+    let byUnion = 0;
+    await inParallel(UNIONS, AT_ONCE, async (i) => {
+      const filter = questions.union(['a', 'n', 's', 'mixed']);
+      const { found, isUnion } = await compare(filter, i % 2 === 0 ? undefined : questions.sort());
+      if (isUnion && found > 0) byUnion++;
+    });
+    assert.ok(byUnion > UNIONS / 2);
+  });
+
+  await t.test('find the same keys in the same order by array positions', async () => {
+    await inParallel(POSITIONS, AT_ONCE, async (i) => {
+      await compare(questions.positionFilter(), [undefined, ['$.pair[0]'], ['-$.pair[1]', 'n']][i % 3]);
+    });
   });
 
   await t.test('differ as the guide says', async () => {

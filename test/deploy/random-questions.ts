@@ -29,6 +29,8 @@ export class RandomQuestions {
       mixed: this.#random.pick([null, ...NUMBERS, ...STRINGS]),
       flag: this.#random.pick([null, false, true]),
       inner: this.#random.pick<Json>([7, {}, ...NUMBERS.map((n) => ({ n }))]),
+      pair: this.#list(2, 3, () => this.#random.pick([null, ...NUMBERS, ...STRINGS])),
+      lines: this.#list(0, 3, () => ({ n: this.#random.pick(NUMBERS), at: this.#list(0, 2, () => this.#scalar()) })),
       cents: this.#random.below(2000) - 500,
     };
     const present = Object.entries(sortable).filter(() => this.#random.below(8) > 0);
@@ -44,6 +46,21 @@ export class RandomQuestions {
     return Object.fromEntries(members);
   }
 
+  /** An `$or` in which each branch compares one of the paths. */
+  union(paths: readonly string[]): JsonObject {
+    const outside = this.#random.below(3) === 0 ? this.filter(0) : {};
+    return { ...outside, $or: this.#list(2, 4, () => ({ [this.#random.pick(paths)]: this.#comparison() })) };
+  }
+
+  /** Only `pair` is compared with null, because the stores differ on short arrays and on arrays of objects. */
+  positionFilter(): JsonObject {
+    return this.#random.pick<JsonObject>([
+      { '$.pair[0]': this.#operators(1) },
+      { s: this.#random.pick(STRINGS), '$.pair[1]': this.#comparison() },
+      { [this.#random.pick(['$.pair[2]', '$.lines[1].n', '$.lines.at[0]', '$.lines[0].at[1]'])]: this.#comparison() },
+    ]);
+  }
+
   sort(): string[] {
     const paths = new Set(this.#list(1, 3, () => this.#random.pick(SORT_PATHS)));
     return [...paths].map((path) => this.#random.pick(['', '-']) + path);
@@ -53,6 +70,10 @@ export class RandomQuestions {
   fields(): string[] {
     const paths = [...new Set(this.#list(1, 4, () => this.#path()))];
     return paths.filter((path) => !paths.some((other) => other.startsWith(`${path}.`)));
+  }
+
+  #comparison(): JsonObject {
+    return { [this.#random.pick(['$eq', '$gt', '$lte'])]: this.#random.pick([...NUMBERS, ...STRINGS]) };
   }
 
   #operators(depth: number): JsonObject {

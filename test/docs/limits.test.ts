@@ -48,6 +48,8 @@ import { MAX_LOADED_MODELS } from '../../src/plugins/models/runtime/lane.js';
 import { MAX_MODEL_BYTES } from '../../src/plugins/models/store/keys.js';
 import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
+import { MAX_UNION_BRANCHES } from '../../src/database/queries/planner/unions.js';
+import { MAX_WARNINGS } from '../../src/encoding/json/filter/position-warnings.js';
 import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.js';
 import {
   MAX_INDEX_FIELDS,
@@ -89,6 +91,8 @@ test('limits.md has the limits and defaults of the code', () => {
     'compiled `$regex` instructions per filter': MAX_REGEX_INSTRUCTIONS,
     'paths of `sort`': MAX_SORT_PATHS,
     'paths of `fields`': MAX_PROJECTED_PATHS,
+    'branches of an `$or` that uses indexes': MAX_UNION_BRANCHES,
+    '`warnings` per response': MAX_WARNINGS,
     'paths of `groupBy`': MAX_GROUP_PATHS,
     'results of `compute`': MAX_COMPUTED,
     '`timeout` of a query': MAX_TIMEOUT_SECONDS,

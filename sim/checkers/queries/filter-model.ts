@@ -12,7 +12,7 @@ type Value = { readonly text: string } & (
   | { readonly type: 'number'; readonly number: Decimal }
   | { readonly type: 'string'; readonly string: string }
   | { readonly type: 'array'; readonly items: readonly Value[] }
-  | { readonly type: 'object'; readonly members: ReadonlyMap<string, Value> }
+  | { readonly type: 'object'; readonly members: ReadonlyMap<string | number, Value> }
 );
 
 const NULL: Value = { type: 'null', text: 'null' };
@@ -44,7 +44,9 @@ export function modelValues(value: string, path: string): { values: string[]; is
   return {
     values: ends.flatMap((end) => (end === undefined ? [] : elementsOrSelf(end))).map(({ text }) => text),
     isMissing: ends.includes(undefined),
-    hasArray: ends.some(isArray) || steps.some((_, i) => follow(root, steps.slice(0, i)).some(isArray)),
+    hasArray:
+      ends.some(isArray) ||
+      steps.some((step, i) => typeof step === 'string' && follow(root, steps.slice(0, i)).some(isArray)),
   };
 }
 
@@ -75,18 +77,23 @@ function decimal(text: string): Decimal {
   return { units, exponent };
 }
 
-function stepsOf(path: string): string[] {
+function stepsOf(path: string): (string | number)[] {
   if (path === '') return [];
+  if (path.startsWith('$')) {
+    const steps = path.match(/\[.*?\]|\.[^.[]+/g)!;
+    return steps.map((step) => (step.startsWith('.') ? step.slice(1) : (JSON.parse(step) as [string | number])[0]));
+  }
   if (!path.startsWith('/')) return path.split('.');
   const steps = path.slice(1).split('/');
   return steps.map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
 }
 
 /** What the steps lead to, with undefined for each place where a member is missing. */
-function follow(value: Value | undefined, steps: readonly string[]): (Value | undefined)[] {
+function follow(value: Value | undefined, steps: readonly (string | number)[]): (Value | undefined)[] {
   if (steps.length === 0) return [value];
   if (value?.type === 'object') return follow(value.members.get(steps[0]!), steps.slice(1));
   if (value?.type !== 'array') return [undefined];
+  if (typeof steps[0] === 'number') return follow(value.items[steps[0]], steps.slice(1));
   return value.items.flatMap((item) => (item.type === 'object' ? follow(item, steps) : []));
 }
 
@@ -95,7 +102,7 @@ function elementsOrSelf(value: Value): readonly Value[] {
 }
 
 function membersOf(value: Value): [string, Value][] {
-  return value.type === 'object' ? [...value.members] : [];
+  return value.type === 'object' ? Array.from(value.members, ([name, member]) => [String(name), member]) : [];
 }
 
 function matches(filter: Value, value: Value): boolean {
@@ -165,8 +172,9 @@ function regExpOf(operand: Value): RegExp {
 
 function elementMatches(operand: Value, element: Value): boolean {
   const first = membersOf(operand)[0]?.[0] ?? '';
-  if (first.startsWith('$') && first !== '$and' && first !== '$or') return allHold(operand, [element], [element]);
-  if (element.type === 'array') return matches(operand, parse('{}'));
+  if (/^\$\w/.test(first) && first !== '$and' && first !== '$or') return allHold(operand, [element], [element]);
+  if (element.type === 'array')
+    return matches(operand, { type: 'object', text: '{}', members: new Map(element.items.entries()) });
   return element.type === 'object' && matches(operand, element);
 }
 

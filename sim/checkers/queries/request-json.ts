@@ -41,4 +41,5 @@ export interface QueryPageJson<Item> {
   /** Absent on the last page. */
   readonly cursor?: string;
   readonly plan: PlanJson;
+  readonly warnings?: readonly string[];
 }

@@ -31,6 +31,7 @@ const OPERANDS: Readonly<Record<string, readonly FilterOperand[]>> = {
   status: ['open', 'open', 'paid', 'paid', 'void', null, true, 1, LONG_TEXTS[0]!],
   total: [-1, 0, 1, 1.5, 2, 3, 4, 5, '3', null],
   tags: ['x', 'y', 'z', 1, null],
+  '$.tags[0]': ['x', 'y', 'z', 1, null],
   'address.city': ['Oslo', 'Rome', 'Århus', null],
 };
 const PATHS = Object.keys(OPERANDS);
@@ -63,6 +64,7 @@ const FIELDS = [
   ['total'],
   ['tags[]'],
   ['tags'],
+  ['$.tags[0]', 'total'],
   ['address.city'],
   ['address.city[]', 'status'],
   ['status', 'total'],
@@ -106,9 +108,13 @@ export function anyDefinition(prng: Prng): IndexDefinitionJson {
   return { prefix: prng.pick(PREFIXES), fields: prng.pick(FIELDS) };
 }
 
-/** A question that the index fits in most cases, or any question. */
-export function anyQuestion(prng: Prng, index: IndexDefinitionJson | null): Question {
-  const { sort, ...selection } = index === null ? anySelection(prng) : selectionFor(prng, index);
+/** A question that the index fits in most cases, or any question. Each of `others` adds a branch to an `$or`. */
+export function anyQuestion(
+  prng: Prng,
+  index: IndexDefinitionJson | null,
+  others: readonly IndexDefinitionJson[] = [],
+): Question {
+  const { sort, ...selection } = index === null ? anySelection(prng) : unionFor(prng, index, others);
   if (prng.chance(0.3)) {
     const groupBy = Array.from({ length: prng.below(3) }, () => prng.pick(GROUPS));
     const compute = Object.fromEntries(COMPUTED.filter(() => prng.chance(0.4)).map((each, i) => [`c${i}`, each]));
@@ -123,6 +129,15 @@ type Selection = SelectionJson & { readonly sort: readonly string[] };
 function anySelection(prng: Prng): Selection {
   const filter = prng.chance(0.2) ? { $or: [anyFilter(prng), anyFilter(prng)] } : anyFilter(prng);
   return { prefix: prng.pick(PREFIXES), filter, sort: anySort(prng) };
+}
+
+function unionFor(prng: Prng, index: IndexDefinitionJson, others: readonly IndexDefinitionJson[]): Selection {
+  const first = selectionFor(prng, index);
+  if (others.length === 0) return first;
+  const branches = [first, ...others.map((other) => selectionFor(prng, other))];
+  const prefix = branches.map((branch) => branch.prefix).reduce((a, b) => (b.startsWith(a) ? b : a));
+  const outside = prng.chance(0.3) ? anyFilter(prng) : {};
+  return { prefix, filter: { ...outside, $or: branches.map(({ filter = {} }) => filter) }, sort: first.sort };
 }
 
 /** Fixes the first fields, and has a range or an order on the next ones. */

@@ -93,6 +93,8 @@ export class QueryWorkload {
     const pause = async (): Promise<void> => {
       if (!this.#isStopped && prng.chance(0.1)) await this.#world.scheduler.sleep(prng.unit() * PAGE_PAUSE_MS);
     };
-    await this.#querying.askAndScan(withMembers(anyQuestion(prng, definition), { index, at }), pause);
+    const otherBranches = definition === null ? 0 : prng.pick([0, 0, 0, 1, 2]);
+    const others = Array.from({ length: otherBranches }, () => prng.pick(indexes)[1]);
+    await this.#querying.askAndScan(withMembers(anyQuestion(prng, definition, others), { index, at }), pause);
   }
 }

@@ -64,6 +64,7 @@ export class Querying {
     };
     this.answers.push(answer);
     this.#count(answer);
+    if (first.plan.indexes !== undefined) this.#world.reached.count('answers of a union of indexes');
     return answer;
   }
 

@@ -38,23 +38,28 @@ export function PlanCard({ form, run, onAgain }: PlanCardProps): JSX.Element | n
 
   const building = indexes.filter(({ state, prefix }) => state === 'building' && form.prefix.startsWith(prefix));
   const suggested = indexes.some((index) => isSame(index, wanted)) ? undefined : wanted;
-  const better = used?.index === null ? (explained?.plan.index ?? null) : null;
+  const better = used?.index === null ? (explained?.plan ?? null) : null;
   const rejected = (explained?.rejected ?? []).filter(({ index }) => !building.some(({ name }) => name === index));
   return (
     <section class="card plan" aria-labelledby="plan-title">
       <h2 id="plan-title">Plan</h2>
       <div class="plan-lines">
         <p>{plan === undefined ? <span class="note">Planning…</span> : <PlanSentence plan={plan} form={form} />}</p>
+        {explained?.warnings?.map((warning) => (
+          <p key={warning} class="warning" role="status">
+            Warning: {visible(warning)}.
+          </p>
+        ))}
         {building.map((index) => (
           <p key={index.name} class="plan-step">
             <IndexLink name={index.name} />
             <IndexState index={index} />
           </p>
         ))}
-        {better !== null && (
+        {better !== null && better.index !== null && (
           <p class="plan-step">
             <span>
-              The next run can use the index <IndexLink name={better} />.
+              The next run can use <PlanIndexes plan={better} />.
             </span>
             <Button icon="refresh" onClick={onAgain}>
               Run again
@@ -99,7 +104,7 @@ function PlanSentence({ plan, form }: { readonly plan: PlanJson; readonly form: 
     <>
       {index !== null ? (
         <>
-          Reads the index <IndexLink name={index} />
+          Reads <PlanIndexes plan={plan} />
         </>
       ) : form.prefix === '' ? (
         'Scans all keys'
@@ -110,6 +115,17 @@ function PlanSentence({ plan, form }: { readonly plan: PlanJson; readonly form: 
       )}
       {sortsInMemory && ' and sorts in memory'}.{' '}
       {examined !== undefined && <span class="note">{count(examined, 'key')} examined.</span>}
+    </>
+  );
+}
+
+function PlanIndexes({ plan }: { readonly plan: PlanJson }): JSX.Element {
+  const names = [...new Set(plan.indexes ?? [plan.index!])];
+  return (
+    <>
+      {names.length === 1 ? 'the index ' : 'the indexes '}
+      {names.map((name, i) => [i > 0 && ', ', <IndexLink key={name} name={name} />])}
+      {plan.indexes !== undefined && ` for the ${plan.indexes.length} branches of the $or`}
     </>
   );
 }

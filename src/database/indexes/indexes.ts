@@ -2,6 +2,7 @@ import { errorOrThrow } from '../../base/errors.js';
 import type { IndexJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
+import { isJsonPath } from '../../encoding/json/filter/path.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import type { Setting } from '../../replication/cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
@@ -93,9 +94,11 @@ export class Indexes {
     const { features, setting } = this.#options;
     setting.refuseOnMirror();
     const wanted = parseIndexDefinition(name, definition);
+    const hasPositions = wanted.fields.some(isJsonPath);
+    const feature = hasPositions ? 'array-positions' : 'indexes';
     // A node may hear of the cluster version later than the one that has raised it.
-    if (!this.isAvailable) await setting.read();
-    requireFeature(features, 'indexes', 'an index');
+    if (!features.has(feature)) await setting.read();
+    requireFeature(features, feature, hasPositions ? 'an index of array positions' : 'an index');
     let stored: IndexDefinition | undefined;
     await setting.update((current) => {
       const next = withIndex(current, wanted);

@@ -208,7 +208,7 @@ function projected(item: ItemView, projection: Projection): ItemView {
 }
 
 /** Raw values never match. */
-function matches(matcher: Matcher, item: ItemView): boolean {
+export function matches(matcher: Matcher, item: ItemView): boolean {
   try {
     return item.contentType === '' && matcher.matches(item.bytes, item.start, item.start + item.length);
   } catch (error) {

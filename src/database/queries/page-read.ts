@@ -6,6 +6,8 @@
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
 import { featureMissing, type Feature } from '../../base/versions.js';
+import { isJsonPath } from '../../encoding/json/filter/path.js';
+import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { indexesOf, type Failures, type PartReads, type PartTimestamp } from '../reads/parts/part-reads.js';
@@ -153,6 +155,9 @@ export class PageRead {
 function stepFeatureOf({ request }: Task): { readonly feature: Feature; readonly what: string } {
   if (request.kind === 'query' && request.fields !== undefined) {
     return { feature: 'projections', what: 'a query for "fields"' };
+  }
+  if (pathsOfRequest(request).some(({ text }) => isJsonPath(text))) {
+    return { feature: 'array-positions', what: 'a query by array positions' };
   }
   return { feature: 'queries', what: 'a query' };
 }

@@ -6,7 +6,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
-import type { ExplanationJson, IndexDefinitionJson } from '../../base/query-json.js';
+import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -20,6 +20,15 @@ import type { Order, Rank, RankView } from './rank.js';
 export interface IndexPlan {
   readonly name: string;
   readonly id: number;
+  /** Present if the plan reads an index for each branch of an `$or`. `name` and `id` are then the first index's. */
+  readonly union?: UnionPlan;
+}
+
+export interface UnionPlan {
+  /** The position of the `$or` among the conjuncts of the filter. */
+  readonly conjunct: number;
+  /** The index of each branch. */
+  readonly indexes: readonly IndexPlan[];
 }
 
 export interface Plan {
@@ -100,6 +109,12 @@ export interface Candidates {
   readonly position: Uint8Array;
   /** May be called while a read is in progress. */
   close(): void;
+}
+
+/** The indexes of a plan, as a response names them. */
+export function indexNamesOf({ index }: Plan): Pick<PlanJson, 'index' | 'indexes'> {
+  if (index?.union === undefined) return { index: index?.name ?? null };
+  return { index: index.name, indexes: index.union.indexes.map(({ name }) => name) };
 }
 
 /** Returns the error that makes the query plan the page again without this index (rule only-whole-indexes). */

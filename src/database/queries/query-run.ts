@@ -5,6 +5,8 @@ import type { Principal } from '../../base/principal.js';
 import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
+import { positionWarnings } from '../../encoding/json/filter/position-warnings.js';
+import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import { DiskError } from '../../ports/disk.js';
 import type { TimeSlice } from '../../ports/slice.js';
@@ -14,7 +16,7 @@ import type { BestItems } from './best-items.js';
 import { GroupCollector } from './collector.js';
 import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js';
 import { PageRead, type PageReader, type PageReadOptions } from './page-read.js';
-import type { Plan, Planning } from './plan.js';
+import { indexNamesOf, type Plan, type Planning } from './plan.js';
 import { pointPlanOf } from './planner/point-plan.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
@@ -154,7 +156,9 @@ export class QueryRun implements PageReader {
     const unreadable = new Set<string>();
     const planning = (this.#planning = this.#planningAt(timestamp, unreadable));
     this.check();
-    if (request.explain) return Buffer.from(JSON.stringify(await planner.explain(planning)));
+    if (request.explain) {
+      return Buffer.from(JSON.stringify({ ...(await planner.explain(planning)), warnings: this.#warnings() }));
+    }
     for (;;) {
       const plan = await planner.choose(planning);
       try {
@@ -162,7 +166,7 @@ export class QueryRun implements PageReader {
       } catch (error) {
         const isUnreadable = error instanceof CairnError && error.code === 'index_refused';
         if (!isUnreadable || plan.index === null || unreadable.has(plan.index.name)) throw error;
-        unreadable.add(plan.index.name);
+        for (const { name } of plan.index.union?.indexes ?? [plan.index]) unreadable.add(name);
         stats.replans++;
       }
     }
@@ -216,16 +220,26 @@ export class QueryRun implements PageReader {
     else stats.byIndex++;
     const { collector, examined } = page;
     const { revision } = timestamp;
-    const index = plan.index?.name ?? null;
+    const names = indexNamesOf(plan);
     if (collector instanceof GroupCollector) {
-      return collector.json('{"groups":[', endOf(revision, null, { index, examined }), this.slice);
+      return collector.json('{"groups":[', endOf(revision, null, { ...names, examined }, this.#warnings()), this.slice);
     }
     const { order, sortsInMemory } = plan;
-    return this.#pageJson(collector.items, order, revision, { index, sortsInMemory, examined });
+    return this.#pageJson(collector.items, order, revision, { ...names, sortsInMemory, examined });
   }
 
   #pageJson(items: BestItems, order: Order, revision: Revision, plan: PlanJson): Uint8Array {
-    return items.json('{"items":[', endOf(revision, this.#cursorBehind(items, order, revision), plan));
+    return items.json(
+      '{"items":[',
+      endOf(revision, this.#cursorBehind(items, order, revision), plan, this.#warnings()),
+    );
+  }
+
+  /** Only the first page has warnings. */
+  #warnings(): string[] | undefined {
+    if (this.#cursor !== null) return undefined;
+    const warnings = positionWarnings(pathsOfRequest(this.#request));
+    return warnings.length === 0 ? undefined : warnings;
   }
 
   /** A full page always has a cursor, because finding out whether an item follows might mean reading all keys. */
@@ -242,6 +256,8 @@ function tooSlow(timeoutMs: number, suggestedIndex: IndexDefinitionJson | null):
 }
 
 /** The rest of an answer behind its last item or group. */
-function endOf(revision: Revision, cursor: string | null, plan: PlanJson): string {
-  return `],"revision":${revision}${cursor === null ? '' : `,"cursor":"${cursor}"`},"plan":${JSON.stringify(plan)}}`;
+function endOf(revision: Revision, cursor: string | null, plan: PlanJson, warnings: string[] | undefined): string {
+  const cursorMember = cursor === null ? '' : `,"cursor":"${cursor}"`;
+  const warningsMember = warnings === undefined ? '' : `,"warnings":${JSON.stringify(warnings)}`;
+  return `],"revision":${revision}${cursorMember},"plan":${JSON.stringify(plan)}${warningsMember}}`;
 }

@@ -212,7 +212,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   });
   const deliveredChanges = (): number => watches.deliveredChanges;
   const timelines = await Timelines.open({ ...context, recovered: local.recovered, deliveredChanges });
-  const planner = new IndexPlanner({ engine: context.engine, indexes, groups: context.host.groups });
+  const planner = new IndexPlanner({ ...context, indexes, groups: context.host.groups });
   const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner, indexes });
   const routed = new RoutedService({
     ...context,

@@ -28,6 +28,8 @@ import {
 import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, userOf } from './rights.js';
 import { claimFolder } from './sinks/file-sender.js';
 import { parseSink } from './sinks/sink-spec.js';
+import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
+import { isJsonPath } from '../../encoding/json/filter/path.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
@@ -175,6 +177,9 @@ export class FeedEdits {
     const { name, sink } = feed;
     if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
     if (sink.type === 'files' && sink.sse) requireFeature(features, 's3-encryption', 'server-side encryption');
+    if (feed.filter !== null && pathsOfFilter(parseFilterText(feed.filter)).some(({ text }) => isJsonPath(text))) {
+      requireFeature(features, 'array-positions', 'a filter by array positions');
+    }
     withinLimits(definitions.current, name, feed);
     await sinks.check(sink, !definitions.current?.feeds.some((stored) => stored.name === name));
     if (sink.type === 'files') await claimFolder(sinks, sink, { clusterId, feed: name });

@@ -18,6 +18,7 @@ import { CairnError } from '../../base/errors.js';
 import type { Features } from '../../base/versions.js';
 import { PLAIN } from '../../base/key-id.js';
 import type { Settings } from '../../replication/cluster/settings.js';
+import { isJsonPath } from '../../encoding/json/filter/path.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
 import {
   adoptSchemas,
@@ -40,7 +41,10 @@ export interface CopiedSettingsOptions {
 interface Copy {
   /** Null if the source never had a user. */
   readonly access: CopiedAccess | null;
+  /** Lacks the indexes of array positions, for which a mirror of an earlier release would reject the whole copy. */
   readonly schemas: CopiedSchemas;
+  /** All indexes. Present only if `schemas` lacks some. */
+  readonly allIndexes?: CopiedSchemas['indexes'];
   /** The exporting node encrypts its data directory. */
   readonly isEncrypted?: true;
 }
@@ -80,6 +84,7 @@ export class CopiedSettings {
     return (this.#options.encryptionKeys?.writingId ?? PLAIN) !== PLAIN;
   }
 
+  /** Indexes of array positions begin with the same cluster version, so one new copy of the settings brings both. */
   get storesRangeRules(): boolean {
     return this.#options.features.has('etcd');
   }
@@ -92,7 +97,7 @@ export class CopiedSettings {
     if (cached?.config === config && cached.set === set) return cached;
     const copy: Copy = {
       access: config && exportAccess(config, clusterId, isStandby),
-      schemas: exportSchemas(set),
+      ...compatibleSchemas(exportSchemas(set)),
       ...(this.isEncryptedHere && { isEncrypted: true }),
     };
     const text = JSON.stringify(copy);
@@ -118,16 +123,27 @@ export class CopiedSettings {
       const copied = copy.access ?? NO_ACCESS;
       return adoptAccess(current, this.storesRangeRules ? withRangeRules(copied) : copied, clusterId, newKey);
     });
-    await settings.copy(SCHEMA_SET, (current) => (isCurrent() ? adoptSchemas(current, copy.schemas) : null));
+    const schemas = this.#options.features.has('array-positions') ? withAllIndexes(copy) : copy.schemas;
+    await settings.copy(SCHEMA_SET, (current) => (isCurrent() ? adoptSchemas(current, schemas) : null));
     return copy;
   }
+}
+
+function compatibleSchemas(all: CopiedSchemas): Pick<Copy, 'schemas' | 'allIndexes'> {
+  const indexes = all.indexes.filter(({ fields }) => !fields.some(isJsonPath));
+  return { schemas: { ...all, indexes }, ...(indexes.length < all.indexes.length && { allIndexes: all.indexes }) };
+}
+
+function withAllIndexes({ schemas, allIndexes = schemas.indexes }: Copy): CopiedSchemas {
+  return { ...schemas, indexes: allIndexes };
 }
 
 /** The error shows nothing of the text, which may have password hashes. */
 function parseCopy(json: string): Copy {
   try {
     const copy = JSON.parse(json) as Copy;
-    if ((copy.access === null || isCopiedAccess(copy.access)) && isCopiedSchemas(copy.schemas)) return copy;
+    const hasSchemas = isCopiedSchemas(copy.schemas) && isCopiedSchemas(withAllIndexes(copy));
+    if ((copy.access === null || isCopiedAccess(copy.access)) && hasSchemas) return copy;
   } catch {
     // Reported below.
   }

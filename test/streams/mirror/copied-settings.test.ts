@@ -11,7 +11,7 @@ import {
 } from '../../../src/database/access/auth-config.js';
 import { Authenticator } from '../../../src/database/access/authenticator.js';
 import type { CairnError } from '../../../src/base/errors.js';
-import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
+import { FEATURE_VERSIONS, featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { SettingDefinition, Versioned } from '../../../src/replication/cluster/settings.js';
 import { CopiedSettings } from '../../../src/streams/mirror/copied-settings.js';
 import { rulesOf } from '../../../src/database/schemas/prefix-rule.js';
@@ -103,6 +103,15 @@ function peopled(clusterId = 'a'): Cluster {
   cluster.change({ what: 'enabled', isEnabled: true });
   return cluster;
 }
+
+test('a mirror copies an index of array positions only if its cluster version allows that', async () => {
+  const source = peopled();
+  source.addIndex('first', '$.loc[0]');
+  source.addIndex('plain', 'loc');
+  const earlier = await new Cluster('b', FEATURE_VERSIONS['array-positions'] - 1).follow(source, false);
+  assert.deepEqual(Object.keys(earlier.ids), ['plain']);
+  assert.deepEqual(Object.keys((await new Cluster('c').follow(source, false)).ids), ['first', 'plain']);
+});
 
 test('no export has a seed, and only that for a standby has password hashes', async () => {
   const source = peopled();

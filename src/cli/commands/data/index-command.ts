@@ -12,7 +12,7 @@ import {
 } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { NotFoundError, NotServingError } from '../../exit-code.js';
-import { warnOfOddPaths } from '../../input/path-warnings.js';
+import { warnOfOddPaths, warnOfPositions } from '../../input/path-warnings.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
@@ -41,6 +41,8 @@ Examples:
     .option('--no-wait', 'return while the nodes build it')
     .action(async (name: string, prefix: string, fields: string[], options: Options & { readonly wait: boolean }) => {
       warnOfOddPaths(terminal, fields);
+      const paths = fields.map((field) => field.replace(/\[\]$/, ''));
+      warnOfPositions(terminal, paths);
       const created = await callIndexes(options, calls.createIndex(checkedName(name, 'an index'), { prefix, fields }));
       const last = options.wait ? await whenReady(terminal, created, options) : created;
       await print(terminal, options, last, [last]);

@@ -61,6 +61,7 @@ export async function withSelection(
         ...(json && { filter: json }),
         ...(index !== undefined && { index }),
         ...(timeout && { timeout }),
+        onWarning: (warning: string) => warn(terminal, printable(warning)),
       };
       await work(client, { prefix, at, ...given });
     });
@@ -74,13 +75,17 @@ export async function withSelection(
 export function printExplanation(terminal: Terminal, output: OutputFormat, answer: Explanation): Promise<void> {
   if (output === 'json') return write(terminal, `${JSON.stringify(answer)}\n`);
   const { plan, rejected, suggestedIndex } = answer;
-  const way = plan.index === null ? 'scan the prefix' : `read the index ${plan.index}`;
   const lines = [
-    `plan: ${way}${plan.sortsInMemory === true ? ', then sort in memory' : ''}`,
+    `plan: ${describeAccess(plan)}${plan.sortsInMemory === true ? ', then sort in memory' : ''}`,
     ...rejected.map(({ index, reason }) => `rejected ${index}: ${reason}`),
     ...(suggestedIndex === undefined ? [] : [`suggested: ${createCommand(terminal, suggestedIndex)}`]),
   ];
   return write(terminal, lines.map((line) => `${printable(line)}\n`).join(''));
+}
+
+function describeAccess({ index, indexes }: Explanation['plan']): string {
+  if (indexes !== undefined) return `read an index for each branch of the $or (${indexes.join(', ')})`;
+  return index === null ? 'scan the prefix' : `read the index ${index}`;
 }
 
 /** The command line that creates an index, under a name that is made of its prefix and fields. */

@@ -28,7 +28,15 @@ export interface Counts {
   readonly matches: number;
 }
 
+/** A plan that reads one access path for each branch of an `$or`. */
+export interface Union {
+  /** The position of the `$or` among the conjuncts of the filter. */
+  readonly conjunct: number;
+  readonly paths: readonly AccessPath[];
+}
+
 export interface Demand {
+  readonly unions: readonly Union[];
   /** Infinity for an aggregate. */
   readonly limit: number;
   /** Whether a scan needs no sort. Null if a scan is not allowed. */
@@ -36,8 +44,9 @@ export interface Demand {
 }
 
 export interface PricedPlan {
-  /** Null for a scan. */
+  /** Null for a scan. For a union, the path of its first branch. */
   readonly path: AccessPath | null;
+  readonly union?: Union | undefined;
   readonly cost: number;
   /** False if counting stopped early. The cost is then a lower bound. */
   readonly isExact: boolean;
@@ -48,32 +57,62 @@ export function rowsCost({ irregular, regular, admitted }: RowCount): number {
   return (irregular + regular) * ROW_COST + (irregular + admitted) * VALUE_COST;
 }
 
-/** The cheapest plan comes first. */
-export function priced(paths: readonly AccessPath[], counts: Counts, { limit, scanIsInOrder }: Demand): PricedPlan[] {
+/** A single index or a union. `reads` are the positions of its access paths in the list of all paths. */
+interface IndexedPlan {
+  readonly reads: readonly number[];
+  readonly union?: Union;
+}
+
+/** `paths` includes the paths of the unions. Each other path is a plan by itself. */
+export function indexedPlans(paths: readonly AccessPath[], unions: readonly Union[]): IndexedPlan[] {
+  const plans: IndexedPlan[] = [];
+  for (const [i, path] of paths.entries()) {
+    if (!unions.some((union) => union.paths.includes(path))) plans.push({ reads: [i] });
+  }
+  for (const union of unions) plans.push({ reads: union.paths.map((path) => paths.indexOf(path)), union });
+  return plans;
+}
+
+export function sumOver({ reads }: IndexedPlan, amountOf: (path: number) => number): number {
+  return reads.reduce((sum, path) => sum + amountOf(path), 0);
+}
+
+/** The cheapest plan comes first. `paths` includes the paths of the unions. */
+export function priced(paths: readonly AccessPath[], counts: Counts, demand: Demand): PricedPlan[] {
+  const { limit, scanIsInOrder, unions } = demand;
   const { scale, keys, areKeysExact, rows } = counts;
-  const matches = Math.min(
-    counts.matches,
-    ...rows.map((each) => (each.isExact ? each.irregular + each.admitted : Infinity)),
-  );
+  const indexed = indexedPlans(paths, unions);
+  const maxMatches = rows.map((each) => (each.isExact ? each.irregular + each.admitted : Infinity));
+  const matches = Math.min(counts.matches, ...indexed.map((plan) => sumOver(plan, (i) => maxMatches[i]!)));
   // A plan that reads in the query's order stops when the page is full.
   const share = limit === Infinity ? 1 : Math.min(1, limit / (matches * scale));
-  const plans = paths.map((path, i): PricedPlan => {
-    const count = rows[i]!;
-    const irregular = count.irregular * (ROW_COST + VALUE_COST);
-    const regular = (rowsCost(count) - irregular) * shareOf(path, share);
-    const cost = (irregular + regular) * scale * (path.meetsOtherKeys ? OTHER_KEYS_FACTOR : 1);
-    return { path, cost, isExact: count.isExact };
+  const plans = indexed.map((plan): PricedPlan => {
+    const { reads, union } = plan;
+    const ranges = sumOver(plan, (i) => paths[i]!.combinations);
+    const cost = scale * sumOver(plan, (i) => pathCost(paths[i]!, rows[i]!, shareOf(paths[i]!, ranges, share)));
+    return { path: paths[reads[0]!]!, union, cost, isExact: reads.every((i) => rows[i]!.isExact) };
   });
   if (scanIsInOrder !== null) {
     const cost = (keys * scale + SCAN_HANDICAP_KEYS) * (scanIsInOrder ? share : 1);
     plans.push({ path: null, cost, isExact: areKeysExact });
   }
-  return plans.sort((a, b) => a.cost - b.cost || byPreference(a.path, b.path));
+  return plans.sort((a, b) => a.cost - b.cost || branchCount(a) - branchCount(b) || byPreference(a.path, b.path));
 }
 
-function shareOf({ ordering, combinations }: AccessPath, share: number): number {
+function branchCount({ union }: PricedPlan): number {
+  return union?.paths.length ?? 1;
+}
+
+/** `share` is the part of the regular rows that is read. */
+function pathCost({ meetsOtherKeys }: AccessPath, count: RowCount, share: number): number {
+  const irregular = count.irregular * (ROW_COST + VALUE_COST);
+  const regular = (rowsCost(count) - irregular) * share;
+  return (irregular + regular) * (meetsOtherKeys ? OTHER_KEYS_FACTOR : 1);
+}
+
+function shareOf({ ordering }: AccessPath, ranges: number, share: number): number {
   if (ordering === 'none') return 1;
-  const rangesFactor = Math.min(MAX_RANGES_FACTOR, Math.sqrt(Math.max(1, combinations)));
+  const rangesFactor = Math.min(MAX_RANGES_FACTOR, Math.sqrt(Math.max(1, ranges)));
   return Math.min(1, share * rangesFactor * (ordering === 'partial' ? PARTIAL_ORDER_FACTOR : 1));
 }
 

@@ -12,8 +12,19 @@ import { IndexRows } from '../../commands/index-rows.js';
 import type { FilterNode } from '../../../encoding/json/filter/filter.js';
 import { Matcher } from '../../../encoding/json/filter/matcher.js';
 import type { TimeSlice } from '../../../ports/slice.js';
+import type { Planning } from '../plan.js';
 import type { AccessPath } from './access-path.js';
-import { byPreference, FEW_ROWS, priced, rowsCost, type Counts, type Demand, type PricedPlan } from './costs.js';
+import {
+  byPreference,
+  FEW_ROWS,
+  indexedPlans,
+  priced,
+  rowsCost,
+  sumOver,
+  type Counts,
+  type Demand,
+  type PricedPlan,
+} from './costs.js';
 import type { RowCount, Sample, SampledValue, SampledValues } from './sample.js';
 
 const FIRST_MAX_ROWS = 200;
@@ -38,6 +49,19 @@ export interface Contest extends Demand {
   readonly countRows: (sample: Sample, path: AccessPath, max: number) => Promise<RowCount>;
 }
 
+export function contestOf(paths: readonly AccessPath[], { request, order }: Planning, mayScan: boolean): Contest {
+  const isSorted = order !== null && order.length > 0;
+  return {
+    paths,
+    unions: [],
+    filter: request.filter,
+    isSorted,
+    limit: request.kind === 'query' ? request.limit : Infinity,
+    scanIsInOrder: mayScan ? !isSorted : null,
+    countRows: (sample, path, max) => sample.countRows(path, max),
+  };
+}
+
 /** The index that reads nothing but the page, if there is one. */
 export function idealPath({ paths, isSorted }: Pick<Contest, 'paths' | 'isSorted'>): AccessPath | undefined {
   if (!isSorted) return undefined;
@@ -59,13 +83,16 @@ export async function hasFewRows(narrow: Sample, path: AccessPath): Promise<bool
 }
 
 /** All plans, the cheapest first. */
-export async function rankPlans(narrow: Sample, contest: Contest): Promise<PricedPlan[]> {
-  const { paths } = contest;
+export async function rankPlans(narrow: Sample, rivals: Contest): Promise<PricedPlan[]> {
+  // The branches of unions are counted like single indexes.
+  const paths = [...rivals.paths, ...rivals.unions.flatMap((union) => union.paths)];
+  const contest = { ...rivals, paths };
+  const hasRivalIndexes = rivals.paths.length + rivals.unions.length > 1;
   let sample = narrow;
   let maxRows = FIRST_MAX_ROWS;
   let counts = await count(sample, contest, maxRows);
   const isSmall = counts.areKeysExact && counts.keys < MIN_SAMPLE_KEYS;
-  const wide = isSmall || hasRareRivals(paths, counts) ? narrow.wide : null;
+  const wide = isSmall || (hasRivalIndexes && hasRareRivals(paths, counts)) ? narrow.wide : null;
   if (wide !== null) {
     sample = wide;
     if (isSmall) maxRows *= MAX_ROWS_GROWTH;
@@ -82,10 +109,11 @@ export async function rankPlans(narrow: Sample, contest: Contest): Promise<Price
   }
 }
 
-async function count(sample: Sample, { paths, countRows }: Contest, maxRows: number): Promise<Counts> {
+async function count(sample: Sample, { paths, unions, countRows }: Contest, maxRows: number): Promise<Counts> {
   const rows: RowCount[] = [];
   for (const path of paths) rows.push(path.meetsOtherKeys ? noRows(false) : await countRows(sample, path, maxRows));
-  const leastCost = Math.min(...rows.map((each, i) => (paths[i]!.meetsOtherKeys ? maxRows : rowsCost(each))));
+  const costOf = (i: number): number => (paths[i]!.meetsOtherKeys ? maxRows : rowsCost(rows[i]!));
+  const leastCost = Math.min(...indexedPlans(paths, unions).map((plan) => sumOver(plan, costOf)));
   const isClear = paths.length === 1 && leastCost === 0;
   const maxKeys = isClear ? KEYS_WITHOUT_ROW : Math.max(MIN_SAMPLE_KEYS, Math.floor(leastCost) + 1);
   const keys = await sample.countKeys(maxKeys);

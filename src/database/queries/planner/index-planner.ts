@@ -5,26 +5,37 @@ import { prefixRange } from '../../../base/key-ranges.js';
 import { startsWith } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ExplanationJson, IndexDefinitionJson } from '../../../base/query-json.js';
+import type { Features } from '../../../base/versions.js';
+import { conjuncts } from '../../../encoding/json/filter/filter.js';
 import type { Index } from '../../commands/index-rows.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import type { Indexes } from '../../indexes/indexes.js';
 import { indexNotFound } from '../../index-catalog/index-definitions.js';
 import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.js';
-import type { Candidates, IndexPlan, Plan, Planner, Planning, PlanRead } from '../plan.js';
+import { UnionCandidates } from '../index-reads/union-candidates.js';
+import {
+  indexNamesOf,
+  type Candidates,
+  type IndexPlan,
+  type Plan,
+  type Planner,
+  type Planning,
+  type PlanRead,
+} from '../plan.js';
 import { AccessPath, wantedOf, type Wanted } from './access-path.js';
-import type { PricedPlan } from './costs.js';
-import { hasFewRows, idealPath, rankPlans, type Contest } from './estimates.js';
+import type { PricedPlan, Union } from './costs.js';
+import { contestOf, hasFewRows, idealPath, rankPlans } from './estimates.js';
 import { Sample } from './sample.js';
 import { suggestIndex } from './suggestion.js';
+import { findUnions, type UnionSearch } from './unions.js';
 
 export interface IndexPlannerOptions extends IndexCandidatesOptions {
   readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole' | 'list'>;
   readonly engine: Pick<Engine, 'scan'>;
+  readonly features: Features;
 }
 
-interface Choice {
-  /** Null for a scan. */
-  readonly path: AccessPath | null;
+interface Choice extends Pick<PricedPlan, 'path' | 'union'> {
   /** Why each other index over these keys was not chosen. Only `explain` and errors need the words. */
   readonly rejected: ReadonlyMap<Index, () => string>;
 }
@@ -39,9 +50,9 @@ export class IndexPlanner implements Planner {
   }
 
   async choose(planning: Planning): Promise<Plan> {
-    const { path } = await this.#chooseOrRefuse(planning);
-    const plan = planOf(path, planning);
-    if (path !== null) this.#paths.set(plan.index!, path);
+    const choice = await this.#chooseOrRefuse(planning);
+    const plan = planOf(choice, planning);
+    if (choice.path !== null) this.#paths.set(plan.index!, choice.path);
     return plan;
   }
 
@@ -50,14 +61,13 @@ export class IndexPlanner implements Planner {
     // Nothing is read, so no replica will refuse an index that only looks ready from here.
     const building = (await indexes.list()).filter(({ state }) => state === 'building').map(({ name }) => name);
     const hasAll = planning.groups.length === planning.partitions.length;
-    const { path, rejected } = await this.#chooseOrRefuse(
-      hasAll ? planning : { ...planning, unreadable: new Set(building) },
-    );
-    const { sortsInMemory } = planOf(path, planning);
+    const choice = await this.#chooseOrRefuse(hasAll ? planning : { ...planning, unreadable: new Set(building) });
+    const plan = planOf(choice, planning);
+    const { sortsInMemory } = plan;
     const suggestedIndex = await this.suggest(planning);
     return {
-      plan: { index: path?.index.name ?? null, ...(planning.request.kind === 'query' && { sortsInMemory }) },
-      rejected: Array.from(rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
+      plan: { ...indexNamesOf(plan), ...(planning.request.kind === 'query' && { sortsInMemory }) },
+      rejected: Array.from(choice.rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
         a.index < b.index ? -1 : 1,
       ),
       ...(suggestedIndex !== null && { suggestedIndex }),
@@ -73,11 +83,13 @@ export class IndexPlanner implements Planner {
       .filter(({ misfit }) => misfit === null);
     const unready: AccessPath[] = [];
     for (const path of paths) if (!(await this.#isReady(path.index, planning))) unready.push(path);
-    const contest = contestOf(paths, planning, true);
+    const unions = this.#mayUseUnion(planning) ? (await this.#findUnions(planning, null)).unions : [];
+    const contest = { ...contestOf(paths, planning, true), unions };
     return suggestIndex(planning.request.prefix, wanted, contest, unready, this.#sampleOf(planning));
   }
 
   open(index: IndexPlan, read: PlanRead): Candidates {
+    if (index.union !== undefined) return new UnionCandidates(this.#options, index.union, read);
     return new IndexCandidates(this.#options, index, read, this.#paths.get(index) ?? null);
   }
 
@@ -106,6 +118,14 @@ export class IndexPlanner implements Planner {
       else if (await this.#isReady(index, planning)) paths.push(path);
       else rejected.set(index, () => `it is not ready in all partitions at revision ${planning.revision}`);
     }
+    if (demand !== false && this.#mayUseUnion(planning)) {
+      const { unions, reasons } = await this.#findUnions(planning, typeof demand === 'string' ? demand : null);
+      for (const [index, reason] of reasons) if (rejected.has(index)) rejected.set(index, () => reason);
+      if (unions.length > 0) {
+        const contest = { ...contestOf(paths, planning, demand === null), unions };
+        return choiceOf(await rankPlans(this.#sampleOf(planning), contest), rejected);
+      }
+    }
     if (paths.length === 0 || (paths.length === 1 && demand !== null)) return { path: paths[0] ?? null, rejected };
     const contest = contestOf(paths, planning, demand === null);
     const ideal = idealPath(contest);
@@ -117,10 +137,22 @@ export class IndexPlanner implements Planner {
     const sample = this.#sampleOf(planning);
     const mayHaveFewRows = paths.length === 1 && !planning.hasTooManyRows;
     if (mayHaveFewRows && (await hasFewRows(sample, paths[0]!))) return { path: paths[0]!, rejected };
-    const [winner, ...losers] = await rankPlans(sample, contest);
-    for (const loser of losers)
-      if (loser.path !== null) rejected.set(loser.path.index, () => whyCostlier(loser, winner!));
-    return { path: winner!.path, rejected };
+    return choiceOf(await rankPlans(sample, contest), rejected);
+  }
+
+  #mayUseUnion({ request }: Planning): boolean {
+    return conjuncts(request.filter).some(({ op }) => op === '$or') && this.#options.features.has('index-unions');
+  }
+
+  /** `onlyName` restricts all branches to one index. */
+  async #findUnions(planning: Planning, onlyName: string | null): Promise<UnionSearch> {
+    const prefix = Buffer.from(planning.request.prefix);
+    const ready: Index[] = [];
+    for (const index of this.#options.indexes.known) {
+      const isAllowed = onlyName === null || onlyName === index.name;
+      if (isAllowed && startsWith(prefix, index.prefix) && (await this.#isReady(index, planning))) ready.push(index);
+    }
+    return findUnions(ready, planning, this.#sampleOf(planning));
   }
 
   /** As far as this node can tell. Each replica checks it again before it is read. */
@@ -157,26 +189,42 @@ function hasOtherKeys({ definition }: Index): string {
   return `it has only the keys that begin with ${JSON.stringify(definition.prefix)}, and the query has others`;
 }
 
-function contestOf(paths: readonly AccessPath[], { request, order }: Planning, mayScan: boolean): Contest {
-  const isSorted = order !== null && order.length > 0;
-  return {
-    paths,
-    filter: request.filter,
-    isSorted,
-    limit: request.kind === 'query' ? request.limit : Infinity,
-    scanIsInOrder: mayScan ? !isSorted : null,
-    countRows: (sample, path, max) => sample.countRows(path, max),
-  };
+/** Takes the cheapest plan, and records in `rejected` why the indexes of the other plans are not read. */
+function choiceOf([winner, ...losers]: readonly PricedPlan[], rejected: Map<Index, () => string>): Choice {
+  for (const loser of losers) {
+    for (const { index } of pathsOf(loser)) rejected.set(index, () => whyCostlier(loser, winner!));
+  }
+  for (const { index } of pathsOf(winner!)) rejected.delete(index);
+  return { path: winner!.path, union: winner!.union, rejected };
 }
 
-function planOf(path: AccessPath | null, { order }: Planning): Plan {
+function pathsOf({ path, union }: PricedPlan): readonly AccessPath[] {
+  return union?.paths ?? (path === null ? [] : [path]);
+}
+
+function planOf({ path, union }: Choice, { order }: Planning): Plan {
+  if (union !== undefined) return unionPlanOf(union);
   if (path === null) return { index: null, order: order ?? [], sortsInMemory: order !== null && order.length > 0 };
   const { name, id } = path.index;
   return { index: { name, id }, order: path.order, sortsInMemory: path.ordering !== 'whole' };
 }
 
+function unionPlanOf({ conjunct, paths }: Union): Plan {
+  const indexes = paths.map(({ index: { name, id } }) => ({ name, id }));
+  return {
+    index: { ...indexes[0]!, union: { conjunct, indexes } },
+    order: paths[0]!.order,
+    sortsInMemory: paths.some(({ ordering }) => ordering !== 'whole'),
+  };
+}
+
+function describePlan({ path, union }: PricedPlan): string {
+  if (union !== undefined) return 'an index for each branch of the $or';
+  return path === null ? 'a scan' : `index "${path.index.name}"`;
+}
+
 function whyCostlier(loser: PricedPlan, winner: PricedPlan): string {
-  const other = winner.path === null ? 'a scan' : `index "${winner.path.index.name}"`;
+  const other = describePlan(winner);
   if (loser.cost === winner.cost) return `${other} costs no more, and fits the query at least as well`;
   const costs = `${loser.isExact ? 'about' : 'at least'} ${Math.ceil(loser.cost)} against ${Math.floor(winner.cost)}`;
   return `it would read too many keys: ${other} is cheaper (a cost of ${costs}, where a scanned key is 1 and a key by an index 3)`;

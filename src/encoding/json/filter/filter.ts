@@ -38,6 +38,15 @@ export function allOf(filters: readonly FilterNode[]): FilterNode {
   return children.length === 1 ? children[0]! : { op: '$and', children };
 }
 
+/** Appends the path of each condition to `paths`, including the conditions inside `$elemMatch`. */
+export function pathsOfFilter(filter: FilterNode, paths: Path[] = []): Path[] {
+  if ('path' in filter) paths.push(filter.path);
+  if ('children' in filter) for (const child of filter.children) pathsOfFilter(child, paths);
+  else if (filter.op === '$not') pathsOfFilter(filter.child, paths);
+  else if (filter.op === '$elemMatch') pathsOfFilter(filter.filter, paths);
+  return paths;
+}
+
 export function operandText(operand: Operand): string {
   return operand !== null && typeof operand === 'object' ? operand.number : JSON.stringify(operand);
 }

@@ -138,15 +138,20 @@ export class Matcher {
     };
   }
 
-  /** For `{"$elemMatch":{"a":1}}`. As in MongoDB, an array counts as an object without members. */
+  /** For `{"$elemMatch":{"a":1}}`. As in MongoDB, an array counts as an object that has only positions. */
   #object(filter: FilterNode): SpanTest {
     const reader = new PathReader();
-    this.#elementReaders.push(reader);
-    const test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
+    const positionReader = new PathReader();
+    this.#elementReaders.push(reader, positionReader);
+    const test = this.#compile(filter, (condition) => {
+      const { path } = condition;
+      return this.#condition(condition, (typeof path.steps[0] === 'number' ? positionReader : reader).add(path));
+    });
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== Rank.container) return false;
       if (kindAt(bytes, start) === 'object') reader.read(bytes, start, end);
       else reader.read(EMPTY_OBJECT, 0, EMPTY_OBJECT.length);
+      positionReader.read(bytes, start, end);
       return test();
     };
   }

@@ -4,7 +4,7 @@ import { wholeNumber } from '../decimal.js';
 import { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
 import { allOf, type FilterNode, type Operand } from './filter.js';
-import { parsePath, type Path } from './path.js';
+import { isJsonPath, jsonPathTo, parsePath, type Path } from './path.js';
 import { invalidQuery, queryTooLarge } from './refusal.js';
 import { compileRegex, MAX_REGEX_INSTRUCTIONS } from './regex.js';
 
@@ -70,7 +70,7 @@ class FilterParser {
   #clause(member: Member): FilterNode {
     const { name, value, where } = member;
     if (name === '$and' || name === '$or') return this.#combination(name, member);
-    if (name.startsWith('$')) {
+    if (isOperator(name)) {
       const remedy =
         REMEDIES.get(name) ??
         'Other operators follow a path, as in {"total":{"$gt":1}}. Write a name with a "$" as a JSON pointer: "/$ref"';
@@ -211,7 +211,7 @@ class FilterParser {
 
   #beginsWithOperator(value: number): boolean {
     const text = this.#text;
-    return text.isObject(value) && text.next(value) > value + 1 && text.string(value + 1).startsWith('$');
+    return text.isObject(value) && text.next(value) > value + 1 && isOperator(text.string(value + 1));
   }
 
   #count(where: string, conditions = 1): void {
@@ -232,6 +232,10 @@ class FilterParser {
   }
 }
 
+function isOperator(name: string): boolean {
+  return name.startsWith('$') && !isJsonPath(name);
+}
+
 function not(child: FilterNode): FilterNode {
   return { op: '$not', child };
 }
@@ -239,7 +243,8 @@ function not(child: FilterNode): FilterNode {
 function otherRemedy(name: string, path: Path): string {
   if (name === '$and' || name === '$or') return `${name} comes before the paths, as in {"${name}":[{"a":1},{"b":2}]}`;
   if (name.startsWith('$')) return 'Cairn has no other operators';
-  return `Give the member a path of its own, such as ${JSON.stringify(shortened(path.canonical + pointerTo([name])))}`;
+  const inner = isJsonPath(path.text) ? jsonPathTo([...path.steps, name]) : path.canonical + pointerTo([name]);
+  return `Give the member a path of its own, such as ${JSON.stringify(shortened(inner))}`;
 }
 
 function tooManyConditions(where: string): Error {

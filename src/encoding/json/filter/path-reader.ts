@@ -14,15 +14,20 @@ const COLON = 0x3a;
 const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
+const NO_NAME = new Uint8Array(0);
 
 /** A node of the tree of paths. */
 class Step {
   readonly name: Uint8Array;
   readonly children: Step[] = [];
+  /** The steps that select one element of an array, by ascending position. */
+  readonly elements: { readonly position: number; readonly step: Step }[] = [];
   /** The values of the path that ends at this step, if there is such a path. */
   values: PathValues | null = null;
   /** The values of the paths that continue beyond this step. */
   readonly further: PathValues[] = [];
+  /** The part of `further` that continues with a name, and therefore enters every object of an array. */
+  readonly furtherByName: PathValues[] = [];
   /** Whether the object that is being read had this member already. */
   isSeen = false;
   /** Has bit n if the name of a child has n bytes, modulo 32. */
@@ -40,11 +45,21 @@ class Step {
     }
     return null;
   }
+
+  /** Adds the step if it is new. */
+  element(position: number): Step {
+    const known = this.elements.find((each) => each.position === position);
+    if (known !== undefined) return known.step;
+    const step = new Step(NO_NAME);
+    this.elements.push({ position, step });
+    this.elements.sort((a, b) => a.position - b.position);
+    return step;
+  }
 }
 
 /** Finds the values of any number of paths in one pass over a JSON text. */
 export class PathReader {
-  readonly #root = new Step(new Uint8Array(0));
+  readonly #root = new Step(NO_NAME);
   readonly #all: PathValues[] = [];
   /** Room for a name without its escapes, if it is no longer than the longest step. */
   #name = new Uint8Array(4);
@@ -53,14 +68,17 @@ export class PathReader {
   add(path: Path): PathValues {
     const way: Step[] = [];
     let step = this.#root;
-    for (const name of path.steps.map(bytesOfString)) {
+    for (const next of path.steps) {
       way.push(step);
-      step = step.child(name, 0, name.length) ?? this.#addChild(step, name);
+      step = typeof next === 'number' ? step.element(next) : this.#member(step, bytesOfString(next));
     }
     if (step.values === null) {
       step.values = new PathValues();
       this.#all.push(step.values);
-      for (const earlier of way) earlier.further.push(step.values);
+      for (const [i, earlier] of way.entries()) {
+        earlier.further.push(step.values);
+        if (typeof path.steps[i] === 'string') earlier.furtherByName.push(step.values);
+      }
     }
     return step.values;
   }
@@ -78,7 +96,10 @@ export class PathReader {
     for (const values of this.#all) values.release();
   }
 
-  #addChild(parent: Step, name: Uint8Array): Step {
+  /** Adds the step if it is new. */
+  #member(parent: Step, name: Uint8Array): Step {
+    const known = parent.child(name, 0, name.length);
+    if (known !== null) return known;
     const child = new Step(name);
     parent.children.push(child);
     parent.childLengths |= 1 << name.length;
@@ -93,6 +114,7 @@ export class PathReader {
     let after: number;
     if (first === OPEN_BRACE && step.children.length > 0) {
       after = this.#object(step, bytes, words, start, end);
+      for (let i = 0; i < step.elements.length; i++) noteMissing(step.elements[i]!.step, start);
     } else {
       after = skipValue(bytes, words, start, end);
       for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(start);
@@ -102,16 +124,21 @@ export class PathReader {
   }
 
   #array(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
-    for (let i = 0; i < step.further.length; i++) step.further[i]!.noteArrayOnWay(start);
+    const { elements, furtherByName } = step;
+    for (let i = 0; i < furtherByName.length; i++) furtherByName[i]!.noteArrayOnWay(start);
+    let selected = 0;
     let size = 0;
     let at = skipSpace(bytes, start + 1, end);
     while (at < end && bytes[at] !== CLOSE_BRACKET) {
-      const isEntered = bytes[at] === OPEN_BRACE && step.children.length > 0;
-      const after = isEntered ? this.#object(step, bytes, words, at, end) : skipValue(bytes, words, at, end);
+      const isSelected = selected < elements.length && elements[selected]!.position === size;
+      let after = isSelected ? this.#value(elements[selected++]!.step, bytes, words, at, end) : at;
+      if (bytes[at] === OPEN_BRACE && step.children.length > 0) after = this.#object(step, bytes, words, at, end);
+      else if (!isSelected) after = skipValue(bytes, words, at, end);
       step.values?.addValue(at, after);
       size++;
       at = skipComma(bytes, after, end);
     }
+    for (let i = selected; i < elements.length; i++) noteMissing(elements[i]!.step, start);
     step.values?.addArray(start, size);
     return at + 1;
   }
@@ -153,7 +180,7 @@ function forget(step: Step, objectStart: number): void {
   for (const values of step.further) values.forgetFrom(objectStart);
 }
 
-function noteMissing(step: Step, objectStart: number): void {
-  step.values?.noteMissing(objectStart);
-  for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(objectStart);
+function noteMissing(step: Step, parentStart: number): void {
+  step.values?.noteMissing(parentStart);
+  for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(parentStart);
 }

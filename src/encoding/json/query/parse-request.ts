@@ -137,6 +137,12 @@ function parseFields(member: Member): Path[] {
       const remedy = 'Members cannot be excluded. If the name begins with "-", write a JSON pointer such as "/-a"';
       throw element.wrong('a path to return', remedy);
     }
+    if (path.steps.some((step) => typeof step === 'number')) {
+      throw element.wrong(
+        'a path without an array position',
+        'Select the whole array, or a member of all its elements',
+      );
+    }
     return path;
   });
 }

@@ -54,11 +54,12 @@ export class Projection {
   readonly #name: Uint8Array;
   #objects = 0;
 
+  /** The paths must have no array positions. */
   constructor(paths: readonly Path[]) {
     let longestName = 0;
     for (const { steps } of paths) {
       let field = this.#root;
-      for (const name of steps.map(bytesOfString)) {
+      for (const name of steps.map(String).map(bytesOfString)) {
         field = field.child(name, name.length) ?? field.addChild(name);
         longestName = Math.max(longestName, name.length);
       }

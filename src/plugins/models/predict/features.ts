@@ -25,7 +25,7 @@ export interface Source {
 /** Paths are written as in queries. Throws `invalid_request`. */
 export function stepsOf(path: string): readonly string[] {
   try {
-    return parsePath(path, '').steps;
+    return parsePath(path, '').steps.map(String);
   } catch (error) {
     throw invalidRequest(`input: ${(error as Error).message}`);
   }

@@ -12,7 +12,10 @@ import {
 } from '../../../encoding/json/query/request.js';
 import { array, boolean, integer, item, object, revision, string, type Schema } from './openapi-parts.js';
 
-const path: Schema = { ...string, description: 'names with dots between them, or a JSON pointer' };
+const path: Schema = {
+  ...string,
+  description: 'names with dots between them, a JSON pointer, or a path such as $.loc[0]',
+};
 const prefix: Schema = { ...string, description: 'the keys that begin with this; "" for all' };
 
 export const SELECTION: Readonly<Record<'prefix' | 'filter' | 'at' | 'index' | 'explain' | 'timeout', Schema>> = {
@@ -100,19 +103,30 @@ export const INDEX = object({
 });
 
 const plan = object(
-  { index: { type: ['string', 'null'], description: 'null: a scan' }, sortsInMemory: boolean, examined: integer },
+  {
+    index: { type: ['string', 'null'], description: 'null: a scan' },
+    indexes: { ...array(string), description: 'the index of each branch of an $or' },
+    sortsInMemory: boolean,
+    examined: integer,
+  },
   ['index'],
 );
 
+const warnings: Schema = { ...array(string), description: 'probable mistakes in the request; only on the first page' };
+
 export const EXPLANATION: Schema = {
-  ...object({ plan, rejected: array(object({ index: string, reason: string })), suggestedIndex: INDEX_DEFINITION }, [
-    'plan',
-    'rejected',
-  ]),
+  ...object(
+    { plan, rejected: array(object({ index: string, reason: string })), suggestedIndex: INDEX_DEFINITION, warnings },
+    ['plan', 'rejected'],
+  ),
   description: 'with explain',
 };
 
-export const QUERY_PAGE = object({ items: array(item), revision, cursor: string, plan }, ['items', 'revision', 'plan']);
+export const QUERY_PAGE = object({ items: array(item), revision, cursor: string, plan, warnings }, [
+  'items',
+  'revision',
+  'plan',
+]);
 
 const group = object({
   by: array({ type: ['null', 'boolean', 'number', 'string'] }),
@@ -120,4 +134,4 @@ const group = object({
   values: { type: 'object', additionalProperties: { type: ['number', 'string', 'null'] } },
 });
 
-export const GROUPS = object({ groups: array(group), revision, plan });
+export const GROUPS = object({ groups: array(group), revision, plan, warnings }, ['groups', 'revision', 'plan']);

@@ -128,9 +128,7 @@ test('explain gives a reason for each other index over the keys, and none of oth
 
 test('a demanded index that is unknown or hidden is not found, and one that does not fit is refused', async () => {
   const demand = (index: string | boolean, maySee = true): Promise<unknown> =>
-    world.run(
-      query(world.service, { prefix, filter: { $or: [{ user: 1 }, { user: 2 }] }, index }, { maySee: () => maySee }),
-    );
+    world.run(query(world.service, { prefix, filter: { user: { $ne: 1 } }, index }, { maySee: () => maySee }));
   await assert.rejects(demand('nothing'), { code: 'index_not_found' });
   await assert.rejects(demand('secret', false), { code: 'index_not_found' });
   await assert.rejects(demand('secret'), { code: 'index_refused', message: /only the keys that begin with "secret:"/ });

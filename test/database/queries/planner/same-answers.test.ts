@@ -8,7 +8,7 @@ import { SimRandom } from '../../../../sim/ports/sim-random.js';
 import { keysOf, query, QueryWorld, type Page } from '../query-world.js';
 import { createIndexes, fill, ROOMY } from './indexed-world.js';
 
-const FIELDS = ['a', 'b', 'c.d', 't'];
+const FIELDS = ['a', 'b', 'c.d', 't', '$.t[1]'];
 const LONG = 'k'.repeat(1030);
 const LONG_TEXTS = ['', 'a', 'b'].map((end) => `"${'a'.repeat(256)}${end}"`);
 
@@ -58,6 +58,15 @@ class Cases {
     ]);
     const filter = [...paths].map((field) => `{"${field.replace('[]', '')}":${this.#condition(field.endsWith('[]'))}}`);
     return `"prefix":"${this.pick(['p:a:', 'p:a:', 'p:a:', 'p:', `p:a:${LONG}`])}","filter":${filter.length > 0 ? `{"$and":[${filter.join()}]}` : '{}'}`;
+  }
+
+  /** An `$or` with a branch for each index, and sometimes a condition outside. */
+  union(indexes: readonly IndexDefinitionJson[]): string {
+    const conditionOn = (field: string): string =>
+      `"${field.replace('[]', '')}":${this.#condition(field.endsWith('[]'))}`;
+    const branches = indexes.map(({ fields }) => fields.filter((field, i) => i === 0 || field.endsWith('[]')));
+    const or = `"$or":[${branches.map((fields) => `{${fields.map(conditionOn).join()}}`).join()}]`;
+    return `"prefix":"p:a:","filter":{${[...this.#some(FIELDS, this.pick([0, 0, 1])).map(conditionOn), or].join()}}`;
   }
 
   sort({ fields }: IndexDefinitionJson): string[] {
@@ -135,9 +144,12 @@ async function trial(seed: number, nodes: number): Promise<Trial> {
 }
 
 /** Compares a query and an aggregate by an index with a scan. Returns how many keys the index has found. */
-async function compare({ world, cases, definitions }: Trial): Promise<number> {
+async function compare({ world, cases, definitions }: Trial, isUnion = false): Promise<number> {
   const name = cases.pick(Object.keys(definitions));
-  const selection = cases.selection(definitions[name]!);
+  const anyIndex = (): IndexDefinitionJson => cases.pick(Object.values(definitions));
+  const selection = isUnion
+    ? cases.union([definitions[name]!, anyIndex(), anyIndex()])
+    : cases.selection(definitions[name]!);
   const sort = cases.sort(definitions[name]!);
   const json = (index: string, limit: number): string =>
     `{${selection},"sort":${JSON.stringify(sort)},"keysOnly":true,"limit":${limit}${index}}`;
@@ -145,7 +157,7 @@ async function compare({ world, cases, definitions }: Trial): Promise<number> {
   const limit = cases.pick([2, 5, 100]);
   let pages: Page[];
   try {
-    pages = await world.pages(json(`,"index":"${name}"`, limit));
+    pages = await world.pages(json(`,"index":${isUnion ? 'true' : `"${name}"`}`, limit));
   } catch (error) {
     if (error instanceof CairnError && error.code === 'index_refused') return 0;
     throw error;
@@ -168,7 +180,7 @@ async function compare({ world, cases, definitions }: Trial): Promise<number> {
     return (JSON.parse(Buffer.from(answer).toString()) as { groups: unknown }).groups;
   };
   if (sort.length === 0) assert.deepEqual(await groups(',"index":true'), await groups(',"index":false'), text);
-  return keys.length;
+  return isUnion && pages[0]!.plan.indexes === undefined ? 0 : keys.length;
 }
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
@@ -184,3 +196,10 @@ for (const [seed, nodes, rounds] of [
     assert.ok(found > rounds, `only ${found} keys were found`);
   });
 }
+
+test('random unions give the pages and groups of a scan across nodes (rule first-branch-offers)', async () => {
+  const setting = await trial(FIRST_SEED, 2);
+  let found = 0;
+  for (let round = 0; round < 10; round++) found += await compare(setting, true);
+  assert.ok(found > 20, `only ${found} keys were found`);
+});

@@ -3,7 +3,9 @@
 import type { SimRandom } from '../../../../sim/ports/sim-random.js';
 
 const NAMES = ['"a"', '"a"', '"b"', '"b"', '"\\u0061"', '"ab"', '"0"', '""', '"é"', '"\\u00E9"', '"\\ud800"', '"a.b"'];
-export const PATHS = ['a', 'a', 'b', 'a.a', 'a.b', '/a/b', 'b.a', 'a.b.a', 'a.0', '', '/', 'é', '\ud800', '/a.b'];
+const NAMED_PATHS = ['a', 'a', 'b', 'a.a', 'a.b', '/a/b', 'b.a', 'a.b.a', 'a.0', '', '/', 'é', '\ud800', '/a.b'];
+const POSITION_PATHS = ['$[0]', '$[1].a', '$.a[1]', '$.a[0]', '$.a[0].b', '$.a.b[0]', '$.b[0][1]', '$["a.b"][0]'];
+export const PATHS = [...NAMED_PATHS, ...POSITION_PATHS];
 
 const digits = (count: number): string => '1234567890'.repeat(100).slice(0, count);
 const NUMBERS = [
@@ -50,7 +52,7 @@ export class RandomJson {
   filter(depth = 2): string {
     const names = this.#distinct(depth > 0 ? [...PATHS, '$and', '$or', '$or'] : PATHS);
     const clause = (name: string): string => {
-      if (name.startsWith('$')) return `[${this.#list(1, 3, () => this.filter(depth - 1))}]`;
+      if (name === '$and' || name === '$or') return `[${this.#list(1, 3, () => this.filter(depth - 1))}]`;
       return this.#below(4) === 0 ? this.scalar() : this.#operators(depth);
     };
     return `{${names.map((name) => `${JSON.stringify(name)}:${clause(name)}`).join()}}`;
