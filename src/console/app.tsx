@@ -1,3 +1,4 @@
+import { computed } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { AccessView } from './access/access-view.js';
@@ -23,7 +24,7 @@ import { hasSchemaDrafts } from './schemas/schema-editor.js';
 import { SchemasView } from './schemas/schemas-view.js';
 import { ShortcutsDialog } from './shortcuts-dialog.js';
 import { addressOf, go, route, type View } from './state/address.js';
-import { loadSession, logOut, session } from './state/session.js';
+import { hasRight, loadSession, logOut, session, type Right } from './state/session.js';
 import { nextTheme, settings } from './state/settings.js';
 
 interface ViewEntry {
@@ -31,21 +32,26 @@ interface ViewEntry {
   /** The key that opens it. */
   readonly shortcut: string;
   readonly Page: () => JSX.Element;
+  /** The navigation offers the view to users with any of these rights. Absent: to all users. */
+  readonly rights?: readonly Right[];
 }
 
 /** The navigation has this order. */
 const VIEWS: Readonly<Record<View, ViewEntry>> = {
-  data: { title: 'Data', shortcut: '1', Page: DataView },
-  query: { title: 'Query', shortcut: 'q', Page: QueryView },
-  indexes: { title: 'Indexes', shortcut: 'i', Page: IndexesView },
-  cluster: { title: 'Cluster', shortcut: '2', Page: ClusterView },
-  schemas: { title: 'Schemas', shortcut: '3', Page: SchemasView },
+  data: { title: 'Data', shortcut: '1', Page: DataView, rights: ['read', 'write'] },
+  query: { title: 'Query', shortcut: 'q', Page: QueryView, rights: ['read'] },
+  indexes: { title: 'Indexes', shortcut: 'i', Page: IndexesView, rights: ['read', 'admin'] },
+  cluster: { title: 'Cluster', shortcut: '2', Page: ClusterView, rights: ['metrics'] },
+  schemas: { title: 'Schemas', shortcut: '3', Page: SchemasView, rights: ['read', 'write', 'admin'] },
   access: { title: 'Access', shortcut: '4', Page: AccessView },
-  backups: { title: 'Backups', shortcut: '5', Page: BackupsView },
-  feeds: { title: 'Feeds', shortcut: '6', Page: FeedsView },
-  plugins: { title: 'Plugins', shortcut: '7', Page: PluginsView },
+  backups: { title: 'Backups', shortcut: '5', Page: BackupsView, rights: ['backup'] },
+  feeds: { title: 'Feeds', shortcut: '6', Page: FeedsView, rights: ['feeds'] },
+  plugins: { title: 'Plugins', shortcut: '7', Page: PluginsView, rights: ['admin'] },
 };
 const VIEW_NAMES = Object.keys(VIEWS) as View[];
+
+/** A link still opens a view that is not offered, and the view then names the missing right. */
+const offeredViews = computed(() => VIEW_NAMES.filter((name) => VIEWS[name].rights?.some(hasRight) ?? true));
 
 addEventListener('beforeunload', (event) => {
   if (hasDrafts.peek() || hasSchemaDrafts()) event.preventDefault();
@@ -57,6 +63,8 @@ export function App(): JSX.Element {
   const { view, key, prefix, name } = route.value;
   const { title, Page } = VIEWS[view];
   const subject = isOut ? 'Log in' : (key ?? (prefix || name || title));
+  const offered = offeredViews.value;
+  const home = offered[0]!;
   const needsSchemas = !isOut && (view === 'data' || view === 'schemas');
   useEffect(() => {
     loadSession().catch(() => {
@@ -67,9 +75,12 @@ export function App(): JSX.Element {
   useEffect(() => (isOut ? undefined : followMirror()), [isOut, view]);
   useEffect(() => (needsSchemas ? followSchemas() : undefined), [needsSchemas, view]);
   useEffect(() => {
-    const views = Object.fromEntries(VIEW_NAMES.map((next) => [VIEWS[next].shortcut, () => go({ view: next })]));
+    const views = Object.fromEntries(offered.map((next) => [VIEWS[next].shortcut, () => go({ view: next })]));
     return shortcuts({ '?': () => setHelp(true), ...views });
-  }, []);
+  }, [offered.join()]);
+  useEffect(() => {
+    if (home !== 'data' && location.hash === '') location.replace(addressOf({ view: home }));
+  }, [home]);
   useEffect(() => {
     document.title = `${subject} · Cairn`;
   }, [subject]);
@@ -84,7 +95,7 @@ export function App(): JSX.Element {
           <Page key={beganOffline.value} />
         </div>
       )}
-      {isHelp && <ShortcutsDialog onClose={() => setHelp(false)} />}
+      {isHelp && <ShortcutsDialog views={offered.map((each) => VIEWS[each])} onClose={() => setHelp(false)} />}
       <Toasts />
     </>
   );
@@ -102,7 +113,7 @@ function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
         <span>Cairn</span>
       </a>
       <nav class="views" aria-label="Views">
-        {VIEW_NAMES.map((name) => (
+        {offeredViews.value.map((name) => (
           <a key={name} href={addressOf({ view: name })} aria-current={view === name ? 'page' : undefined}>
             {VIEWS[name].title}
           </a>

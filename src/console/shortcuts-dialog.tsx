@@ -2,19 +2,6 @@ import type { JSX } from 'preact';
 import { Dialog } from './parts/dialog.js';
 
 const GROUPS = {
-  Everywhere: [
-    ['?', 'Show these keys'],
-    ['1', 'Data'],
-    ['q', 'Query'],
-    ['i', 'Indexes'],
-    ['2', 'Cluster'],
-    ['3', 'Schemas'],
-    ['4', 'Access'],
-    ['5', 'Backups'],
-    ['6', 'Feeds'],
-    ['7', 'Plugins'],
-    ['Esc', 'Close, or go back'],
-  ],
   Data: [
     ['/', 'Find keys'],
     ['t', 'Go to the tree'],
@@ -47,11 +34,21 @@ const GROUPS = {
   ],
 };
 
-export function ShortcutsDialog({ onClose }: { readonly onClose: () => void }): JSX.Element {
+interface ShortcutsDialogProps {
+  readonly views: readonly { readonly shortcut: string; readonly title: string }[];
+  readonly onClose: () => void;
+}
+
+export function ShortcutsDialog({ views, onClose }: ShortcutsDialogProps): JSX.Element {
+  const everywhere = [
+    ['?', 'Show these keys'],
+    ...views.map(({ shortcut, title }) => [shortcut, title]),
+    ['Esc', 'Close, or go back'],
+  ];
   return (
     <Dialog title="Keys" onClose={onClose} isWide>
       <div class="shortcuts">
-        {Object.entries(GROUPS).map(([title, keys]) => (
+        {Object.entries({ Everywhere: everywhere, ...GROUPS }).map(([title, keys]) => (
           <section key={title}>
             <h3>{title}</h3>
             <dl>

@@ -310,8 +310,9 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     await open('backups');
     await page.getByText('ben lacks the right "backup" here').waitFor();
     await open('access');
-    await page.getByText('ben lacks the right "admin" here').waitFor();
     await isBlocked('Turn it off', 'ben lacks the right "admin" here');
+    await button('New token').first().waitFor();
+    assert.equal(await page.getByLabel('What to show').count(), 0);
     await button('Change my password').click();
     await dialog.getByLabel('Current password').fill('horse correct');
     await dialog.getByLabel('New password').fill('another horse');

@@ -63,8 +63,14 @@ test('a user logs in, sees what the roles allow, and logs out', { skip: NO_BROWS
   await page.locator('[title=\'ben lacks the right "write" here\']').first().waitFor();
   assert.equal(await remove.getAttribute('aria-disabled'), 'true');
 
-  await page.getByRole('link', { name: 'Cluster' }).click();
+  const tabs = page.getByRole('navigation', { name: 'Views' }).getByRole('link');
+  assert.deepEqual(await tabs.allTextContents(), ['Data', 'Query', 'Indexes', 'Schemas', 'Access']);
+  await page.goto(`${origin}/#/cluster`);
   await page.getByText('ben lacks the right "metrics" here').waitFor();
+  await send(token, 'PUT', '/api/v1/auth/roles/clerk', { allow: [{ cluster: ['metrics'] }] });
+  await page.goto(origin);
+  await page.waitForURL(`${origin}/#/cluster`);
+  assert.deepEqual(await tabs.allTextContents(), ['Cluster', 'Access']);
   await page.getByRole('button', { name: 'Log out' }).click();
   await user.waitFor();
   await page.reload();

@@ -38,6 +38,7 @@ export interface SessionRule {
   readonly prefix?: string;
   readonly key?: string;
   readonly rights?: readonly string[];
+  readonly cluster?: readonly string[];
 }
 
 export interface Login {

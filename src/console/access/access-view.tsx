@@ -12,7 +12,7 @@ import { PageHead } from '../parts/page-head.js';
 import { PendingPage } from '../parts/states.js';
 import { go, route } from '../state/address.js';
 import { usePolled } from '../state/poll.js';
-import { loadSession, session, useAccessBlocked } from '../state/session.js';
+import { hasRight, loadSession, session, useAccessBlocked } from '../state/session.js';
 import { sayChanged } from './changes.js';
 import { PasswordDialog } from './password-dialog.js';
 import { Roles } from './roles.js';
@@ -34,7 +34,9 @@ export function AccessView(): JSX.Element {
   if (session.value === null) return <PendingPage what="users" error={error} onRetry={again} />;
   const { enabled, required, initialized, user } = session.value;
   const { tab: named } = route.value;
-  const tab = named === 'roles' || named === 'tokens' ? named : 'users';
+  const isAdmin = hasRight('admin');
+  const adminTab = named === 'roles' || named === 'tokens' ? named : 'users';
+  const tab = isAdmin ? adminTab : 'tokens';
   const List = LISTS[tab];
   const title = enabled ? 'Authentication is on' : `Authentication is off${required ? ' in the cluster' : ''}`;
   const whileOff = required
@@ -63,12 +65,14 @@ export function AccessView(): JSX.Element {
         <Steps isInitialized={initialized} />
       ) : (
         <>
-          <Segments
-            label="What to show"
-            value={tab}
-            options={TITLES}
-            onChange={(next) => go({ view: 'access', tab: next })}
-          />
+          {isAdmin && (
+            <Segments
+              label="What to show"
+              value={tab}
+              options={TITLES}
+              onChange={(next) => go({ view: 'access', tab: next })}
+            />
+          )}
           <List self={user} />
         </>
       )}

@@ -6,7 +6,7 @@ import { ApiError, isLoginNeeded, send } from '../api/request.js';
 import { useLoaded } from './poll.js';
 import { settings } from './settings.js';
 
-type Right = 'read' | 'write' | 'metrics' | 'backup' | 'feeds' | 'admin';
+export type Right = 'read' | 'write' | 'metrics' | 'backup' | 'feeds' | 'admin';
 
 const READ_ONLY = 'The console is in read-only mode';
 
@@ -85,6 +85,14 @@ export const readable = computed((): readonly SessionRule[] | null => {
   );
   return [...whole.map((prefix) => ({ prefix })), ...parts];
 });
+
+/** Whether the user has the right, at least for some keys. It is true for all rights while the session is unknown. */
+export function hasRight(right: Right): boolean {
+  const rules = session.value?.allow;
+  if (rules === undefined) return true;
+  if (right === 'read' || right === 'write') return rules.some(({ rights = [] }) => rights.includes(right));
+  return rules.some(({ cluster = [] }) => cluster.includes(right) || cluster.includes('admin'));
+}
 
 interface Target {
   readonly key?: string;
