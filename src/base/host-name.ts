@@ -21,3 +21,8 @@ export function isPrivate(name: string): boolean {
 export function isLoopback(name: string): boolean {
   return name === 'localhost' || name === '[::1]' || /^127(?:\.\d+){3}$|^\[::ffff:7f[\da-f]{2}:/.test(name);
 }
+
+/** Whether the host is the wildcard address. A node can listen there, but a client cannot connect to it. */
+export function isAllAddresses(host: string): boolean {
+  return host === '0.0.0.0' || host === '::';
+}

@@ -162,6 +162,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       ...common,
       logins,
       host,
+      managementHost: options.managementHost,
       port: options.httpPort,
       http: options.dataHttp,
       allowedHosts,

@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { hostName } from '../../../base/host-name.js';
+import { hostName, isAllAddresses } from '../../../base/host-name.js';
 import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Service } from '../../../database/service/service.js';
 import type { Member, ResponseHeader, StatusResponse } from '../../../encoding/codec/etcd-messages.js';
@@ -34,7 +34,6 @@ const ETCD_ADDRESS: Rpc<MemberAddress, MemberAddress> = {
 const ASK_MS = 500;
 /** Kubernetes requests the progress of watches only from this version on. */
 export const ETCD_VERSION = '3.5.13';
-const ALL_ADDRESSES = /^(?:0\.0\.0\.0|::)$/;
 
 export class Members {
   readonly #options: MembersOptions;
@@ -104,9 +103,7 @@ export class Members {
       const address = this.#addresses.get(node.nodeId);
       if (!address) return [];
       const { scheme, host, port } = address;
-      const reachable = ALL_ADDRESSES.test(host)
-        ? `${hostName(authority) || 'localhost'}:${port}`
-        : addressText(address);
+      const reachable = isAllAddresses(host) ? `${hostName(authority) || 'localhost'}:${port}` : addressText(address);
       return {
         ID: this.#idOfNode(node.nodeId),
         name: node.nodeId,

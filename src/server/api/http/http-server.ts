@@ -1,7 +1,9 @@
 import { sleep } from '../../../ports/backoff.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Http, HttpRoute } from '../../../ports/http.js';
+import { consoleRedirect } from '../operations/console-redirect.js';
 import type { DataCalls } from '../operations/data-calls.js';
+import { OPENAPI } from '../operations/openapi.js';
 import { ALL_OPERATIONS } from '../operations/table.js';
 import { HttpContext, type HttpContextOptions } from './context.js';
 import { Routes } from './routes.js';
@@ -62,15 +64,21 @@ export async function openServer(
   };
 }
 
-export type HttpServerOptions = OpenServerOptions & HttpContextOptions & Omit<DataCalls, 'portName'>;
+export type HttpServerOptions = OpenServerOptions &
+  HttpContextOptions &
+  Omit<DataCalls, 'portName' | 'openapi'> & {
+    /** The address on which the management port listens. Default: `host`. */
+    readonly managementHost?: string;
+  };
 
 /**
  * Opens the data port (docs/reference/http-api.md). Rejects with `configuration` when it is taken.
  */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const context = new HttpContext(options);
-  const routes = new Routes<DataCalls>(context, { ...options, portName: 'http' });
-  for (const operation of ALL_OPERATIONS) routes.add(operation, operation.routes);
+  const routes = new Routes<DataCalls>(context, { ...options, portName: 'http', openapi: OPENAPI });
+  const redirect = consoleRedirect(options.host, options.managementHost ?? options.host);
+  for (const operation of [...ALL_OPERATIONS, redirect]) routes.add(operation, operation.routes);
   routes.others('keys are under /api/v1/kv/');
   return openServer(options, context, routes.all);
 }

@@ -22,7 +22,9 @@ export async function startManagementServer(options: ManagementServerOptions): P
   const routes = new Routes<ManagementCalls>(context, { ...options, logins, portName: 'management', openapi: OPENAPI });
   for (const operation of ALL_OPERATIONS)
     routes.add(operation, [...operation.routes, ...(operation.managementRoutes ?? [])]);
-  routes.others(`there are / for browsers, /api/v1/kv/ and the other calls for data, ${topPaths().join(', ')}`);
+  routes.others(
+    `there are / for browsers, /openapi.json, /api/v1/kv/ and the other calls for data, ${topPaths().join(', ')}`,
+  );
   return openServer(options, context, routes.all);
 }
 

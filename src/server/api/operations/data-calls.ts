@@ -4,6 +4,7 @@ import type { Logins } from '../../../database/access/logins.js';
 import type { Indexes } from '../../../database/indexes/indexes.js';
 import type { Schemas } from '../../../database/schemas/schemas.js';
 import type { PluginStatus } from '../../../ports/plugins.js';
+import type { Schema } from './openapi-parts.js';
 
 export type HttpPortName = 'http' | 'management';
 
@@ -54,4 +55,6 @@ export interface DataCalls {
   readonly portName: HttpPortName;
   /** By default the node reports no ports. */
   readonly openPorts?: OpenPorts;
+  /** The document at /openapi.json. */
+  readonly openapi: Schema;
 }

@@ -13,9 +13,16 @@ export const OPENAPI: Schema = {
       'Every call takes the header X-Request-Id, and every answer has it.',
     license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
   },
+  // Only a relative URL is right behind every proxy. A generator that reads a saved copy needs the absolute URLs.
+  servers: [
+    { url: '/', description: 'the port that serves this document' },
+    { url: 'http://localhost:8080', description: 'the default data port' },
+    { url: 'http://localhost:8081', description: 'the default management port' },
+  ],
   tags: [
     { name: 'data', description: 'both ports' },
     { name: 'management', description: 'management port only' },
+    { name: 'plugin-routes', description: 'each plugin defines its own requests and responses' },
   ],
   // Without authentication, requests need no token.
   security: [{}, { token: [] }],
@@ -56,7 +63,8 @@ function describePaths(): Schema {
   const paths: Record<string, Record<string, unknown>> = {};
   const add = (tag: string, route: Route<never>): void => {
     const { operationId, summary, description, parameters, requestBody, responses, pathParameter, head } = route;
-    const described = { tags: [tag], operationId, summary, description, parameters, requestBody, responses };
+    const tags = [tag, ...(route.tags ?? [])];
+    const described = { tags, operationId, summary, description, parameters, requestBody, responses };
     const path = (paths[route.path] ??= {});
     if (pathParameter !== undefined) path['parameters'] = [pathParameter];
     path[route.method] = described;

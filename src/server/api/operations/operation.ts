@@ -35,6 +35,8 @@ export interface Route<Calls> extends Demand {
   readonly path: string;
 
   readonly operationId: string;
+  /** Tags in addition to the tag of the route's port. */
+  readonly tags?: readonly string[];
   readonly summary?: string;
   readonly description?: string;
   readonly parameters?: readonly Parameter[];

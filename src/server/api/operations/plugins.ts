@@ -106,6 +106,7 @@ function route(method: Route<DataCalls>['method'], requestBody?: Schema): Route<
     pathParameter: inPath('path', string, 'the name of a plugin and one of its routes, such as bank/transfer'),
     right: 'keys',
     operationId: `${method}PluginRoute`,
+    tags: ['plugin-routes'],
     description: `Calls a route of a plugin, which gets the query. It needs ${method === 'get' ? 'read' : 'write'} on the key plugins/{path}.`,
     ...(takesBody && { requestBody }),
     responses: RESPONSES,

@@ -16,7 +16,6 @@ import type { Service } from '../../../../database/service/service.js';
 import type { RecentSlowRequests } from '../../../observability/slow-requests.js';
 import type { Members } from '../../management/members.js';
 import type { DataCalls } from '../data-calls.js';
-import type { Schema } from '../openapi-parts.js';
 
 /** The parts of a node that the management operations use. */
 export interface ManagementCalls extends DataCalls {
@@ -46,7 +45,6 @@ export interface ManagementCalls extends DataCalls {
   readonly recentSlowRequests: Pick<RecentSlowRequests, 'items' | 'thresholdMs'>;
   /** Default: the node has no console. */
   readonly consoleFiles?: readonly ConsoleFile[];
-  readonly openapi: Schema;
 }
 
 export interface AccessCalls {

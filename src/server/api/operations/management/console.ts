@@ -37,7 +37,7 @@ export const CONSOLE = managementOperation(
     path: '/',
     right: 'anybody',
     operationId: 'console',
-    description: 'The console, a page for browsers.',
+    description: 'The console, a page for browsers. On the data port, this path leads to the console.',
     responses: { 200: { description: 'the page', content: { 'text/html': {} } } },
     handle: (target, request, _query, { consoleFiles }) => answerFile(target, request, PAGE, consoleFiles),
   },

@@ -1,14 +1,20 @@
 import { writeJson } from '../../http/response/answer.js';
 import { described } from '../openapi-parts.js';
-import { managementOperation } from './json-route.js';
+import type { HttpOperation } from '../operation.js';
 
-/** Serves the OpenAPI document. The server passes it in, because it is made from the table. */
-export const DESCRIPTION = managementOperation({
-  method: 'get',
-  path: '/openapi.json',
-  right: 'anybody',
-  operationId: 'openapi',
-  responses: { 200: described('this document', { type: 'object' }) },
-  ignoresQuery: true,
-  handle: (target, _request, _query, { openapi }) => writeJson(target, openapi),
-});
+/** Serves the OpenAPI document on both ports. The server passes it in, because it is made from the table. */
+export const DESCRIPTION: HttpOperation = {
+  label: 'management',
+  traffic: 'management',
+  routes: [
+    {
+      method: 'get',
+      path: '/openapi.json',
+      right: 'anybody',
+      operationId: 'openapi',
+      responses: { 200: described('this document', { type: 'object' }) },
+      ignoresQuery: true,
+      handle: (target, _request, _query, { openapi }) => writeJson(target, openapi),
+    },
+  ],
+};
