@@ -15,8 +15,13 @@ test('npm start on a terminal: "ready" with a command that works; one Ctrl-C is 
   if (obstacle !== false) return t.skip(obstacle);
   const flags = ['--data-dir', temporaryDirectory(t), ...FREE_PORTS, ...SMALL, '--shutdown-notice', '300ms'];
   const { child, output, exited } = onTerminal(t, `npm start -- ${flags.join(' ')}`);
-  await until('the node is ready', () => /ready on .*\n.*\n/.test(output()));
-  const [, url, body] = /ready on http:.*\n {2}curl -X PUT (http:\S+) -d '(.*)'\n/.exec(output()) ?? [];
+  await until('the node is ready', () => /Try, .*\n.*\n/.test(output()));
+  const [, consoleUrl, apiUrl] =
+    /\n {2}Console +(\S+)\n {2}HTTP API +(\S+)\n {2}Client endpoint +\S+:\d+\n/.exec(output()) ?? [];
+  const page = await fetch(apiUrl!);
+  assert.equal(page.url, `${consoleUrl}/`);
+  assert.match(await page.text(), /<html/);
+  const [, url, body] = /Try, in another terminal:\n {2}curl -X PUT (http:\S+) -d '(.*)'\n/.exec(output()) ?? [];
   assert.ok(url !== undefined && body !== undefined, output());
   const answer = await fetch(url, { method: 'PUT', body });
   assert.equal(answer.status, 200, await answer.text());

@@ -3,10 +3,9 @@ import { addressText } from '../../../../replication/cluster/members/members.js'
 import { defaultSizes, neededBytes, type Machine } from '../../../../server/config/default-sizes.js';
 import type { Config } from '../../../../server/config/options.js';
 import type { RunningNode } from '../../../../main.js';
+import { readyText, waitingText } from './welcome.js';
 
 const READY_POLL_MS = 50;
-/** "All addresses": a node can listen there, but a client can't connect to it. */
-const ALL_ADDRESSES = /^(0\.0\.0\.0|::)$/;
 
 export interface AnnounceOptions {
   readonly config: Config;
@@ -26,24 +25,13 @@ export interface AnnounceOptions {
  */
 export function announce({ config, node, logger, isTerminal }: AnnounceOptions): () => void {
   const isReady = (): boolean => node.isReady;
-  const { httpPort, managementPort, clientPort, peerPort, etcdPort } = node;
-  const { nodeId, host, managementHost, dataDir, tlsCert, tlsCa, tlsServerCert } = config;
-  const scheme = tlsCert === '' ? 'http' : 'https';
   if (isTerminal) {
-    const shownHost = ALL_ADDRESSES.test(host) ? 'localhost' : host;
-    const urlOf = (port: number): string => `${scheme}://${addressText({ host: shownHost, port })}`;
-    const url = urlOf(httpPort);
-    if (etcdPort !== null) logger.info({}, `the etcd API is on ${urlOf(etcdPort)}`);
-    const isMirror = config.mirrorFrom.length > 0;
-    const awaited = isMirror ? 'a copy of its source; see `cairn mirror status`' : 'the other nodes';
-    if (!isReady()) logger.info({}, `listening on ${url}, not ready: waiting for ${awaited}`);
-    const trust = tlsCa === '' || tlsServerCert !== '' ? '' : ` --cacert ${tlsCa}`;
-    const prefix = encodeURIComponent(config.mirrorPrefixes[0] ?? '').replaceAll("'", '%27');
-    const example = isMirror
-      ? `curl${trust} '${url}/api/v1/kv/range?prefix=${prefix}&consistency=stale'`
-      : `curl${trust} -X PUT ${url}/api/v1/kv/hello -d '{"value": "world"}'`;
-    return when(isReady, () => logger.info({}, `ready on ${url}. Try, in another terminal:\n  ${example}`));
+    if (!isReady()) logger.info({}, waitingText(config, node));
+    return when(isReady, () => logger.info({}, readyText(config, node)));
   }
+  const { httpPort, managementPort, clientPort, peerPort, etcdPort } = node;
+  const { nodeId, host, managementHost, dataDir, tlsCert } = config;
+  const scheme = tlsCert === '' ? 'http' : 'https';
   const { version, httpLibrary } = node.service.status();
   const fields = {
     nodeId,
