@@ -1,8 +1,8 @@
 # Three nodes and a load balancer on one machine:
-#   docker compose up --detach                          the HTTP API on http://localhost:8080
+#   docker compose up --detach                          the HTTP API (8080), the console (8081), the client port (9090)
 #   docker compose exec n1 cairn put user:1 '{"a":1}'   the command line
 #   docker compose --profile monitoring up --detach     with Prometheus (9095) and Grafana (3000)
-#   CAIRN_HTTP_PORT=8180 docker compose up --detach     the HTTP API on another port
+# CAIRN_HTTP_PORT, CAIRN_MANAGEMENT_PORT and CAIRN_CLIENT_PORT choose other published ports.
 # Docker Compose 2.20 or newer. All ports are published on loopback: there is no authentication here.
 x-node: &node # n1 builds the image for all three. It is never looked for in a registry.
   image: ${COMPOSE_PROJECT_NAME:-cairn}
@@ -16,7 +16,7 @@ x-node: &node # n1 builds the image for all three. It is never looked for in a r
 
 x-environment: &environment
   CAIRN_CLUSTER: n1=n1:9091,n2=n2:9091,n3=n3:9091
-  # Reached by the load balancer and Prometheus, not from outside.
+  # The load balancer and Prometheus connect to the management port.
   CAIRN_MANAGEMENT_HOST: 0.0.0.0
   # Whoever reaches a port may use it. deploy/compose-secure.yaml has TLS and authentication.
   CAIRN_INSECURE: 'true'
@@ -42,8 +42,14 @@ services:
     restart: unless-stopped
     depends_on: [n1, n2, n3]
     read_only: true
-    ports: ['127.0.0.1:${CAIRN_HTTP_PORT:-8080}:8080']
-    volumes: ['./deploy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro']
+    command: [haproxy, -W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg, -f, /usr/local/etc/haproxy/compose.cfg]
+    ports:
+      - '127.0.0.1:${CAIRN_HTTP_PORT:-8080}:8080'
+      - '127.0.0.1:${CAIRN_MANAGEMENT_PORT:-8081}:8081'
+      - '127.0.0.1:${CAIRN_CLIENT_PORT:-9090}:9090'
+    volumes:
+      - ./deploy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
+      - ./deploy/haproxy-compose.cfg:/usr/local/etc/haproxy/compose.cfg:ro
 
   prometheus:
     image: prom/prometheus:v3.5.0

@@ -20,7 +20,7 @@ x-node: &node # n1 builds the image for all. It is never looked for in a registr
 
 x-environment: &environment
   CAIRN_CLUSTER: n1=n1:9091,n2=n2:9091,n3=n3:9091
-  # Reached by the load balancer and Prometheus, not from outside.
+  # The load balancer and Prometheus connect to the management port.
   CAIRN_MANAGEMENT_HOST: 0.0.0.0
   CAIRN_TLS_CERT: /tls/node.crt
   CAIRN_TLS_KEY: /tls/node.key
@@ -96,8 +96,15 @@ services:
     restart: unless-stopped
     depends_on: [n1, n2, n3]
     read_only: true
-    ports: ['127.0.0.1:${CAIRN_HTTP_PORT:-8080}:8080']
-    volumes: ['./haproxy-tls.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro', 'tls-ca:/tls:ro']
+    command: [haproxy, -W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg, -f, /usr/local/etc/haproxy/compose.cfg]
+    ports:
+      - '127.0.0.1:${CAIRN_HTTP_PORT:-8080}:8080'
+      - '127.0.0.1:${CAIRN_MANAGEMENT_PORT:-8081}:8081'
+      - '127.0.0.1:${CAIRN_CLIENT_PORT:-9090}:9090'
+    volumes:
+      - ./haproxy-tls.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
+      - ./haproxy-compose.cfg:/usr/local/etc/haproxy/compose.cfg:ro
+      - tls-ca:/tls:ro
 
 volumes:
   authority:

@@ -22,16 +22,18 @@ const REMOVE_PROJECT = fileURLToPath(new URL('remove-project.js', import.meta.ur
 export class ComposeProject {
   /** The load balancer's, on 127.0.0.1. */
   readonly httpPort: number;
+  readonly managementPort: number;
+  readonly clientPort: number;
   readonly #name = `cairn-test-${randomBytes(4).toString('hex')}`;
   readonly #commands: ContainerCommands;
   readonly #file: string;
   /** podman-compose succeeds also when a container does not start: only its output tells. */
   #output = '';
 
-  private constructor(commands: ContainerCommands, file: string, httpPort: number) {
+  private constructor(commands: ContainerCommands, file: string, ports: readonly [number, number, number]) {
     this.#commands = commands;
     this.#file = file;
-    this.httpPort = httpPort;
+    [this.httpPort, this.managementPort, this.clientPort] = ports;
   }
 
   /**
@@ -44,7 +46,7 @@ export class ComposeProject {
     file = 'compose.yaml',
     service = 'n1',
   ): Promise<ComposeProject> {
-    const project = new ComposeProject(commands, file, await localPort());
+    const project = new ComposeProject(commands, file, [await localPort(), await localPort(), await localPort()]);
     const args = [REMOVE_PROJECT, commands.engine, project.#name];
     const remover = spawn(process.execPath, args, { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
     afterwards(t, async () => {
@@ -118,7 +120,13 @@ export class ComposeProject {
         cwd: projectRoot(),
         maxBuffer: 100_000_000,
         // Podman's builds would keep a copy of the whole image for each step.
-        env: { ...process.env, CAIRN_HTTP_PORT: String(this.httpPort), BUILDAH_LAYERS: 'false' },
+        env: {
+          ...process.env,
+          CAIRN_HTTP_PORT: String(this.httpPort),
+          CAIRN_MANAGEMENT_PORT: String(this.managementPort),
+          CAIRN_CLIENT_PORT: String(this.clientPort),
+          BUILDAH_LAYERS: 'false',
+        },
       },
     );
     this.#output = stdout + stderr;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { CairnClient } from '../../src/client/index.js';
 import { until } from '../integration/data-directory.js';
 import { BusyClients } from './busy-clients.js';
 import { ComposeProject } from './compose-project.js';
@@ -17,7 +18,12 @@ test('compose.yaml runs a cluster that survives what happens to containers', asy
   await t.test('a container that is killed under load costs no acknowledged write', async (t) => {
     const clients = new BusyClients(project.httpPort, CLIENTS);
     t.after(() => clients.stop());
+    const cairn = new CairnClient({ endpoints: [`127.0.0.1:${project.clientPort}`] });
+    t.after(() => cairn.close());
+    await cairn.put('from-host', 1);
     await project.kill('n1');
+    await cairn.put('from-host', 2);
+    assert.match(await (await fetch(`http://127.0.0.1:${project.managementPort}/`)).text(), /<html/);
     await project.start('n1');
     await clients.stop();
     t.diagnostic(`${clients.answered} requests answered, ${clients.failures.length} without an outcome`);
