@@ -84,6 +84,8 @@ export interface Surroundings {
   readonly output: { readonly lostLines: number };
   /** The encryption keys, if the caller has already read them. Keys from a pipe can be read only once. */
   readonly encryptionKeys?: KeyList | undefined;
+  /** Makes a start fail that still waits for the nodes of --discover. */
+  readonly stopSignal?: AbortSignal;
 }
 
 const VERSION = (
@@ -114,7 +116,7 @@ export async function startNode(
   logger: Logger,
   onFatal: (error: Error) => void,
   onRemoved: () => void,
-  { machine, output, encryptionKeys }: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
+  { machine, output, encryptionKeys, stopSignal }: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
 ): Promise<RunningNode> {
   const startedAtMs = Date.now();
   await prepareFastPaths(logger);
@@ -167,6 +169,7 @@ export async function startNode(
       ...options,
       ...ports,
       network: new NodeNetwork({ ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)), descriptors }),
+      stopSignal,
       executor,
       workers: config.scanWorkers,
       // One worker stays free for backups, snapshots and long schema checks.
@@ -217,6 +220,7 @@ export async function startNode(
     const served = await serveClients(node, {
       ...config,
       ...ports,
+      cluster: [...config.cluster, ...config.discover],
       network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
       dataHttp: httpServer.make(httpOptions),
       managementHttp: new NodeHttp(httpOptions),

@@ -55,6 +55,8 @@ const ALWAYS_DEFERRING_EVERY = 3;
 /** So many seeds apart, most scans are exports and counts that workers read, unless a backup is kept. */
 const EXPORTS_EVERY = 3;
 const LOCKS_EVERY = 3;
+/** So many seeds apart, nodes that restart, are added or lose their disks find the cluster with --discover. */
+const DISCOVERY_EVERY = 4;
 /** So many seeds apart, the ring of the log is as small as it can be. */
 const SMALLEST_RING_EVERY = 7;
 /** Calls to a new leader, some of them before it may answer. */
@@ -162,6 +164,7 @@ export async function runCluster({
   if (seed % LOCKS_EVERY === 0) etcd?.addLocks(etcdDice.fork());
   history.etcdViews = etcd?.views ?? null;
   // A key belongs to its user, so it does not last when authentication is turned on.
+  cluster.discovery = seed % DISCOVERY_EVERY === 3 ? 'after the first start' : 'never';
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && !features.backups;
   const oracle = new ClientOracle(cluster, scheduler, history);

@@ -167,6 +167,8 @@ export class SimCluster {
   readonly #site: SiteSetup | undefined;
   /** Clients repeat their writes with an Idempotency-Key instead of a session. */
   usesIdempotencyKeys = false;
+  /** When processes start with --discover, so that nobody tells a node whether to join. */
+  discovery: 'never' | 'after the first start' | 'always' = 'never';
   /** Most scans are exports and counts, and workers read all but their first key. */
   exportsWithWorkers = false;
   readonly #reached: Reached;
@@ -343,6 +345,8 @@ export class SimCluster {
     const place = host.isJoiner
       ? { cluster: [], join: others, partitions: 0, replicationFactor: 0 }
       : { cluster: this.#founders.map(addressOf), join: [], partitions: groups, replicationFactor };
+    const discovers = this.discovery === 'always' || (this.discovery !== 'never' && (host.hasBegun || host.isJoiner));
+    const discovering = { cluster: [], join: [], partitions: groups, replicationFactor };
     // An answer fits in an empty queue, as those to other calls do.
     const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
     const feeds = this.feeds?.(machine);
@@ -350,6 +354,7 @@ export class SimCluster {
     const hasBlockReader = this.names.indexOf(name) % 2 === 1;
     const options: NodeOptions = {
       ...place,
+      ...(discovers && { ...discovering, discover: this.names.map(addressOf) }),
       nodeId: name,
       zone: host.zone,
       highestVersion: host.highestVersion,
@@ -439,6 +444,8 @@ export class SimCluster {
     const isRemoved = !node.host.meta.isPresent && node.host.meta.lastMemberId !== 0;
     if (host.machine === machine && isRemoved) this.#removed(host);
     if (host.machine !== machine || host.isGone) return new Promise(() => {});
+    const hasFormed = host.isJoiner && node.identity.members.length > 0;
+    assert(!hasFormed, `rule discovery-is-unanimous: ${host.name} has formed a second cluster`);
     host.flipped = null;
     host.hasBegun = true;
     this.#reached.count('starts');

@@ -13,6 +13,7 @@ import type { FoundRecord } from '../../storage/engine/point-read.js';
 import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { NO_ROUND_TRIPS, type RoundTrips } from '../../replication/peers/round-trips.js';
+import { NO_MEMBER } from '../../replication/raft/entry.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { RevisionClock } from '../../replication/groups/revision-clock.js';
 import { overtaken } from '../reads/timestamps/all-reached.js';
@@ -288,6 +289,7 @@ export class NodeService implements LocalService {
           : `leads ${led} of ${this.#groups.length} partitions`;
     return {
       ready: !this.#draining && isLed && accessProblem === null,
+      laggingReplicas: this.#host.allGroups.filter(isLagging).length,
       checks: [
         { name: 'serving', ok: !this.#draining, detail: this.#draining ? 'draining' : 'taking requests' },
         { name: 'leaders', ok: isLed, detail: leaders },
@@ -315,4 +317,8 @@ export class NodeService implements LocalService {
     this.#options.revisionClock.raise(at);
     return true;
   }
+}
+
+function isLagging({ isPresent, isCurrent, raft }: Group): boolean {
+  return isPresent && (raft.leader === NO_MEMBER || !isCurrent);
 }

@@ -107,6 +107,8 @@ export interface LocalService extends Omit<Service, 'write' | 'query' | 'openWat
 
 export interface Readiness {
   readonly ready: boolean;
+  /** The local replicas that hear no leader, or are far behind. A node with such replicas forwards their requests. */
+  readonly laggingReplicas?: number;
   readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[];
 }
 

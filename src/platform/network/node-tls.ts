@@ -18,6 +18,7 @@ export interface NodeTlsOptions {
   readonly peerTls: 'off' | 'optional' | 'required';
   readonly cluster: readonly unknown[];
   readonly join: readonly unknown[];
+  readonly discover?: readonly unknown[];
 }
 
 /** Logs a warning, but not each time that the same `subject` comes again. */
@@ -50,7 +51,7 @@ export class NodeTls {
     this.#options = options;
     this.#logger = logger;
     this.#clock = clock;
-    this.#hasOthers = () => cluster.length > 1 || join.length > 0;
+    this.#hasOthers = () => cluster.length > 1 || join.length > 0 || (options.discover?.length ?? 0) > 1;
     this.#own = new Certificates(
       { certFile: tlsCert, keyFile: tlsKey, caFile },
       { mustFit: (nodes) => this.#mustFit(nodes) },

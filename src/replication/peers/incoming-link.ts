@@ -47,6 +47,11 @@ export class IncomingLink implements SocketOwner, Flushable {
     this.#socket = new PeerSocket(stream, host.clock, host.limits, this);
   }
 
+  /** The IP address from which the connection came. */
+  get remoteHost(): string {
+    return this.#socket.address.replace(/:\d+$/, '');
+  }
+
   /** Null until its hello is accepted. */
   get peer(): PeerIdentity | null {
     return this.#peer;
@@ -59,7 +64,7 @@ export class IncomingLink implements SocketOwner, Flushable {
       code: refusal.code,
       reason: refusal.text,
     };
-    const who = this.#peer?.nodeId ?? this.#socket.address.replace(/:\d+$/, '');
+    const who = this.#peer?.nodeId ?? this.remoteHost;
     const { warnings } = this.#host;
     if (refusal.format1Node !== undefined) warnings.format1Peer(refusal.format1Node, fields.address);
     else warnings.warn(`incoming ${who} ${refusal.code}`, fields, 'refused the connection of a peer');

@@ -36,8 +36,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
   readonly nodeId: string;
   readonly address: PeerAddress;
   readonly #host: PeerHost;
-  /** The address in its hello when the peer last connected to this node. */
-  #announcedAddress: PeerAddress | null = null;
+  /** Where the peer was when it last connected to this node. */
+  #announcedAddresses: readonly PeerAddress[] = [];
   /** Failed connection attempts since the peer last connected to this node. */
   #misses = 0;
   #dial: Dial | null = null;
@@ -114,8 +114,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
    * contain a moved peer's new address until other nodes have reached it there.
    */
   get dialAddress(): PeerAddress {
-    const announced = this.#announcedAddress === null ? [] : [this.#announcedAddress];
-    const addresses = [...announced, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
+    const addresses = [...this.#announcedAddresses, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
     return addresses[this.#misses % addresses.length]!;
   }
 
@@ -132,9 +131,13 @@ export class OutgoingLink implements SocketOwner, Flushable {
   /**
    * Called when the peer has connected to this node, which shows that it is reachable at the address in its hello. A
    * pending attempt is restarted, because it could wait a second or more for a TCP retransmission.
+   *
+   * The next choice is `remoteHost`, from which the connection came. After a container has restarted, DNS caches can
+   * resolve its name to its former address for half a minute.
    */
-  peerCalled({ address }: PeerIdentity): void {
-    this.#announcedAddress = address.port > 0 ? address : null;
+  peerCalled({ address }: PeerIdentity, remoteHost: string): void {
+    const hosts = address.port > 0 ? [...new Set([address.host, remoteHost])] : [];
+    this.#announcedAddresses = hosts.map((host) => ({ host, port: address.port }));
     this.#misses = 0;
     if (this.#dial?.isConnecting === true) {
       this.#dial.cancel();

@@ -421,7 +421,7 @@ export class PeerTransport implements IncomingHost {
     const earlier = this.#accepted.get(nodeId);
     this.#accepted.set(nodeId, link);
     earlier?.destroy('the peer has made a new connection');
-    this.#outgoing.get(nodeId)?.peerCalled(peer);
+    this.#outgoing.get(nodeId)?.peerCalled(peer, link.remoteHost);
   }
 
   becameBulk(link: IncomingLink, peer: PeerIdentity, socket: PeerSocket): void {

@@ -10,6 +10,7 @@ import { OPTIONS, type Config } from './options.js';
 /** Throws CairnError 'configuration' for options that contradict or need each other. */
 export function checkConfig(config: Config): void {
   checkCluster(config);
+  checkDiscover(config);
   checkPorts(config);
   checkTls(config);
   checkAccess(config);
@@ -47,7 +48,30 @@ function checkCluster(config: Config): void {
   }
 }
 
-function checkTls({ tlsCert, tlsKey, tlsCa, tlsServerCert, tlsServerKey, peerTls, cluster, join }: Config): void {
+function checkDiscover({ discover, cluster, join, advertiseHost, nodeId, peerPort }: Config): void {
+  if (discover.length === 0) return;
+  if (cluster.length > 0 || join.length > 0 || advertiseHost !== '') {
+    throw new CairnError(
+      'configuration',
+      '--discover: expected no --cluster, --join or --advertise-host, which it replaces',
+    );
+  }
+  const own = discover.find((member) => member.nodeId === nodeId);
+  if (own === undefined) {
+    const names = discover.map((member) => member.nodeId).join(', ');
+    throw new CairnError('configuration', `--discover: expected this node, "${nodeId}" (--node-id), found ${names}`);
+  }
+  if (own.port !== peerPort) {
+    throw new CairnError(
+      'configuration',
+      `--discover: expected --peer-port ${peerPort} for "${nodeId}", found ${own.port}`,
+    );
+  }
+}
+
+function checkTls(config: Config): void {
+  const { tlsCert, tlsKey, tlsCa, tlsServerCert, tlsServerKey, peerTls, cluster, join, discover } = config;
+  const hasOthers = cluster.length > 1 || join.length > 0 || discover.length > 1;
   mustBePair('tls', tlsCert, tlsKey);
   mustBePair('tls-server', tlsServerCert, tlsServerKey);
   if (tlsServerCert !== '' && tlsCert === '') {
@@ -55,7 +79,7 @@ function checkTls({ tlsCert, tlsKey, tlsCa, tlsServerCert, tlsServerKey, peerTls
     throw new CairnError('configuration', `--tls-server-cert: ${text}`);
   }
   // --tls-ca without --tls-cert is allowed, because client commands may share the configuration.
-  if (tlsCert !== '' && tlsCa === '' && peerTls !== 'off' && (cluster.length > 1 || join.length > 0)) {
+  if (tlsCert !== '' && tlsCa === '' && peerTls !== 'off' && hasOthers) {
     const text = 'expected --tls-ca too, by which the nodes of a cluster know each other, found none';
     const remedy = '`cairn cert` makes their certificates; one of a public authority goes into --tls-server-cert';
     throw new CairnError('configuration', `--tls-cert: ${text}. ${remedy}`);

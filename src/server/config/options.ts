@@ -122,6 +122,14 @@ export const OPTIONS = {
     parse: parseAddresses,
     isList: true,
   },
+  discover: {
+    flag: 'discover',
+    placeholder: '<members>',
+    defaultText: '',
+    help: 'instead of --cluster and --join: all nodes, as n1=host:9091,n2=host:9091; a node with an empty data directory joins their cluster, or forms it if all are empty',
+    parse: parseMembers,
+    isList: true,
+  },
   zone: {
     flag: 'zone',
     placeholder: '<name>',

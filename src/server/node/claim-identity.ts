@@ -108,7 +108,7 @@ function identityOptions({ cluster, ...options }: BootstrapOptions): IdentityOpt
  * The same on all nodes that are given the same members, partitions and replication factor. Nodes
  * with other options refuse each other.
  */
-function clusterIdOf({ cluster, partitions, replicationFactor, mirrorFrom }: BootstrapOptions): string {
+export function clusterIdOf({ cluster, partitions, replicationFactor, mirrorFrom }: BootstrapOptions): string {
   const members = cluster.map(({ nodeId, host, port }) => `${nodeId}=${host}:${port}`).join(',');
   const text = `${members} ${partitions || DEFAULT_PARTITIONS} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
   // A founder without --mirror-from would take writes in the partitions that it leads.

@@ -27,6 +27,10 @@ export interface NodeOptions
   readonly peerPort: number;
   /** The host name by which peers reach this node. '' means `host`. */
   readonly advertiseHost: string;
+  /** All nodes that the cluster should have, including this node. Replaces `cluster` and `join`. */
+  readonly discover?: BootstrapOptions['cluster'];
+  /** Makes a start fail that still waits for the nodes of `discover`. */
+  readonly stopSignal?: AbortSignal | undefined;
   /** Returns the port of the binary protocol, or 0 until that port is open. */
   readonly clientPort: () => number;
   readonly maxValueBytes: number;

@@ -45,6 +45,7 @@ import { ResumedWatches } from '../../database/watch/resumed-watches.js';
 import { Watches } from '../../database/watch/watches.js';
 import { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
 import { claimIdentity } from './claim-identity.js';
+import { withDiscovered } from './discover-options.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { enterFirstKey } from './keys-in-use.js';
 import { openLocalNode, type LocalNode } from './local-node.js';
@@ -99,7 +100,8 @@ interface NodeContext
  * the other nodes. No other process may use the data directory. Rejects with `configuration` if the
  * directory does not fit the options.
  */
-export async function openNode(options: NodeOptions): Promise<Node> {
+export async function openNode(given: NodeOptions): Promise<Node> {
+  const options = given.discover === undefined ? given : await withDiscovered(given);
   const { host, advertiseHost, peerPort, dataDir, encryptionKeys, tuning } = options;
   const disk = options.disk.blocking;
   const claimed = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });

@@ -117,6 +117,8 @@ export function ownAddress(
  * their new addresses. `--join` does not say whose address it is, so its addresses are used only while this node is
  * connected to no peer.
  */
-function configuredAddresses({ cluster, join }: NodeOptions, nodeId: string, isAlone: boolean): readonly PeerAddress[] {
+function configuredAddresses(options: NodeOptions, nodeId: string, isAlone: boolean): readonly PeerAddress[] {
+  const { cluster, join, discover = [] } = options;
+  if (discover.length > 0) return discover.filter((member) => member.nodeId === nodeId);
   return isAlone && join.length > 0 ? join : cluster.filter((member) => member.nodeId === nodeId);
 }

@@ -245,7 +245,7 @@ export class MirrorService implements Service {
     const parted = this.#role.state.divergence ?? this.#role.jobHold.reason;
     const problem = parted ?? this.#noWatermarkRefusal()?.message ?? this.stalenessRefusal()?.message ?? null;
     const check = { name: 'mirror', ok: problem === null, detail: problem ?? 'has a copy of its source' };
-    return { ready: readiness.ready && check.ok, checks: [...readiness.checks, check] };
+    return { ...readiness, ready: readiness.ready && check.ok, checks: [...readiness.checks, check] };
   }
 
   status(): NodeStatus {

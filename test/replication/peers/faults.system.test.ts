@@ -284,7 +284,8 @@ test('a node that has moved is called where it says that it is, and no other nod
   await world.settle(moved.transport.listen(moved.listeners));
   await world.within(1000, () => moved.transport.isUp('a'));
   await world.scheduler.runFor(10_000);
-  assert.ok(!a.transport.isUp('b') && a.warned('wrong_node'));
+  assert.ok(a.warned('wrong_node'));
+  assert.ok(a.transport.isUp('b'), 'the node is reached at the address from which it has connected');
   assert.ok(a.transport.isUp('c') && c.transport.isUp('a'));
 
   advertised = { host: 'b2', port: PEER_PORT };

@@ -4,7 +4,7 @@ import type { MemberEntry } from '../../../base/cluster-json.js';
 import type { NodeChange } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { NotServingError } from '../../exit-code.js';
+import { NotServingError, UsageError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 
@@ -49,9 +49,9 @@ Examples:
   add('undrain <node>', 'let a drained node hold data again').action((id: string, options: Options) =>
     change(terminal, options, { id, state: 'active' }),
   );
-  add('remove <node>', 'move all data to other nodes, then remove the node from the cluster')
+  add('remove <node...>', 'move all data to other nodes, then remove the nodes from the cluster')
     .option('--no-wait', 'return before the data has moved')
-    .action((id: string, options: Options) => remove(terminal, options, id));
+    .action((ids: string[], options: Options) => remove(terminal, options, ids));
   add('lead <node> <partition>', 'make a node the leader of a partition; it must have a voting replica').action(
     (id: string, partition: string, options: Options) => lead(terminal, options, id, partition),
   );
@@ -73,22 +73,29 @@ async function lead(terminal: Terminal, options: Options, node: string, partitio
   );
 }
 
-async function remove(terminal: Terminal, options: Options, id: string): Promise<void> {
-  const { nodeId } = await callManagement(options, calls.getCluster);
-  let { nodes } = await callManagement(options, calls.removeNode(id));
+async function remove(terminal: Terminal, options: Options, given: readonly string[]): Promise<void> {
+  const { nodeId, members } = await callManagement(options, calls.getCluster);
+  let nodes: readonly MemberEntry[] = members?.nodes ?? [];
+  const isMember = (id: string): boolean => nodes.some((node) => node.id === id);
+  // A misspelled name comes first, so that it fails before any node begins to leave.
+  const ids = [...new Set([...given.filter((id) => !isMember(id)), ...given])];
+  if (ids.length > 1 && ids.includes(nodeId)) {
+    throw new UsageError(`to remove several nodes, expected --management of a node that stays, found ${nodeId}`);
+  }
+  for (const id of ids) ({ nodes } = await callManagement(options, calls.removeNode(id)));
   if (options.wait !== false) {
-    say(terminal, `moving the data of ${id} to other nodes; Ctrl-C does not stop this`);
-    while (nodes.some((node) => node.id === id)) {
+    say(terminal, `moving the data of ${ids.join(', ')} to other nodes; Ctrl-C does not stop this`);
+    while (ids.some(isMember)) {
       await after(POLL_MS);
       try {
         nodes = (await callManagement(options, calls.getCluster)).members!.nodes;
       } catch (error) {
-        if (!(error instanceof NotServingError) || nodeId !== id) throw error;
+        if (!(error instanceof NotServingError) || !ids.includes(nodeId)) throw error;
         // A node ends its process when it has left. So if the leaving node stops responding, it has left.
-        nodes = nodes.filter((node) => node.id !== id);
+        nodes = nodes.filter((node) => node.id !== nodeId);
       }
     }
-    say(terminal, `${id} has left the cluster`);
+    for (const id of ids) say(terminal, `${id} has left the cluster`);
   }
   await show(terminal, options, nodes);
 }

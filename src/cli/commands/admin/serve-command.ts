@@ -25,7 +25,7 @@ type Options = Readonly<Record<string, string | undefined>>;
 
 const DEFINITIONS: readonly OptionDefinition[] = Object.values(OPTIONS);
 /** These flags list the nodes of one cluster. A repeated flag replaces the list, so that two clusters are never mixed. */
-const CLUSTER_FLAGS = ['cluster', 'join', 'mirror-from'];
+const CLUSTER_FLAGS = ['cluster', 'join', 'discover', 'mirror-from'];
 
 export function defineServe(serve: Command, terminal: Terminal): void {
   serve.option('--config <file>', 'a YAML file with the options below, named as the flags [env: CAIRN_CONFIG]');
@@ -117,7 +117,19 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
     logger.warn({ nodeId: config.nodeId }, 'this node was removed from its cluster and stops');
     process.emit('SIGTERM');
   };
-  node = await startNode(config, logger, end, onRemoved, { machine, output, encryptionKeys });
+  const stop = new AbortController();
+  void signal.then(() => stop.abort());
+  try {
+    node = await startNode(config, logger, end, onRemoved, {
+      machine,
+      output,
+      encryptionKeys,
+      stopSignal: stop.signal,
+    });
+  } catch (error) {
+    if (error !== stop.signal.reason) throw error;
+    return logger.info('stopped');
+  }
   if (isAuditLogRenamed) node.reopenAuditLog();
   const stopWaiting = announce({ config, node, logger, isTerminal: process.stdout.isTTY });
   await signal;

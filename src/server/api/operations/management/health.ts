@@ -1,3 +1,4 @@
+import type { Readiness } from '../../../../database/service/service.js';
 import { answerLater } from '../../http/exchange.js';
 import { writeJson } from '../../http/response/answer.js';
 import { described, object, parameter, string, type Schema } from '../openapi-parts.js';
@@ -24,14 +25,20 @@ export const HEALTH = managementOperation(
     path: '/readyz',
     right: 'anybody',
     operationId: 'readyz',
-    parameters: [{ ...parameter('verbose', 'list every check', string), allowEmptyValue: true }],
+    parameters: [
+      { ...parameter('verbose', 'list every check', string), allowEmptyValue: true },
+      {
+        ...parameter('caughtUp', 'also require that all replicas of this node have caught up', string),
+        allowEmptyValue: true,
+      },
+    ],
     responses: {
       200: described('can serve', status('ready')),
       503: described('draining or unable to serve', status('not ready')),
     },
     isUnlimited: true,
     handle(target, _request, query, { service }) {
-      const { ready, checks } = service.readiness();
+      const { ready, checks } = query.has('caughtUp') ? withReplicaCheck(service.readiness()) : service.readiness();
       const shown = query.has('verbose') ? checks : checks.filter(({ ok }) => !ok);
       const body = { status: ready ? 'ready' : 'not ready', nodeId: service.nodeId };
       writeJson(target, shown.length > 0 ? { ...body, checks: shown } : body, ready ? 200 : 503);
@@ -51,3 +58,10 @@ export const HEALTH = managementOperation(
       ),
   },
 );
+
+/** A node that only forwards requests is ready, but a rolling restart must not stop the next node yet. */
+function withReplicaCheck({ ready, checks, laggingReplicas = 0 }: Readiness): Readiness {
+  const ok = laggingReplicas === 0;
+  const detail = ok ? 'caught up' : `${laggingReplicas} replicas hear no leader, or are catching up`;
+  return { ready: ready && ok, checks: [...checks, { name: 'replicas', ok, detail }] };
+}

@@ -1,0 +1,66 @@
+// Both ends of a `join` connection that carries only the hellos. A node with an empty data directory learns from such a
+// hello whether another node belongs to a cluster. A running node responds through incoming-link.ts.
+
+import { decodePeerFrame, type HelloFields, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Connection } from '../../ports/network.js';
+import { checkHello, helloFields, type PeerIdentity, type PeerSelf } from './handshake.js';
+import { DEFAULT_PEER_LIMITS } from './limits.js';
+import { PeerSocket } from './peer-socket.js';
+
+const HELLO_TIMEOUT_MS = 5000;
+
+export type PeerHello = PeerIdentity & Pick<PeerSelf, 'clusterId'>;
+
+/** Resolves with the hello of node `nodeId`, or with the reason why there is none. Closes the connection. */
+export async function requestHello(
+  connection: Connection,
+  clock: Clock,
+  self: PeerSelf,
+  nodeId: string,
+): Promise<PeerHello | string> {
+  const { socket, received } = awaitHello(connection, clock);
+  socket.writeFields({ hello: helloFields(self, nodeId, 'join') });
+  const hello = await received;
+  socket.destroy('the hellos are exchanged');
+  if (typeof hello === 'string') return hello;
+  const peer = checkHello(hello, self, socket.certifiedNodes, nodeId);
+  return 'code' in peer ? peer.text : { ...peer, clusterId: hello.clusterId ?? '' };
+}
+
+/** Responds to `requestHello`, and rejects every other connection. */
+export async function respondWithHello(connection: Connection, clock: Clock, self: PeerSelf): Promise<void> {
+  const { socket, received } = awaitHello(connection, clock);
+  const hello = await received;
+  if (typeof hello === 'string') return;
+  const peer = checkHello(hello, self, socket.certifiedNodes);
+  if ('code' in peer) socket.refuse(peer);
+  else if (peer.purpose === 'join') socket.finish({ hello: helloFields(self, peer.nodeId, 'join') }, 'responded');
+  else socket.refuse({ code: 'not_admitted', text: `node "${self.nodeId}" has an empty data directory` });
+}
+
+/** `received` resolves with the first frame's hello, or with the reason why the socket has closed. */
+function awaitHello(
+  connection: Connection,
+  clock: Clock,
+): { readonly socket: PeerSocket; readonly received: Promise<HelloFields | string> } {
+  let resolve: (result: HelloFields | string) => void;
+  const received = new Promise<HelloFields | string>((settle) => (resolve = settle));
+  const timer = clock.setTimer(HELLO_TIMEOUT_MS, () => socket.destroy(`no hello within ${HELLO_TIMEOUT_MS} ms`));
+  const take = ({ hello, refusal }: PeerFrameFields): void =>
+    hello ? resolve(hello) : socket.destroy(refusal?.text ?? 'expected a hello, found another frame');
+  const socket: PeerSocket = new PeerSocket(connection, clock, DEFAULT_PEER_LIMITS, {
+    received(frames) {
+      try {
+        if (frames.next()) take(decodePeerFrame(frames.bytes, frames.start, frames.end));
+      } catch (error) {
+        socket.destroy((error as Error).message);
+      }
+    },
+    closed(reason) {
+      timer.cancel();
+      resolve(reason);
+    },
+  });
+  return { socket, received };
+}
