@@ -3,6 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
 import type { ExternalIssuer } from './database/access/external-issuer.js';
+import { passwordProblem } from './database/access/logins.js';
 import type { NodeOptions } from './server/node/node-options.js';
 import { AuditLog } from './server/observability/audit-log.js';
 import { LOOP_DELAY_RESOLUTION_MS, LoopDelaySummary } from './server/observability/loop-delay.js';
@@ -46,6 +47,7 @@ import { NodeTls } from './platform/network/node-tls.js';
 import { PiscinaExecutor } from './platform/threads/piscina-executor.js';
 import { NodePluginProcesses } from './platform/plugins/plugin-process.js';
 import { probeHandles } from './platform/network/plain-sockets.js';
+import { readPasswordFile } from './platform/secrets/password-file.js';
 import { readNodeKeys } from './platform/secrets/read-keys.js';
 import { NodeSinks } from './platform/sinks/node-sinks.js';
 import { ThrottledWarnings } from './replication/peers/throttled-warnings.js';
@@ -124,6 +126,7 @@ export async function startNode(
   await checkPorts(config);
   const keys = encryptionKeys ?? (await readNodeKeys(config, (text) => logger.warn({}, text)));
   const options = { ...config, mirrorFrom: await mirrorFromOf(config), ...(keys && { encryptionKeys: keys }) };
+  const adminPassword = adminPasswordOf(config);
   const clock = new NodeClock();
   const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
   const plugins = pluginsOf(config, tls, clock, logger);
@@ -229,6 +232,7 @@ export async function startNode(
       plugins,
       passwords: new Argon2Passwords(),
       directoryToken,
+      adminPassword,
       metrics,
       loopDelay,
       historyLoopDelay,
@@ -254,6 +258,15 @@ export async function startNode(
     await closeAll();
     throw error;
   }
+}
+
+/** Undefined without --admin-password-file. Throws CairnError 'configuration' if the file has no valid password. */
+function adminPasswordOf({ adminPasswordFile }: Config): string | undefined {
+  if (adminPasswordFile === '') return undefined;
+  const password = readPasswordFile(adminPasswordFile, '--admin-password-file');
+  const problem = passwordProblem(password);
+  if (problem !== null) throw new CairnError('configuration', `--admin-password-file: ${problem}`);
+  return password;
 }
 
 /** Undefined without `--mirror-from`. Rejects with `configuration` if the token or the CA can't be read. */

@@ -28,6 +28,13 @@ export interface Certified {
   readonly certificateProblem?: string;
 }
 
+/** In `certifiedNodes`, this stands for every node of the cluster. */
+export const ANY_NODE = '*';
+
+export function certifiesNode(certifiedNodes: readonly string[], nodeId: string): boolean {
+  return certifiedNodes.includes(nodeId) || certifiedNodes.includes(ANY_NODE);
+}
+
 export interface Connection extends Certified {
   /** `host:port` of the other end, for messages. */
   readonly peer: string;

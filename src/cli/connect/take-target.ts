@@ -48,6 +48,18 @@ export async function takeTarget(command: Command, terminal: Terminal): Promise<
   if (target?.name === undefined) takeToken(command, terminal);
   else takeContext(command, terminal, target);
   if (target !== null) await takeAddresses(command, target, needed);
+  if (target?.where === 'CAIRN_URL') await takeAdminLogin(command, terminal, target);
+}
+
+/** The password goes only to CAIRN_URL, and only if the command has no other credential. */
+async function takeAdminLogin(command: Command, terminal: Terminal, { context, where }: Target): Promise<void> {
+  const file = terminal.environment['CAIRN_ADMIN_PASSWORD_FILE'];
+  const hasCredential = ['token', 'tlsCert'].some((option) => command.getOptionValue(option) !== undefined);
+  if (!file || hasCredential || !has(command, 'tokenFile') || command.name() === 'init') return;
+  const options = command.opts<TlsOptions & { timeoutMs: number }>();
+  const http = parseUrls(context.url, where, options.tlsCa !== undefined)[0]!.origin;
+  const { logInAsAdmin } = await import('./admin-login.js');
+  command.setOptionValue('token', await logInAsAdmin({ ...options, http }, file));
 }
 
 function has(command: Command, name: string): boolean {

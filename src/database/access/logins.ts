@@ -170,12 +170,16 @@ export class Logins {
 
   /** Rejects with `invalid_request` for a password that is too easy to guess. */
   async hash(password: string): Promise<string> {
-    const { length } = password;
-    if (length < 8 || length > MAX_PASSWORD_BYTES) {
-      throw invalidRequest(`password: expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`);
-    }
+    const problem = passwordProblem(password);
+    if (problem !== null) throw invalidRequest(`password: ${problem}`);
     return this.#passwords.hash(password);
   }
+}
+
+/** Returns why the text cannot be a new password, or null. */
+export function passwordProblem({ length }: string): string | null {
+  if (length >= 8 && length <= MAX_PASSWORD_BYTES) return null;
+  return `expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`;
 }
 
 function manyLogins(): CairnError {

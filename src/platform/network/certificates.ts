@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { createSecureContext, TLSSocket, type DetailedPeerCertificate } from 'node:tls';
 import { CairnError } from '../../base/errors.js';
-import type { Certified } from '../../ports/network.js';
+import { ANY_NODE, type Certified } from '../../ports/network.js';
 import { decodeAsciiFormat } from '../disk/user-text.js';
 
 export interface CertificateFiles {
@@ -22,6 +22,8 @@ export interface Credentials {
 }
 
 const NODE_NAME = /(?:^|, )URI:cairn:node:([A-Za-z0-9._-]+)(?=,|$)/g;
+/** All nodes may share a certificate with this name. Helm can write no URI, and no public CA signs `.invalid`. */
+const SHARED_NAME = /(?:^|, )DNS:nodes\.cairn\.invalid(?=,|$)/;
 const USER_NAME = /(?:^|, )URI:cairn:user:([A-Za-z0-9._@-]+)(?=,|$)/g;
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 const MAX_CHAIN_LENGTH = 8;
@@ -55,6 +57,7 @@ export function nodeUri(nodeId: string): string {
 
 /** The nodes that may use the certificate. */
 export function nodesOf(certificate: X509Certificate): string[] {
+  if (SHARED_NAME.test(certificate.subjectAltName ?? '')) return [ANY_NODE];
   return Array.from((certificate.subjectAltName ?? '').matchAll(NODE_NAME), (match) => match[1]!);
 }
 

@@ -1,6 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { LogFields, Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
+import { certifiesNode } from '../../ports/network.js';
 import type { NodeGrpcOptions } from '../grpc/node-grpc.js';
 import { Certificates } from './certificates.js';
 import type { NodeNetworkOptions } from './node-network.js';
@@ -159,14 +160,14 @@ export class NodeTls {
   }
 
   #canHavePeers(nodes: readonly string[]): boolean {
-    return this.#options.tlsCa !== '' && nodes.includes(this.#options.nodeId);
+    return this.#options.tlsCa !== '' && certifiesNode(nodes, this.#options.nodeId);
   }
 
   /** `nodes`: whom the certificate of `--tls-cert` names. */
   #mustFit(nodes: readonly string[]): void {
     const { nodeId, peerTls } = this.#options;
     if (peerTls === 'off' || this.#canHavePeers(nodes)) return;
-    if (nodes.length > 0 && !nodes.includes(nodeId)) {
+    if (nodes.length > 0 && !certifiesNode(nodes, nodeId)) {
       const found = `found one for ${nodes.join(', ')}; \`cairn cert node ${nodeId}\` makes one`;
       throw new CairnError('configuration', `--tls-cert: expected a certificate for node ${nodeId}, ${found}`);
     }
@@ -176,7 +177,7 @@ export class NodeTls {
   /** Describes what a single node lacks to become part of a cluster. */
   #needs(nodes: readonly string[]): string {
     const { nodeId } = this.#options;
-    if (nodes.includes(nodeId))
+    if (certifiesNode(nodes, nodeId))
       return '--tls-cert: in a cluster, expected --tls-ca too, by which nodes know each other, found none';
     return (
       `--tls-cert: in a cluster, expected a certificate for node ${nodeId}, found one for no node. ` +

@@ -1,6 +1,7 @@
 import type { Revision } from '../../base/times.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.js';
+import { certifiesNode } from '../../ports/network.js';
 import { FORMAT_1_MAJOR, format1Problem } from './format-1-peer.js';
 import type { Refusal } from './refusal.js';
 
@@ -95,7 +96,7 @@ export function checkHello(
   if (!nodeId || !incarnation || nodeId.length > MAX_ID_CHARS || incarnation.length > MAX_ID_CHARS) {
     return { code: 'protocol', text: `expected a node id and an incarnation of 1 to ${MAX_ID_CHARS} characters` };
   }
-  if (certifiedNodes?.includes(nodeId) === false) {
+  if (certifiedNodes !== undefined && !certifiesNode(certifiedNodes, nodeId)) {
     const found = certifiedNodes.length === 0 ? 'one for no node' : `one for ${certifiedNodes.join(', ')}`;
     return { code: 'certificate', text: `expected a certificate for node ${nodeId}, found ${found}` };
   }

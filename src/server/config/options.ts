@@ -357,6 +357,10 @@ export const OPTIONS = {
     parse: trueOrFalse,
     isSwitch: true,
   },
+  adminPasswordFile: optionalFile(
+    'admin-password-file',
+    'instead of `cairn init`: if the cluster has no users, create the administrator admin with the password in this file',
+  ),
   authMaxAgeMs: {
     flag: 'auth-max-age',
     placeholder: '<duration>',

@@ -1,3 +1,4 @@
+import { createFirstAdministrator } from '../../database/access/first-administrator.js';
 import { Logins } from '../../database/access/logins.js';
 import { RateLimits, type RateLimit } from '../../database/access/rate-limits.js';
 import { LeaseBrowser } from '../../database/etcd/leases/lease-browser.js';
@@ -84,6 +85,8 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly etcd: { readonly port: number; readonly grpc: Grpc } | null;
   readonly passwords: Passwords;
   readonly directoryToken: DirectoryToken;
+  /** The password of the first administrator, from --admin-password-file. */
+  readonly adminPassword?: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -157,6 +160,12 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     plugins?.close();
     for (const part of open.splice(0).reverse()) part.close();
   };
+  if (options.adminPassword !== undefined) {
+    const password = options.adminPassword;
+    const onCreated = (): void => options.directoryToken.used();
+    const attempts = createFirstAdministrator({ host: groups, clock, logger, access, logins, password, onCreated });
+    open.push({ close: () => attempts.cancel() });
+  }
   try {
     const http = await startHttpServer({
       ...common,
