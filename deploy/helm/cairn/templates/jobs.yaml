@@ -1,0 +1,42 @@
+{{/* The etcd keyspace and the backup are settings of the cluster. Their commands are safe to repeat. */}}
+{{- $commands := dict }}
+{{- if .Values.etcd.enabled }}
+{{- $_ := set $commands "etcd" (list "etcd" "enable") }}
+{{- end }}
+{{- with .Values.backup.target }}
+{{- $_ := set $commands "backup" (concat (list "backup" "start" .) $.Values.backup.options) }}
+{{- end }}
+{{- range $job, $args := $commands }}
+{{- with $ }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "cairn.name" . }}-{{ $job }}
+  labels: {{- include "cairn.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  # The command fails until the nodes are ready.
+  backoffLimit: 10
+  template:
+    metadata:
+      labels: {{- include "cairn.labels" . | nindent 8 }}
+    spec:
+      {{- include "cairn.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: cairn
+          {{- include "cairn.container" . | nindent 10 }}
+          args: {{ toJson $args }}
+          resources: { requests: { cpu: 50m }, limits: { memory: 256Mi } }
+          env:
+            - { name: CAIRN_URL, value: "{{ include "cairn.scheme" . }}://{{ include "cairn.clientHost" . }}:8080" }
+          {{- if not .Values.insecure }}
+            {{- include "cairn.adminEnv" . | nindent 12 }}
+          volumeMounts: {{- include "cairn.secretMounts" . | nindent 12 }}
+      volumes: {{- include "cairn.secretVolumes" . | nindent 8 }}
+          {{- end }}
+{{- end }}
+{{- end }}
