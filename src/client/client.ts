@@ -66,6 +66,7 @@ import type {
   QueryOptions,
   FilteredWatchOptions,
 } from './query-types.js';
+import type { Projected } from './typed-query.js';
 import { filterText } from './filter-text.js';
 import { aggregateAnswer, explanationOf, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
@@ -379,6 +380,10 @@ export class BinaryClient {
 
   /** With `keysOnly` the items of a query have no values. */
   query(options: QueryOptions & { readonly keysOnly: true }): AsyncGenerator<KeyItem, void, undefined>;
+  /** With `fields` the values have only the listed members, so every member of `T` becomes optional. */
+  query<T = unknown>(
+    options: QueryOptions & { readonly fields: readonly string[] },
+  ): AsyncGenerator<RangeItem<Projected<T>>, void, undefined>;
   /**
    * Yields the JSON values under a prefix that match a filter, all from one snapshot. A query works without an index,
    * and uses an index if that is faster.

@@ -89,7 +89,7 @@ export type {
   PatchManyOptions,
   QueryOptions,
 } from './query-types.js';
-export type { FilterOf, PathOf, QueryOf, SortOf } from './typed-query.js';
+export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
 export type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 export type {
   BatchOperation,

@@ -106,8 +106,21 @@ export type FilterOf<T> =
  * const newest: QueryOf<Order> = { prefix: 'order:', filter: { status: 'paid' }, sort: ['-createdAt'] };
  * for await (const { value } of cairn.query<Order>(newest)) console.log(value.total);
  */
-export interface QueryOf<T> extends Omit<QueryOptions, 'filter' | 'sort' | 'fields'> {
+export type QueryOf<T> = FilterAndSortOf<T> & FieldsOf<T>;
+
+interface FilterAndSortOf<T> extends Omit<QueryOptions, 'filter' | 'sort' | 'fields'> {
   readonly filter?: FilterOf<T>;
   readonly sort?: readonly SortOf<T>[];
-  readonly fields?: readonly PathOf<T>[];
 }
+
+/** The compiler narrows a union on assignment, so `query` can tell whether an annotated variable has `fields`. */
+type FieldsOf<T> = { readonly fields?: never } | { readonly fields: readonly PathOf<T>[] };
+
+/** A value of type `T` from a query with `fields`. Any member may be missing, at any depth. */
+export type Projected<T> = unknown extends T
+  ? T
+  : T extends Scalar
+    ? T
+    : T extends readonly unknown[]
+      ? Projected<T[number]>[]
+      : { [Name in keyof T]?: Projected<T[Name]> };

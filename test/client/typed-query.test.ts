@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { filterText } from '../../src/client/filter-text.js';
+import type { CairnClient } from '../../src/client/index.js';
 import type { Filter, QueryOptions } from '../../src/client/query-types.js';
 import type { FilterOf, QueryOf } from '../../src/client/typed-query.js';
 import { parseFilterText } from '../../src/encoding/json/filter/parse-filter.js';
@@ -73,6 +74,26 @@ const untyped: FilterOf<unknown> = { any: 1, $or: [{ path: 2 }] };
 
 export const optionsOfCalls: QueryOptions[] = [query, { prefix: '', filter: { stauts: 'paid' } }];
 export const optionsOfGenericCode = <T>(options: QueryOf<T>): QueryOptions => options;
+
+export async function readProjections(
+  cairn: CairnClient,
+  options: QueryOptions,
+  use: (n: number) => void,
+): Promise<void> {
+  for await (const { value } of cairn.query<Order>({ prefix: '', fields: ['items.sku'] })) {
+    // @ts-expect-error The member may be missing.
+    use(value.total);
+    // @ts-expect-error The member of an element may be missing.
+    value.items?.forEach(({ count }) => use(count));
+    value.tags?.forEach((tag) => use(tag.length));
+  }
+  const projection: QueryOf<Order> = { prefix: '', fields: ['status'] };
+  // @ts-expect-error The annotation does not hide the projection.
+  for await (const { value } of cairn.query<Order>(projection)) use(value.total);
+  const whole: QueryOf<Order> = { prefix: '' };
+  for await (const { value } of cairn.query<Order>(whole)) use(value.total);
+  for await (const { value } of cairn.query<Order>(options)) use(value.total);
+}
 
 test('a node accepts the filters that the compiler accepts', () => {
   const filters: Filter[] = [...valid, counter, untyped];
