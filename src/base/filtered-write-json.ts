@@ -21,8 +21,6 @@ export interface FilteredWriteResult {
   readonly failures: readonly KeyFailure[];
   /** The revision at which the run began. All writes of the run have higher revisions. */
   readonly revision: number;
-  /** Probable mistakes in the request. Absent if there are none. */
-  readonly warnings?: readonly string[];
 }
 
 /** The counts cover one step of a run. */

@@ -21,6 +21,5 @@ export function withStep(total: FilteredWriteResult, step: FilteredWriteResult):
     failed: total.failed + step.failed,
     failures: [...total.failures, ...step.failures].slice(0, MAX_KEPT_FAILURES),
     revision: step.revision,
-    ...(step.warnings && { warnings: step.warnings }),
   };
 }

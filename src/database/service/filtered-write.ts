@@ -54,7 +54,6 @@ interface Page {
   readonly items: readonly Match[];
   readonly revision: Revision;
   readonly cursor?: string;
-  readonly warnings?: readonly string[];
 }
 
 /** Bounds the memory for large values, and the delay of other clients' writes. */
@@ -86,7 +85,7 @@ export class FilteredWriteStep {
   }
 
   async run(): Promise<StepResult> {
-    const { items, cursor, warnings, revision: readTimestamp } = await this.#readPage();
+    const { items, cursor, revision: readTimestamp } = await this.#readPage();
     const { unchangedSince, isDry, position } = this.#request;
     if ((unchangedSince ?? 0) > readTimestamp) {
       throw invalidRequest(`ifUnchangedSince: expected a revision of the past, found ${unchangedSince}`);
@@ -100,14 +99,7 @@ export class FilteredWriteStep {
     const revision = position?.revision ?? readTimestamp;
     const isLast = cursor === undefined && counts.matched === items.length;
     const next = isLast ? null : { revision, lastKey: keyOf(items[counts.matched - 1]!) };
-    return {
-      ...counts,
-      failures: this.#failures,
-      revision,
-      lastRevision: this.#lastRevision,
-      next,
-      ...(warnings && { warnings }),
-    };
+    return { ...counts, failures: this.#failures, revision, lastRevision: this.#lastRevision, next };
   }
 
   async #readPage(): Promise<Page> {

@@ -98,3 +98,19 @@ test('an interrupted step reports an unknown outcome, and ifUnchangedSince repea
   assert.deepEqual([changed, skipped], [1, 4]);
   assert.equal((await keysWith(world, { log: { $size: 1 } })).length, 5);
 });
+
+test("MongoDB's spellings of positions and updates are rejected, because they would damage every value", () => {
+  const parse = (members: object) => (): unknown => {
+    const body = Buffer.from(JSON.stringify({ prefix: '', filter: {}, ...members }));
+    return parseFilteredWrite('patch' in members ? 'patch' : 'delete', body);
+  };
+  for (const path of ['loc.0', '/loc/0', 'loc[0]']) {
+    assert.throws(parse({ filter: { [path]: { $ne: 5 } } }), /Write \$\.loc\[0\] for the position/);
+    assert.throws(parse({ ...APPEND, filter: { $or: [{ n: 1 }, { [path]: null }] } }), { code: 'invalid_query' });
+  }
+  assert.throws(parse({ patch: { 'address.city': 'Rome' } }), /dotted path/);
+  assert.throws(parse({ patch: { stats: { views: { $inc: 1 } } } }), /update operator/);
+  assert.doesNotThrow(parse({ filter: { '$.loc[0]': 1, '$.loc["0"]': 1, 'sales.2026': 1 } }));
+  assert.doesNotThrow(parse({ patch: { at: { $date: '2026' }, hosts: { 'a.example': 1 } } }));
+  assert.doesNotThrow(parse({ patch: [{ op: 'add', path: '/a.b', value: { $inc: 1 } }] }));
+});

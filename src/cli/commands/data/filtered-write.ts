@@ -2,7 +2,7 @@
 
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult } from '../../../client/index.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { printable, say, warn, writeRecord, type Terminal } from '../../terminal/output.js';
+import { printable, say, writeRecord, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { confirm, requireYesOrTerminal } from '../../terminal/questions.js';
 import { withSelection, type SelectionFlags } from './query-options.js';
@@ -30,8 +30,7 @@ export async function writeByFilter(
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
     const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
     const counted = await send({ dryRun: true });
-    const { matched, skipped, revision, warnings = [] } = counted;
-    for (const warning of warnings) warn(terminal, printable(warning));
+    const { matched, skipped, revision } = counted;
     if (flags.dryRun) return writeRecord(terminal, flags.output, { matched, skipped, revision });
     // There is nothing to confirm, so the command must not change keys that match a moment later.
     if (matched === skipped) return report(terminal, counted, flags);

@@ -57,7 +57,6 @@ const STEP = object(
     revision: { ...revision, description: 'at which the first step began' },
     lastRevision: { ...revision, description: 'includes all writes of this step' },
     cursor: string,
-    warnings: { ...array(string), description: 'probable mistakes in the filter' },
   },
   ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],
 );

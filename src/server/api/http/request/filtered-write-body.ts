@@ -1,7 +1,8 @@
 // The bodies of POST /query/patch and POST /query/delete. The binary protocol carries the same JSON.
 
 import type { FilteredWrite } from '../../../../database/service/filtered-write.js';
-import type { FilterNode } from '../../../../encoding/json/filter/filter.js';
+import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
+import { positionWarnings } from '../../../../encoding/json/filter/position-warnings.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
@@ -20,6 +21,8 @@ const STEP_KEYS = 5000;
 const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
 const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'ttl'];
 const DELETE_ALL = 'To delete all keys with a prefix, use a range delete';
+/** MongoDB's update operators. Other nested names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
+const UPDATE_OPERATOR = /^\$(?:set|unset|inc|mul|min|max|rename|currentDate|push|pop|pull|pullAll|addToSet)$/;
 
 export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): FilteredWriteRequest {
   const members = readRequest(body).object(kind === 'patch' ? PATCH_MEMBERS : DELETE_MEMBERS);
@@ -27,6 +30,9 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): Filtered
   const query = queryOf(members);
   // JSON.stringify turns {status: undefined} into {}.
   if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
+  // {"loc.0":{"$ne":5}} matches every array. A warning, as for a query, would arrive after the writes.
+  const [ambiguity] = positionWarnings(pathsOfFilter(query.filter));
+  if (ambiguity !== undefined) throw filter.refusal(ambiguity);
   const change = kind === 'patch' ? parsePatch(members) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
   const isDry = members.get('dryRun')?.flag() ?? false;
@@ -50,7 +56,7 @@ function isUnconditional(filter: FilterNode): boolean {
 function parsePatch(members: Members): FilteredWrite['change'] {
   const expected = 'an object (a merge patch) or an array (a JSON patch)';
   const member = members.required('patch', `Give ${expected}`);
-  if (member.isObject) rejectUpdateOperators(member);
+  if (member.isObject) rejectUpdateSyntax(member, true);
   else if (!member.text.isArray(member.value)) throw member.wrong(expected);
   const patch = Buffer.from(sourceOf(member), 'utf8');
   const { isEmpty } = member.isObject ? new MergePatch(patch) : new JsonPatch(patch);
@@ -60,12 +66,22 @@ function parsePatch(members: Members): FilteredWrite['change'] {
   return { kind: 'patch', format: member.isObject ? 'merge' : 'json', patch, expiry };
 }
 
-/** As a merge patch, MongoDB's {"$set":{...}} would add a member named "$set" to every value. */
-function rejectUpdateOperators(patch: Member): void {
-  const operator = patch.entries('an object').find(([name]) => name.startsWith('$'));
-  if (operator === undefined) return;
-  const remedy = 'Write {"status":"late"} to set a member. To write a name that begins with "$", use a JSON patch';
-  throw operator[1].refusal('expected a merge patch, found an update operator', remedy);
+/**
+ * A merge patch takes names literally. MongoDB's {"$set":{...}} and {"a.b":1} would add such a member to every value,
+ * and {"n":{"$inc":1}} would overwrite every `n` with an object.
+ */
+function rejectUpdateSyntax(patch: Member, isTopLevel: boolean): void {
+  for (const [name, member] of patch.entries('an object')) {
+    if (isTopLevel ? name.startsWith('$') : UPDATE_OPERATOR.test(name)) {
+      const remedy = 'Write {"status":"late"} to set a member. To write a name that begins with "$", use a JSON patch';
+      throw member.refusal('expected a merge patch, found an update operator', remedy);
+    }
+    if (isTopLevel && name.includes('.')) {
+      const remedy = 'Write {"address":{"city":"Rome"}} for a nested member. For a name with a dot, use a JSON patch';
+      throw member.refusal('expected a member name in a merge patch, found a dotted path', remedy);
+    }
+    if (member.isObject) rejectUpdateSyntax(member, false);
+  }
 }
 
 /** 0 removes the expiry. */
