@@ -27,14 +27,16 @@ export function columnPaths(names: readonly string[], typed: readonly string[], 
     if (path.length === 1) return path;
     // A member can't hold both a cell and an object.
     const isTaken = names.some((other) => name.startsWith(`${other}.`));
-    if (objects.has(path[0]!) && !isTaken && !path.includes('') && !typed.includes(pointerTo(name))) {
+    const canNest = !isTaken && !path.includes('');
+    if (objects.has(path[0]!) && canNest && !typed.includes(pointerTo(name))) {
       warn(
         'nested',
         `${listOf([name])} is stored within the object ${listOf([path[0]!])}. To keep the dot in a member's name, write ${pointerTo(name)} in --key and --text`,
       );
       return path;
     }
-    if (!typed.includes(pointerTo(name))) warn('dotted', dottedNameWarning(name));
+    const remedy = canNest ? `. To nest it, pass --text ${listOf([name])}, or --json for a column of numbers` : '';
+    if (!typed.includes(pointerTo(name))) warn('dotted', dottedNameWarning(name) + remedy);
     return [name];
   });
 }

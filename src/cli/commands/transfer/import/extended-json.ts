@@ -24,6 +24,7 @@ const TYPES: ReadonlySet<string> = new Set([
   ...['$timestamp', '$regularExpression', '$minKey', '$maxKey', '$code', '$symbol', '$dbPointer', '$undefined'],
 ]);
 const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+const OBJECT_ID_CELL = /^ObjectId\(("?)(?<id>[\da-f]{24})\1\)$/;
 const DOLLAR = 0x24;
 
 /** Returns the function that applies `--extended-json` to an item, or null if there is nothing to do. */
@@ -44,6 +45,16 @@ export function extendedJsonStep({ extendedJson, key }: ReadOptions, source: Sou
     );
     return item;
   };
+}
+
+/** Applies `--extended-json` to a cell of a table, in which mongoexport writes an id as `ObjectId(...)`. */
+export function unwrappedCell(cell: string, { extendedJson }: ReadOptions, { warn }: Source): string {
+  const id = OBJECT_ID_CELL.exec(cell)?.groups!['id'];
+  if (id === undefined || extendedJson === 'keep') return cell;
+  if (extendedJson === 'unwrap') return id;
+  const remedy = '--extended-json unwrap stores only the id, and --extended-json keep silences this warning';
+  warn('ObjectId', `${cell} is stored with its wrapper. ${remedy}`);
+  return cell;
 }
 
 /** Returns the value of an item if it is valid JSON that may contain a wrapper. */

@@ -7,6 +7,7 @@ import { Spool } from '../spool.js';
 import { asJson, asText, ColumnType, type ToJson } from '../table/column-type.js';
 import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutOptions } from '../table/layout.js';
 import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
+import { unwrappedCell } from './extended-json.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { KeyTemplate } from './key-template.js';
 import { exportReader, hasKeyAndValue, isExport, keyValueReader, recordReader, type RowReader } from './table-rows.js';
@@ -29,11 +30,13 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
     if (layout === null) return await refuseUnlessEmpty(text, options);
     const reader = await readerOf(text, layout, template, source, options);
     const putOf = reader.with(await checkRows(text, layout, reader, source, options));
+    // The cells of Cairn's own export tell their types, so an unwrapped id of digits would become a number.
+    const unwrap = (cell: string): string => (reader.typed.length === 0 ? cell : unwrappedCell(cell, options, source));
     // The progress of the import follows `source.chunks`.
     for await (const rows of dataRows(source.again === null ? text() : source.chunks, layout, source)) {
       for (const row of rows) {
         if (row.line < options.fromLine) continue;
-        const operation = inRow(row, putOf);
+        const operation = inRow(row, (cells) => putOf(cells.map(unwrap)));
         yield { number: row.line, operation, bytes: operation.put.length + operation.bytes.length };
       }
     }

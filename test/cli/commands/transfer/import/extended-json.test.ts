@@ -53,3 +53,14 @@ test('the values of items are unwrapped too, and keep their expiry', async () =>
   const lines = (value: string): string => `{"key":"a","value":${value}}\n{"key":"b","value":${value},"ttl":9}\n`;
   assert.equal((await runCli(['import', '--dry-run', ...UNWRAP], lines('{"$numberInt":"1"}'))).out, lines('1'));
 });
+
+test('the warnings about a CSV file of mongoexport name the options that unwrap and nest its cells', async () => {
+  const id = '651122334455660718293841';
+  const table = `_id,address.city,loc.x\nObjectId(${id}),Bern,7\n`;
+  const command = ['import', '--dry-run', '--key', '{_id}'];
+  const plain = await runCli(command, table);
+  assert.match(plain.out, /"key":"ObjectId\(/);
+  assert.match(plain.err, /--text "address.city".*--extended-json unwrap/s);
+  const { out } = await runCli([...command, ...UNWRAP, '--text', 'address.city', '--json', 'loc.x'], table);
+  assert.deepEqual(JSON.parse(out), { key: id, value: { _id: id, address: { city: 'Bern' }, loc: { x: 7 } } });
+});
