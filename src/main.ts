@@ -88,6 +88,8 @@ export interface Surroundings {
   readonly encryptionKeys?: KeyList | undefined;
   /** Makes a start fail that still waits for the nodes of --discover. */
   readonly stopSignal?: AbortSignal;
+  /** The log goes to a terminal, where details would bury the node's addresses. */
+  readonly isTerminal?: boolean;
 }
 
 const VERSION = (
@@ -118,8 +120,9 @@ export async function startNode(
   logger: Logger,
   onFatal: (error: Error) => void,
   onRemoved: () => void,
-  { machine, output, encryptionKeys, stopSignal }: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
+  surroundings: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
 ): Promise<RunningNode> {
+  const { machine, output, encryptionKeys, stopSignal, isTerminal } = surroundings;
   const startedAtMs = Date.now();
   await prepareFastPaths(logger);
   const httpServer = chooseServer(config.httpServer, config.tlsCert !== '');
@@ -244,7 +247,8 @@ export async function startNode(
     open.push(() => served.close());
     clientPort = served.clientPort;
     const { description, reason, caveat } = httpServer;
-    logger.info({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
+    const level = isTerminal === true ? 'debug' : 'info';
+    logger[level]({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
     const help = 'With TLS: when the first certificate of this node expires, in seconds since 1970';
     metrics.gaugeOf('cairn_certificate_expiry_timestamp_seconds', help, () => (tls?.expiresAtMs ?? 0) / 1000);
     if (tls !== null) {

@@ -125,6 +125,7 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
       output,
       encryptionKeys,
       stopSignal: stop.signal,
+      isTerminal: process.stdout.isTTY,
     });
   } catch (error) {
     if (error !== stop.signal.reason) throw error;
