@@ -67,6 +67,8 @@ export const invalidQueries: QueryOf<Order>[] = [
   { prefix: '', sort: ['-totl'] },
   // @ts-expect-error The field is misspelled.
   { prefix: '', fields: ['adress'] },
+  // @ts-expect-error A field has no array position.
+  { prefix: '', fields: ['$.tags[0]'] },
 ];
 
 const counter: FilterOf<number> = { '': { $gt: 1 } };

@@ -1,10 +1,17 @@
 import { errorOrThrow } from '../../base/errors.js';
 import { parsePath, type Path } from '../../encoding/json/filter/path.js';
 import { positionWarnings } from '../../encoding/json/filter/position-warnings.js';
+import { JsonText } from '../../encoding/json/json-text.js';
+import { shortened } from '../../encoding/json/pointer.js';
+import { findUpdateSyntax } from '../../encoding/json/update-syntax.js';
 import { printable, warn, type Terminal } from '../terminal/output.js';
+
+/** Matches an object or a list in the position of a path, such as `{total: -1}` or `["total"]`. */
+export const JSON_INSTEAD_OF_PATH = /^\s*(?:\{|\[\s*["'])/;
 
 /** How other stores write lists, directions and wildcards, and what to write in Cairn. */
 const HABITS: readonly (readonly [RegExp, string])[] = [
+  [JSON_INSTEAD_OF_PATH, 'Write a plain path such as total instead of JSON. --sort=-total is descending'],
   [/,/, 'Give several paths one by one, without commas'],
   [/[: ](?:-?1|asc|desc)$/i, 'Leave out the direction: --sort=-path is descending, and an index serves both'],
   [/\[\*\]/, 'A path needs no wildcard: items.sku goes into each element of items'],
@@ -39,6 +46,14 @@ export function warnOfPositions(terminal: Terminal, texts: readonly string[]): v
 /** `filter` must be valid JSON. */
 export function warnOfFilterPositions(terminal: Terminal, filter: string): void {
   warnOfPositions(terminal, memberNames(JSON.parse(filter)));
+}
+
+/** `patch` must be valid JSON. */
+export function warnOfUpdateSyntax(terminal: Terminal, patch: Buffer): void {
+  const mistake = findUpdateSyntax(new JsonText(patch));
+  if (mistake === null) return;
+  const { where, found, remedy } = mistake;
+  warn(terminal, printable(`${shortened(where)} looks like ${found}, but a merge patch takes it as a name. ${remedy}`));
 }
 
 function memberNames(json: unknown): string[] {

@@ -238,7 +238,8 @@ export class QueryRun implements PageReader {
   /** Only the first page has warnings. */
   #warnings(): string[] | undefined {
     if (this.#cursor !== null) return undefined;
-    const warnings = positionWarnings(pathsOfRequest(this.#request));
+    const request = this.#request;
+    const warnings = positionWarnings(pathsOfRequest(request), request.kind === 'aggregate' ? [] : request.fields);
     return warnings.length === 0 ? undefined : warnings;
   }
 

@@ -1,8 +1,12 @@
 import type { Command } from 'commander';
-import { withNameOf } from '../../../client/errors.js';
-import type { TxnRequest } from '../../../client/index.js';
-import { parsePath } from '../../../encoding/json/filter/path.js';
-import { pointerTo } from '../../../encoding/json/pointer.js';
+import { ConflictError, withNameOf } from '../../../client/errors.js';
+import { JSON_TYPE } from '../../../client/fields.js';
+import type { CairnClient, RawEntry, TxnRequest } from '../../../client/index.js';
+import { parsePath, type PathStep } from '../../../encoding/json/filter/path.js';
+import { positionWarnings } from '../../../encoding/json/filter/position-warnings.js';
+import { findValue } from '../../../encoding/json/find.js';
+import { JsonText } from '../../../encoding/json/json-text.js';
+import { parsePointer, pointerTo } from '../../../encoding/json/pointer.js';
 import { withClient } from '../../connect/connection.js';
 import { asUsage, UsageError } from '../../exit-code.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
@@ -11,9 +15,18 @@ import { writeRecord, type Terminal } from '../../terminal/output.js';
 
 type Options = PrintedKeyOptions & { readonly path?: string; readonly ttl?: number };
 
+interface Counter {
+  readonly key: Uint8Array;
+  readonly steps: readonly PathStep[];
+  readonly by: number;
+  readonly ttl: number | undefined;
+}
+
+const MAX_ATTEMPTS = 20;
+
 export function defineIncrement(incr: Command, terminal: Terminal): void {
   incr
-    .option('--path <member>', 'add to this member of the value, such as stats.views or /stats/views')
+    .option('--path <member>', 'add to this member of the value, such as stats.views or $.scores[0]')
     .option('--ttl <duration>', 'if the key is new, it expires after this time: 90 (seconds), 10m', positiveSeconds)
     .addHelpText(
       'after',
@@ -38,11 +51,11 @@ async function runIncrement(
   options: Options,
 ): Promise<void> {
   const key = keyOf(text, options);
-  const request = requestOf(key, amountOf(amount ?? '1'), options);
-  const { results, revision } = await withClient(options, (client) => client.txn(request)).catch((error: unknown) => {
+  const counter = { key, steps: stepsOf(options.path ?? ''), by: amountOf(amount ?? '1'), ttl: options.ttl };
+  const result = await withClient(options, (client) => add(client, counter)).catch((error: unknown) => {
     throw withNameOf(error, () => JSON.stringify(text));
   });
-  await writeRecord(terminal, options.output, { value: results[0]!.value as number, revision }, key);
+  await writeRecord(terminal, options.output, result, key);
 }
 
 function amountOf(text: string): number {
@@ -50,8 +63,41 @@ function amountOf(text: string): number {
   throw new UsageError(`expected an integer with a magnitude below 2^53 as the amount, found ${JSON.stringify(text)}`);
 }
 
-function requestOf(key: Uint8Array, by: number, { path = '', ttl }: Options): TxnRequest {
-  const { steps } = asUsage(() => parsePath(path, '--path'));
+function stepsOf(text: string): readonly PathStep[] {
+  const path = asUsage(() => parsePath(text, '--path'));
+  const [ambiguity] = positionWarnings([path]);
+  if (ambiguity !== undefined) throw new UsageError(ambiguity);
+  return path.steps;
+}
+
+/** A node creates only the last member of a path, so the command creates missing parents with a compare-and-swap. */
+async function add(client: CairnClient, counter: Counter): Promise<{ value: number; revision: number }> {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const creation = counter.steps.length > 1 ? creationOf(counter, await client.getRaw(counter.key)) : null;
+    const { succeeded, results, revision } = await client.txn(creation ?? requestOf(counter));
+    if (creation === null) return { value: results[0]!.value as number, revision };
+    if (succeeded) return { value: counter.by, revision };
+  }
+  throw new ConflictError('precondition_failed', `the key changed during ${MAX_ATTEMPTS} attempts`, 'refused');
+}
+
+/** Returns the transaction that creates the counter with its parents, or null if there is no object to create. */
+function creationOf({ key, steps, by, ttl }: Counter, entry: RawEntry | null): TxnRequest | null {
+  if (entry !== null && entry.contentType !== JSON_TYPE) return null;
+  const text = entry && new JsonText(entry.bytes);
+  const parents = steps.map((_, depth) => pointerTo(steps.slice(0, depth).map(String)));
+  const missing = parents.findIndex((parent) => text === null || findValue(text, parsePointer(parent)) === null);
+  const needsNewElement = steps.some((step, depth) => typeof step === 'number' && depth >= missing - 1);
+  if (missing === -1 || needsNewElement) return null;
+  const value = steps.slice(missing).reduceRight<unknown>((inner, name) => ({ [name]: inner }), by);
+  const write =
+    entry === null
+      ? { put: key, value, ...(ttl && { ttlSeconds: ttl }) }
+      : { patch: key, changes: [{ op: 'add' as const, path: parents[missing]!, value }] };
+  return { compare: [{ key, revision: entry?.revision ?? 0 }], success: [write] };
+}
+
+function requestOf({ key, steps, by, ttl }: Counter): TxnRequest {
   const increment = { increment: key, path: pointerTo(steps.map(String)), by };
   if (ttl === undefined) return { success: [increment] };
   const setExpiry = { patch: key, changes: [], ttlSeconds: ttl };

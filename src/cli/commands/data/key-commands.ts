@@ -102,6 +102,7 @@ export function definePatch(patch: Command, terminal: Terminal): void {
       'after',
       `
 An object is a merge patch (RFC 7396): its members replace those of the value, null removes one.
+It has no operators such as $set, and no dotted paths: write {"address":{"city":"Bern"}}.
 An array is a JSON patch (RFC 6902): a list of operations that are done in order, all or none.
 The rest of the value keeps its text, and the key keeps its expiry.
 Exit code 3 when there is no value to patch.
@@ -121,7 +122,9 @@ transaction. Exit code 1 when some keys were rejected, for example by a schema.`
       if (options.filter === undefined) throw new UsageError("expected --filter; give '{}' to patch all JSON values");
       const bytes = await patchBytes(terminal, first, options);
       const { writeByFilter } = await import('./filtered-write.js');
-      return writeByFilter(terminal, options.prefix ?? '', bytes, options);
+      const { filterArgument } = await import('../../input/filter-argument.js');
+      // The patch stands beside a filter, so it has the same relaxed syntax.
+      return writeByFilter(terminal, options.prefix ?? '', filterArgument(bytes.toString(), 'the patch'), options);
     });
   addPrintedKeyOptions(patch);
 }
@@ -295,6 +298,10 @@ async function runPatch(
 ): Promise<void> {
   const key = keyOf(text, options);
   const bytes = await patchBytes(terminal, patch, options);
+  const problem = jsonProblem(bytes, 0, bytes.length);
+  if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
+  const { warnOfUpdateSyntax } = await import('../../input/path-warnings.js');
+  warnOfUpdateSyntax(terminal, bytes);
   const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));
   await writeRecord(terminal, options.output, { revision }, key);
 }
@@ -304,10 +311,7 @@ async function patchBytes(
   patch: string | undefined,
   options: PatchCommandOptions,
 ): Promise<Buffer> {
-  const bytes = utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
-  const problem = jsonProblem(bytes, 0, bytes.length);
-  if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
-  return bytes;
+  return utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
 }
 
 /** The value or patch from the command line, a file or standard input. */

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { warnOfOddPaths } from '../../input/path-warnings.js';
+import { JSON_INSTEAD_OF_PATH, warnOfOddPaths } from '../../input/path-warnings.js';
 import { repeated } from '../../input/repeated-flags.js';
 import type { Terminal } from '../../terminal/output.js';
 import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
@@ -45,6 +45,7 @@ Examples:
 
 /** A JSON pointer may have commas in its names, so only a comma before another pointer ends it. */
 function addFields(list: string, before: readonly string[] = []): string[] {
+  if (JSON_INSTEAD_OF_PATH.test(list)) throw new InvalidArgumentError('expected paths such as name,total, found JSON');
   const paths = list.split(list.startsWith('/') ? /,(?=\/)/ : /\s*,\s*/);
   // The empty path selects the whole value, which a stray comma must not do.
   if (paths.length > 1 && paths.includes(''))
@@ -54,7 +55,7 @@ function addFields(list: string, before: readonly string[] = []): string[] {
 
 function run(terminal: Terminal, prefix: string, filter: string | undefined, options: Options): Promise<void> {
   const { sort, limit, fields, keysOnly = false, output } = options;
-  warnOfOddPaths(terminal, sort ?? []);
+  warnOfOddPaths(terminal, [...(sort ?? []), ...(fields ?? [])]);
   return withSelection(terminal, prefix, filter, options, async (client, selection) => {
     const request = {
       ...selection,

@@ -24,6 +24,9 @@ export type SelectionFlags = ConnectionOptions &
     readonly timeout?: number;
   };
 
+/** Does not match a prefix that begins with a Redis hash tag, such as `{user:1}:`. */
+const LOOKS_LIKE_FILTER = /^\s*\{\s*(?:["'}]|[\w$.]+\s*:[\s"'{[]|[^:}]+:.*\}\s*$)/s;
+
 export function addSelectionOptions(command: Command): Command {
   return addConsistencyOptions(command)
     .addOption(momentOption('--at', 'read the values as they were then'))
@@ -46,7 +49,7 @@ export async function withSelection(
   flags: SelectionFlags,
   work: (client: CairnClient, selection: SelectionOptions) => Promise<void>,
 ): Promise<void> {
-  if (filter === undefined && /^\s*\{\s*(?:["'}]|[\w$.]+\s*:[\s"'{[])/.test(prefix))
+  if (filter === undefined && LOOKS_LIKE_FILTER.test(prefix))
     warn(
       terminal,
       "the first argument is the prefix, and this one looks like a filter. For all keys, put '' before it",

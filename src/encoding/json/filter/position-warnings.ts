@@ -10,23 +10,28 @@ export const MAX_WARNINGS = 8;
 const SMALL_NUMBER = /^[1-9]?\d$/;
 const BRACKETED_NUMBERS = /^([^[]*)((?:\[\d{1,9}\])+)$/;
 
-/** Returns a warning for each distinct path in which a name was probably meant as an array position. */
-export function positionWarnings(paths: readonly Path[]): string[] {
+/**
+ * Returns a warning for each distinct path in which a name was probably meant as an array position. `fields` are those
+ * of the paths that belong to a projection, which cannot select a position.
+ */
+export function positionWarnings(paths: readonly Path[], fields: readonly Path[] = []): string[] {
   const warnings: string[] = [];
   for (const path of paths) {
-    const warning = warningOf(path);
+    const warning = warningOf(path, fields.includes(path));
     if (warning !== null && !warnings.includes(warning)) warnings.push(warning);
     if (warnings.length === MAX_WARNINGS) break;
   }
   return warnings;
 }
 
-function warningOf({ text, steps }: Path): string | null {
+function warningOf({ text, steps }: Path, isField: boolean): string | null {
   const hasQuotedName = isJsonPath(text) && text.includes('["');
   if (hasQuotedName || !/\d/.test(text)) return null;
   const [asWritten, asMeant] = [jsonPathTo(steps), jsonPathTo(steps.flatMap(withPositions))];
   if (asWritten === asMeant) return null;
-  const remedy = `Write ${shortened(asMeant)} for the position, or ${shortened(asWritten)} for the name`;
+  const remedy = isField
+    ? `"fields" has no positions: select the whole array, or write ${shortened(asWritten)} for the name`
+    : `Write ${shortened(asMeant)} for the position, or ${shortened(asWritten)} for the name`;
   return `the path ${JSON.stringify(shortened(text))} selects a member by name, not an array position. ${remedy}`;
 }
 

@@ -67,3 +67,31 @@ test('a prefix with a star gets a warning only if no key has it', async (t) => {
   }
   for (const prefix of ['a*', 'none']) assert.equal((await cairn(`range ${prefix}`)).err, '');
 });
+
+test('incr creates missing parents, loses no concurrent increment, and overwrites nothing', async (t) => {
+  const cairn = await nodeWith(t, { page: '{"price":1.10}' });
+  await Promise.all(['page', 'new', 'page', 'new'].map((key) => cairn(`incr ${key} 2 --path a.b.c --ttl 1h`)));
+  for (const path of ['price.a', 'price.a.b', '$.list[0]', '$.list[0].n'])
+    assert.equal((await cairn(`incr page --path ${path}`)).out, '');
+  assert.equal((await cairn('get page -o raw')).out, '{"price":1.10,"a":{"b":{"c":4}}}\n');
+  assert.equal((await cairn('get new -o raw')).out, '{"a":{"b":{"c":4}}}\n');
+  assert.doesNotMatch((await cairn('get page')).out, /expiresAt/);
+  assert.match((await cairn('get new')).out, /expiresAt/);
+});
+
+test('incr spells an array position as a query does', async (t) => {
+  const cairn = await nodeWith(t, { k: '{"loc":[5,{}]}' });
+  for (const path of ['loc.0', 'loc[0]'])
+    assert.match((await cairn(`incr k --path ${path}`)).err, /^error: .*Write \$\.loc\[0\]/);
+  for (const path of ['$.loc[0]', '$.loc[1].hours["9"]']) await cairn(`incr k --path ${path}`);
+  assert.equal((await cairn('get k -o raw')).out, '{"loc":[6,{"hours":{"9":1}}]}\n');
+});
+
+test('a patch of one key that looks like a MongoDB update is applied with a warning', async (t) => {
+  const cairn = await nodeWith(t, { k: '{}' });
+  for (const patch of ['{"$set":{"a":1}}', '{"a.b":1}', '{"n":{"$inc":1}}'])
+    assert.match((await cairn(`patch k ${patch}`)).err, /^warning: .* takes it as a name/);
+  assert.equal((await cairn('get k -o raw')).out, '{"$set":{"a":1},"a.b":1,"n":{"$inc":1}}\n');
+  for (const patch of ['{"at":{"$date":1,"a.b":1}}', '[{"op":"remove","path":"/$set"}]'])
+    assert.equal((await cairn(`patch k ${patch}`)).err, '');
+});

@@ -71,9 +71,22 @@ test('aggregate takes its filter as an argument, as query does', async () => {
   assert.equal((await cairn('aggregate', 'o:', '{"id":3}', '--filter', '{}')).code, 2);
 });
 
+test('the patch beside a filter needs no quotes around names, and keeps every digit', async () => {
+  await output('put', 'p:1', '{"n":2}');
+  await output('patch', '--prefix', 'p:', '--filter', '{n:2}', '{status:"late",n:1.10}', '--yes');
+  assert.equal(await output('get', 'p:1', '-o', 'raw'), '{"n":1.10,"status":"late"}\n');
+});
+
 test('a habit from another store that would silently find nothing gets a warning', async () => {
   const cases: [string[], RegExp][] = [
     [['query', '{"id":3}'], /looks like a filter/],
+    [['query', '{n:3}'], /looks like a filter/],
+    [['query', '{user:1}:'], /^$/],
+    [['query', 'o:', '--sort', '{total:-1}'], /plain path/],
+    [['index', 'create', 'a b', 'o:', '{total:1,id:1}'], /plain path/],
+    [['query', 'o:', '--fields', '{total:1}'], /expected paths such as/],
+    [['query', 'o:', '--fields', 'loc.0'], /has no positions: select the whole array/],
+    [['del', '--prefix', 'o:', '--filter', '{}', '--yes'], /omit --filter/],
     [['query', 'o:', '--sort', 'kind,id'], /without commas/],
     [['query', 'o:', '--sort', 'id DESC'], /Leave out the direction/],
     [['aggregate', 'o:', '--group-by', 'kind,id'], /without commas/],

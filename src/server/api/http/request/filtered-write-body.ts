@@ -3,10 +3,12 @@
 import type { FilteredWrite } from '../../../../database/service/filtered-write.js';
 import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
 import { positionWarnings } from '../../../../encoding/json/filter/position-warnings.js';
+import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
 import { readRequest, type Member, type Members } from '../../../../encoding/json/query/request-object.js';
+import { findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
 import { decodeCursor } from './pages.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
 
@@ -20,9 +22,7 @@ export interface FilteredWriteRequest extends FilteredWrite {
 const STEP_KEYS = 5000;
 const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
 const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'ttl'];
-const DELETE_ALL = 'To delete all keys with a prefix, use a range delete';
-/** MongoDB's update operators. Other nested names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
-const UPDATE_OPERATOR = /^\$(?:set|unset|inc|mul|min|max|rename|currentDate|push|pop|pull|pullAll|addToSet)$/;
+const DELETE_ALL = 'To delete all keys with a prefix, use a range delete. With `cairn del`, omit --filter';
 
 export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): FilteredWriteRequest {
   const members = readRequest(body).object(kind === 'patch' ? PATCH_MEMBERS : DELETE_MEMBERS);
@@ -56,7 +56,7 @@ function isUnconditional(filter: FilterNode): boolean {
 function parsePatch(members: Members): FilteredWrite['change'] {
   const expected = 'an object (a merge patch) or an array (a JSON patch)';
   const member = members.required('patch', `Give ${expected}`);
-  if (member.isObject) rejectUpdateSyntax(member, true);
+  if (member.isObject) rejectUpdateSyntax(member);
   else if (!member.text.isArray(member.value)) throw member.wrong(expected);
   const patch = Buffer.from(sourceOf(member), 'utf8');
   const { isEmpty } = member.isObject ? new MergePatch(patch) : new JsonPatch(patch);
@@ -66,22 +66,10 @@ function parsePatch(members: Members): FilteredWrite['change'] {
   return { kind: 'patch', format: member.isObject ? 'merge' : 'json', patch, expiry };
 }
 
-/**
- * A merge patch takes names literally. MongoDB's {"$set":{...}} and {"a.b":1} would add such a member to every value,
- * and {"n":{"$inc":1}} would overwrite every `n` with an object.
- */
-function rejectUpdateSyntax(patch: Member, isTopLevel: boolean): void {
-  for (const [name, member] of patch.entries('an object')) {
-    if (isTopLevel ? name.startsWith('$') : UPDATE_OPERATOR.test(name)) {
-      const remedy = 'Write {"status":"late"} to set a member. To write a name that begins with "$", use a JSON patch';
-      throw member.refusal('expected a merge patch, found an update operator', remedy);
-    }
-    if (isTopLevel && name.includes('.')) {
-      const remedy = 'Write {"address":{"city":"Rome"}} for a nested member. For a name with a dot, use a JSON patch';
-      throw member.refusal('expected a member name in a merge patch, found a dotted path', remedy);
-    }
-    if (member.isObject) rejectUpdateSyntax(member, false);
-  }
+function rejectUpdateSyntax({ text, value, where }: Member): void {
+  const mistake = findUpdateSyntax(text, value);
+  if (mistake === null) return;
+  throw invalidQuery(where + mistake.where, `expected a merge patch, found ${mistake.found}. ${mistake.remedy}`);
 }
 
 /** 0 removes the expiry. */

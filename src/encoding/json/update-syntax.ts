@@ -1,0 +1,37 @@
+// A merge patch takes names literally. MongoDB's {"$set":{...}} and {"a.b":1} add a member with that name, and
+// {"n":{"$inc":1}} overwrites `n` with an object. This file finds such mistakes.
+
+import type { JsonText } from './json-text.js';
+import { pointerTo } from './pointer.js';
+
+export interface UpdateSyntax {
+  /** A JSON pointer into the patch. */
+  readonly where: string;
+  readonly found: string;
+  readonly remedy: string;
+}
+
+/** MongoDB's update operators. Other nested names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
+const UPDATE_OPERATOR = /^\$(?:set|unset|inc|mul|min|max|rename|currentDate|push|pop|pull|pullAll|addToSet)$/;
+const OPERATOR = {
+  found: 'an update operator',
+  remedy: 'Write {"status":"late"} to set a member. To write a name that begins with "$", use a JSON patch',
+};
+const DOTTED_PATH = {
+  found: 'a dotted path',
+  remedy: 'Write {"address":{"city":"Rome"}} for a nested member. For a name with a dot, use a JSON patch',
+};
+
+/** Returns the first member of a merge patch that looks like a MongoDB update, or null. */
+export function findUpdateSyntax(text: JsonText, patch = 0, isTopLevel = true): UpdateSyntax | null {
+  if (!text.isObject(patch)) return null;
+  for (const child of text.children(patch)) {
+    const name = text.string(child);
+    const where = pointerTo([name]);
+    if (isTopLevel ? name.startsWith('$') : UPDATE_OPERATOR.test(name)) return { ...OPERATOR, where };
+    if (isTopLevel && name.includes('.')) return { ...DOTTED_PATH, where };
+    const nested = findUpdateSyntax(text, child + 1, false);
+    if (nested !== null) return { ...nested, where: where + nested.where };
+  }
+  return null;
+}
