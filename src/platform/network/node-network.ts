@@ -103,7 +103,7 @@ export class NodeNetwork implements Network {
     return new Promise((resolve, reject) => {
       const reader = new ChunkReader();
       const plain = net.connect({ ...SOCKET_OPTIONS, host, port, ...(tls === null && { onread: reader }) });
-      const socket = tls === null ? plain.pause() : secureClient(tls, plain, host);
+      let socket = tls === null ? plain.pause() : plain;
       const timeout = setTimeout(() => {
         const waited = `no connection to ${host}:${port} within ${connectTimeoutMs} ms`;
         reject(new NetworkError('ETIMEDOUT', waited));
@@ -118,12 +118,23 @@ export class NodeNetwork implements Network {
         if (isAboutTls(error, tls)) tls?.onRefused?.(`${host}:${port}`, reasonOf(error));
         reject(networkError(error));
       };
-      socket.once('error', refuse);
-      socket.once(tls === null ? 'connect' : 'secureConnect', () => {
+      const established = (): void => {
         clearTimeout(timeout);
         socket.off('error', refuse);
         plain.ref();
         resolve(new NodeConnection(socket, this.#writes, reader));
+      };
+      plain.once('error', refuse);
+      // TLS must wait for the TCP connection. Node.js replaces the socket's handle when it tries the next address of a
+      // name, and a TLS socket that wraps the former handle crashes the process.
+      plain.once('connect', () => {
+        if (tls === null) return established();
+        try {
+          socket = secureClient(tls, plain, host).once('error', refuse).once('secureConnect', established);
+          plain.off('error', refuse);
+        } catch (error) {
+          plain.destroy(error as Error);
+        }
       });
     });
   }

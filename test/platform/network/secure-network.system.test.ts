@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import dns from 'node:dns';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import {
@@ -30,7 +31,7 @@ function network(mode: Mode, { key, cert }: KeyAndCertificate, refusals: string[
 }
 
 /** What the server of one mode answers to a client of another: who it takes the client for. */
-async function greeting(server: NodeNetwork, client: NodeNetwork): Promise<string> {
+async function greeting(server: NodeNetwork, client: NodeNetwork, host = '127.0.0.1'): Promise<string> {
   const open: Connection[] = [];
   const listener = await server.listen('127.0.0.1', 0, (connection) => {
     open.push(connection);
@@ -41,7 +42,7 @@ async function greeting(server: NodeNetwork, client: NodeNetwork): Promise<strin
     };
   });
   try {
-    const connection = await client.connect('127.0.0.1', listener.port);
+    const connection = await client.connect(host, listener.port);
     open.push(connection);
     return await new Promise<string>((resolve) => {
       connection.onData = (bytes) => resolve(Buffer.from(bytes).toString());
@@ -67,6 +68,19 @@ for (const server of MODES) {
       else assert.equal(found, expected);
     });
   }
+}
+
+for (const mode of MODES) {
+  test(`TLS ${mode} reaches a node that listens only on the second address of its name`, async (t) => {
+    const ipv4 = { address: '127.0.0.1', family: 4 };
+    const { lookup } = dns;
+    t.mock.method(dns, 'lookup', (name: string, options: dns.LookupAllOptions, done: () => void) => {
+      if (name === 'localhost') process.nextTick(done, null, [{ address: '::1', family: 6 }, ipv4]);
+      else lookup(name, options, done);
+    });
+    const found = await greeting(network(mode, certificate), network(mode, certificate), 'localhost');
+    assert.equal(found, mode === 'off' ? 'hello stranger' : 'hello n1');
+  });
 }
 
 test('a certificate of another authority is refused at both ends, and never leads to a connection without TLS', async () => {
