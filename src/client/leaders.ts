@@ -12,6 +12,11 @@ import { UnaryCall } from './unary-call.js';
 const MAP_AGE_MS = 2_000;
 /** After a refusal, calls for that node go to the given endpoints for this time. */
 const AVOID_MS = 1_000;
+/**
+ * If a leader's address leads to another node, the client avoids the address for this time. The cause can be temporary:
+ * a DNS cache keeps the former IP address of a pod, which another pod may have received.
+ */
+const WRONG_NODE_AVOID_MS = 60_000;
 const ASK_MS = 5_000;
 
 type MapAnswer = NonNullable<ResponseFields['clusterMap']>;
@@ -163,8 +168,7 @@ class LeaderNode implements Channels {
       .then((channel) => {
         const { nodeId, clusterId } = channel.server;
         if (nodeId === this.#name.nodeId && clusterId === this.#name.clusterId) return;
-        // From this machine the leader's address leads to another node.
-        this.#avoidUntilMs = Infinity;
+        this.#avoidUntilMs = this.#ports.clock.monotonicMs() + WRONG_NODE_AVOID_MS;
         const found = `${nodeId} of cluster ${clusterId}`;
         channel.destroy(unavailable(`expected ${this.#name.nodeId}, found ${found}`));
       })

@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { hashKey } from '../../src/database/commands/key.js';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
+import { BinaryClient } from '../../src/client/client.js';
 import { CairnClient } from '../../src/client/index.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
+import { NodeClock } from '../../src/platform/node-clock.js';
+import { NodeRandom } from '../../src/platform/node-random.js';
 import { peopledAccess, type MemoryAccess } from '../database/access/memory-access.js';
 import { startServer, type Running } from '../server/api/binary/harness.js';
 
@@ -102,12 +106,19 @@ test('a leader that is gone, or leads no more, costs no call', async (t) => {
   for (const key of KEYS) assert.equal((await client.get(key))?.value, 'later');
 });
 
-test('an address that means another node from here is not used', async (t) => {
+test('an address that means another node from here is not used, until it means the leader again', async (t) => {
   const nodes = await startNodes(t, ['n1', 'n2', 'n3']);
   Object.assign(nodes[1]!.service, { nodeId: 'somebody else' });
-  const client = clientOf(t, nodes[0]!);
+  const clock = new NodeClock({ keepsAlive: true });
+  const ports = { clock, network: new NodeNetwork({}), random: new NodeRandom() };
+  const client = new BinaryClient({ endpoints: [`127.0.0.1:${nodes[0]!.server.port}`] }, ports);
+  t.after(() => client.close());
   for (let i = 0; i < 50; i++) for (const key of KEYS) await client.put(key, i);
   assert.ok(KEYS.every((key) => !has(nodes[1]!, key)));
+
+  Object.assign(nodes[1]!.service, { nodeId: 'n2' });
+  t.mock.method(clock, 'monotonicMs', () => performance.now() + 60_000);
+  await untilDirect(client, nodes);
 });
 
 test('without routing all calls go to the endpoints', async (t) => {
