@@ -187,6 +187,7 @@ export async function startNode(
       clientPort: () => clientPort,
       access: {
         isForced: !config.insecure && !isOpen && isReachable(config),
+        createsAdministrator: adminPassword !== undefined,
         maxAgeMs: config.authMaxAgeMs,
         foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
       },

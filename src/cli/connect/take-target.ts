@@ -57,9 +57,9 @@ async function takeAdminLogin(command: Command, terminal: Terminal, { context, w
   const hasCredential = ['token', 'tlsCert'].some((option) => command.getOptionValue(option) !== undefined);
   if (!file || hasCredential || !has(command, 'tokenFile') || command.name() === 'init') return;
   const options = command.opts<TlsOptions & { timeoutMs: number }>();
-  const http = parseUrls(context.url, where, options.tlsCa !== undefined)[0]!.origin;
+  const urls = parseUrls(context.url, where, options.tlsCa !== undefined);
   const { logInAsAdmin } = await import('./admin-login.js');
-  command.setOptionValue('token', await logInAsAdmin({ ...options, http }, file));
+  command.setOptionValue('token', await logInAsAdmin(urls, options, file));
 }
 
 function has(command: Command, name: string): boolean {

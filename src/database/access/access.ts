@@ -32,7 +32,10 @@ import type { ClusterRight } from '../../base/roles.js';
 import { UsersMark } from './users-mark.js';
 
 /** By default no client needs a token, until the cluster turns authentication on. */
-export type AccessConfig = Partial<Pick<AuthenticatorOptions, 'isForced' | 'maxAgeMs' | 'foreign'>>;
+export interface AccessConfig extends Partial<Pick<AuthenticatorOptions, 'isForced' | 'maxAgeMs' | 'foreign'>> {
+  /** The node creates the first administrator (first-administrator.ts), and is not ready until a user exists. */
+  readonly createsAdministrator?: boolean;
+}
 
 export interface AccessOptions extends ClusterContext {
   readonly settings: Settings;
@@ -115,6 +118,15 @@ export class Access {
   close(): void {
     this.#freshness.close();
     this.#keyRotation?.cancel();
+  }
+
+  /** Why this node is not ready to authenticate clients, or null. */
+  get problem(): CairnError | null {
+    const { access, settings } = this.#options;
+    if (!access?.createsAdministrator || this.known.hasUsers || settings.role.isMirror) return this.known.problem;
+    return (
+      this.known.problem ?? new CairnError('not_ready', 'the user admin of --admin-password-file does not exist yet')
+    );
   }
 
   /** Returns the current users and roles, as a linearizable read. */

@@ -1,42 +1,44 @@
-// `cairn init` needs an operator who can read a data directory. With --admin-password-file, the leader of the meta group
-// creates the first administrator instead. The change fails if any user exists, so it never resets a password.
+// `cairn init` needs an operator who can read a data directory. With --admin-password-file, the nodes create the first
+// administrator instead. Every node with the option tries, because the leader may lack the option. The change fails if
+// any user exists, so only one node succeeds, and no password is ever reset.
 
 import type { Timer } from '../../ports/clock.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
-import { everyOnMetaLeader } from '../../replication/cluster/jobs.js';
+import { everyWhenIdle } from '../../replication/cluster/jobs.js';
 import type { Access } from './access.js';
+import type { AccessChange } from './auth-config.js';
 import type { Logins } from './logins.js';
 
 const POLL_INTERVAL_MS = 250;
 
-export interface FirstAdministratorOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
+export interface FirstAdministratorOptions extends Pick<ClusterContext, 'clock' | 'logger'> {
   readonly access: Access;
   readonly logins: Logins;
   readonly password: string;
+  /** Stores a change, and records it in the audit log. */
+  readonly store: (change: AccessChange) => Promise<unknown>;
   readonly onCreated: () => void;
 }
 
 /** Tries until the cluster has a user, or until the result is cancelled. */
 export function createFirstAdministrator(options: FirstAdministratorOptions): Timer {
-  const { access, logins, logger } = options;
+  const { access, logins, logger, store } = options;
+  /** Null until this node has found the cluster without users. */
   let hash: string | null = null;
-  const timer = everyOnMetaLeader(options, POLL_INTERVAL_MS, async () => {
+  const timer = everyWhenIdle(options, POLL_INTERVAL_MS, async () => {
     if (hash === null && access.known.hasUsers) return timer.cancel();
-    if (!access.known.hasUsers) {
-      access.refuseOnMirror();
+    access.refuseOnMirror();
+    // The local copy of a node that has just joined lacks the cluster's users.
+    const current = await access.latest();
+    if (current === null || current.users.length === 0) {
       hash ??= await logins.hash(options.password);
-      await access.change('', {
-        what: 'administrator',
-        name: 'admin',
-        password: hash,
-        isReset: false,
-        key: access.newKey(),
-      });
+      await store({ what: 'administrator', name: 'admin', password: hash, isReset: false, key: access.newKey() });
       logger.info({}, 'created the administrator "admin" from --admin-password-file');
       options.onCreated();
     }
     // As after `cairn init`, a node that requires tokens turns authentication on for all nodes.
-    if (access.known.isForced) await access.change('', { what: 'enabled', isEnabled: true });
+    const { isForced, isEnabled } = access.known;
+    if (hash !== null && isForced && !isEnabled) await store({ what: 'enabled', isEnabled: true });
     timer.cancel();
   });
   return timer;

@@ -193,7 +193,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     mirrorView: context.mirrorView,
     writer,
     transactions,
-    accessProblem: () => access.known.problem,
+    accessProblem: () => access.problem,
     status: () =>
       nodeStatus({
         ...options.about,

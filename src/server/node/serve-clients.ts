@@ -3,6 +3,7 @@ import { Logins } from '../../database/access/logins.js';
 import { RateLimits, type RateLimit } from '../../database/access/rate-limits.js';
 import { LeaseBrowser } from '../../database/etcd/leases/lease-browser.js';
 import type { PortName, PluginCalls } from '../api/operations/data-calls.js';
+import { recorded } from '../api/operations/management/access-policy.js';
 import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
 import type { AuditLog } from '../observability/audit-log.js';
 import type { EtcdServer } from '../api/etcd/etcd-server.js';
@@ -99,6 +100,8 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
 
 /** Plugins get this share of the shutdown timeout, so that a hanging plugin leaves time for other clients. */
 const PLUGINS_SHARE_OF_SHUTDOWN = 0.8;
+/** The caller in the audit log, for changes that no client has requested. */
+const BY_PASSWORD_FILE = { identity: null, address: '', requestId: 'admin-password-file' };
 
 /** The ports that clients and operators use. */
 export interface ClientListeners {
@@ -161,9 +164,15 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     for (const part of open.splice(0).reverse()) part.close();
   };
   if (options.adminPassword !== undefined) {
-    const password = options.adminPassword;
-    const onCreated = (): void => options.directoryToken.used();
-    const attempts = createFirstAdministrator({ host: groups, clock, logger, access, logins, password, onCreated });
+    const attempts = createFirstAdministrator({
+      access,
+      logins,
+      clock,
+      logger,
+      password: options.adminPassword,
+      store: (change) => recorded(accessCalls, BY_PASSWORD_FILE, access.change('', change), () => change),
+      onCreated: () => options.directoryToken.used(),
+    });
     open.push({ close: () => attempts.cancel() });
   }
   try {
