@@ -32,6 +32,8 @@ export class KubeApiserver {
   readonly child: Child;
   readonly port: number;
   readonly token: string = randomUUID();
+  /** The file with the certificate that clients must trust. */
+  readonly caFile: string;
   #agent: https.Agent | undefined;
 
   private constructor(
@@ -44,6 +46,7 @@ export class KubeApiserver {
     fs.writeFileSync(signingKey, privateKey.export({ type: 'sec1', format: 'pem' }));
     fs.writeFileSync(users, `${this.token},admin,admin,system:masters\n`);
     this.port = port;
+    this.caFile = path.join(folder, 'apiserver.crt');
     this.child = new Child('kube-apiserver', 'kube-apiserver', [
       `--etcd-servers=${endpoints.join(',')}`,
       ...(tls ? [`--etcd-cafile=${tls.ca}`, `--etcd-certfile=${tls.cert}`, `--etcd-keyfile=${tls.key}`] : []),
@@ -67,7 +70,7 @@ export class KubeApiserver {
     const server = new KubeApiserver(folder, await localPort(), options);
     try {
       await server.child.line((line) => line.includes('Serving securely on') || null, READY_TIMEOUT_MS);
-      server.#agent = new https.Agent({ ca: fs.readFileSync(path.join(folder, 'apiserver.crt')), keepAlive: true });
+      server.#agent = new https.Agent({ ca: fs.readFileSync(server.caFile), keepAlive: true });
       await server.#untilFound('/readyz');
       await server.#untilFound('/api/v1/namespaces/default');
       return server;

@@ -19,14 +19,19 @@ const PACKAGES = {
   'systemd-analyze': 'systemd',
 } as const;
 /** The same for conda-forge, with what Debian does not have. */
-const CONDA_PACKAGES = { 'kube-apiserver': 'kubernetes-server', minio: 'minio-server', mongod: 'mongodb' } as const;
+const CONDA_PACKAGES = {
+  helm: 'kubernetes-helm',
+  'kube-apiserver': 'kubernetes-server',
+  minio: 'minio-server',
+  mongod: 'mongodb',
+} as const;
 export type Tool = keyof typeof PACKAGES | keyof typeof CONDA_PACKAGES;
 
 /** What to say instead of a test, or false when the tool is there. */
 export function missing(tool: Tool): string | false {
   if (pathOf(tool) !== '') return false;
   const source =
-    tool === 'kube-apiserver' || tool === 'minio' || tool === 'mongod'
+    tool === 'helm' || tool === 'kube-apiserver' || tool === 'minio' || tool === 'mongod'
       ? `conda-forge: ${CONDA_PACKAGES[tool]}`
       : `Debian: apt-get install ${PACKAGES[tool]}`;
   return `${tool} is not installed (${source})`;

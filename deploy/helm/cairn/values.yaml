@@ -10,6 +10,7 @@ image:
 # Before you lower this number, remove the nodes with `cairn node remove`.
 replicas: 3
 
+# Kubernetes rejects a later change of these values. To enlarge a volume, edit its PersistentVolumeClaim.
 storage:
   size: 10Gi
   # The default is the default StorageClass. Do not use a network file system.

@@ -3,6 +3,9 @@
 {{- if gt (len $name) 52 -}}
 {{- fail (printf "a StatefulSet's name has at most 52 characters, found %s; choose a shorter release name" $name) -}}
 {{- end -}}
+{{- if not (regexMatch "^[a-z][^.]*$" $name) -}}
+{{- fail (printf "a Service's name starts with a letter and has no dot, found %s; choose another release name" $name) -}}
+{{- end -}}
 {{- $name -}}
 {{- end }}
 

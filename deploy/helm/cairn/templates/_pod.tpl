@@ -3,6 +3,8 @@
 {{- define "cairn.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
+# As PID 1, Cairn would miss a SIGTERM while it loads, and could not kill itself when its disk hangs.
+shareProcessNamespace: true
 securityContext:
   runAsNonRoot: true
   runAsUser: 1000
@@ -25,7 +27,9 @@ imagePullSecrets:
 
 {{- define "cairn.container" -}}
 {{- $repository := required "set image.repository to the image that you have built from the Dockerfile" .Values.image.repository -}}
-image: {{ printf "%s:%v" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{- /* Helm reads a tag such as 20260301 as a float, which would print with an exponent. */ -}}
+image: {{ printf "%s:%v" $repository (ternary $tag (int64 $tag) (kindIs "string" $tag)) | quote }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false

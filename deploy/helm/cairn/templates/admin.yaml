@@ -5,6 +5,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $secret }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
   annotations:
     # The volumes survive `helm uninstall`, and their users survive with them.

@@ -13,6 +13,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ include "cairn.name" . }}-{{ $job }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
   annotations:
     helm.sh/hook: post-install,post-upgrade

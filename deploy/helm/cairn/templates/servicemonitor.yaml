@@ -3,6 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "cairn.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{ merge (include "cairn.labels" . | fromYaml) .Values.serviceMonitor.labels | toJson }}
 spec:
   # The alerts and the dashboard expect job="cairn".

@@ -3,6 +3,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
 spec:
   selector: {{- include "cairn.nodeLabels" . | nindent 4 }}
@@ -18,6 +19,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-peers
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.nodeLabels" . | nindent 4 }}
 spec:
   clusterIP: None

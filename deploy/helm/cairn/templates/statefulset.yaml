@@ -4,11 +4,19 @@
 {{- range until (int .Values.replicas) -}}
 {{- $members = append $members (printf "%s-%d=%s-%d.%s-peers.%s:9091" $name . $name . $name (include "cairn.domain" $)) -}}
 {{- end -}}
+{{- /* Nodes with and without TLS reject each other, so a rolling update would stop with one node down. */ -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $wasInsecure := not (contains "CAIRN_TLS_CERT" (toJson .spec.template.spec.containers)) -}}
+{{- if ne $wasInsecure $.Values.insecure -}}
+{{- fail (printf "insecure cannot change in a running cluster; set insecure=%t, or use --reuse-values" $wasInsecure) -}}
+{{- end -}}
+{{- end -}}
 # A node reads this list when it starts. The list is outside the pod template, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-nodes
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
 data:
   CAIRN_DISCOVER: {{ join "," $members | quote }}
@@ -17,6 +25,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-peers
@@ -140,6 +149,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
 spec:
   # A partition has three replicas, however many nodes there are.

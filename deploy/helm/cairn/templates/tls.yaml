@@ -8,6 +8,7 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: {{ include "cairn.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
 spec:
   secretName: {{ $secret | quote }}
@@ -29,6 +30,7 @@ kind: Secret
 type: kubernetes.io/tls
 metadata:
   name: {{ $secret }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep
