@@ -24,7 +24,8 @@ interface KubeObject {
 
 const CHART = join(projectRoot(), 'deploy/helm/cairn');
 const IMAGE = '--set=image.repository=registry.example/cairn';
-const FEATURES = '--set=etcd.enabled=true,backup.target=s3://b/shop,backup.secretName=s3,encryption.secretName=keys';
+const FEATURES =
+  '--set=etcd.enabled=true,backup.target=s3://b/shop,backup.secretName=s3,backup.options={--key=plain},encryption.secretName=keys';
 /** These values need custom resources, which the apiserver lacks. */
 const OPERATORS = '--set=tls.issuerRef.name=ca,serviceMonitor.enabled=true,serviceMonitor.secretName=metrics';
 const CORE = '/api/v1/namespaces/shop';
@@ -98,6 +99,8 @@ test('bad values and release names are rejected with their cause', { skip }, asy
   for (const [values, message] of [
     ['image.repository=', /set image.repository to/],
     ['replicaCount=5', /replicaCount.* not allowed/],
+    ['image.repository=registry.example:5000/cairn:1', /without a tag/],
+    ['backup.target=s3://b,encryption.secretName=keys', /needs --key/],
     ['replicas=0', /schema[^]*replicas/],
     ['storage.size=10GB', /schema[^]*size/],
     ['backup.target=/backups', /schema[^]*target/],

@@ -59,7 +59,7 @@ serviceMonitor:
   secretName: ''
   labels: {}
 
-# More variables of the nodes, such as { name: CAIRN_HISTORY_WINDOW, value: 1h }.
+# More variables of the nodes and the Jobs, such as { name: CAIRN_HISTORY_WINDOW, value: 1h }.
 env: []
 
 clusterDomain: cluster.local

@@ -27,6 +27,9 @@ imagePullSecrets:
 
 {{- define "cairn.container" -}}
 {{- $repository := required "set image.repository to the image that you have built from the Dockerfile" .Values.image.repository -}}
+{{- if regexMatch ":[^/]*$" $repository -}}
+{{- fail (printf "expected image.repository without a tag, found %s; set image.tag instead" $repository) -}}
+{{- end -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
 {{- /* Helm reads a tag such as 20260301 as a float, which would print with an exponent. */ -}}
 image: {{ printf "%s:%v" $repository (ternary $tag (int64 $tag) (kindIs "string" $tag)) | quote }}

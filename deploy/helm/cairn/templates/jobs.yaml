@@ -4,6 +4,9 @@
 {{- $_ := set $commands "etcd" (list "etcd" "enable") }}
 {{- end }}
 {{- with .Values.backup.target }}
+{{- if and $.Values.encryption.secretName (not (contains "--key" (join " " $.Values.backup.options))) }}
+{{- fail "with encryption, backup.options needs --key=ID from `cairn key status`, or --key=plain" }}
+{{- end }}
 {{- $_ := set $commands "backup" (concat (list "backup" "start" .) $.Values.backup.options) }}
 {{- end }}
 {{- range $job, $args := $commands }}
@@ -34,6 +37,10 @@ spec:
           resources: { requests: { cpu: 50m }, limits: { memory: 256Mi } }
           env:
             - { name: CAIRN_URL, value: "{{ include "cairn.scheme" . }}://{{ include "cairn.clientHost" . }}:8080" }
+            - { name: HOME, value: /tmp }
+            {{- range .Values.env }}
+            - {{ toJson . }}
+            {{- end }}
           {{- if not .Values.insecure }}
             {{- include "cairn.adminEnv" . | nindent 12 }}
           volumeMounts: {{- include "cairn.secretMounts" . | nindent 12 }}

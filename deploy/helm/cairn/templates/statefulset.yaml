@@ -69,6 +69,7 @@ spec:
             # This is empty unless Kubernetes copies the zone label from the host to the pod.
             - name: CAIRN_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            - { name: HOME, value: /tmp }
             - { name: CAIRN_DATA_DIR, value: /data/cairn }
             - { name: CAIRN_MANAGEMENT_HOST, value: 0.0.0.0 }
             # The Service keeps sending connections to a pod for a moment after SIGTERM.
