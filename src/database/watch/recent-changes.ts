@@ -13,7 +13,7 @@ import { isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 
 /** The changes of all partitions together take at most this much memory. */
-const MAX_BYTES = 64 << 20;
+export const MAX_RECENT_BYTES: number = 64 << 20;
 /** About what a change takes in the lists of its partition. */
 const LISTED_BYTES = 40;
 /** A packed list ends after about this many changes. */
@@ -69,7 +69,7 @@ export class RecentChanges {
   /** The newest change of any partition that was left out. */
   newestSkipped: Revision = 0;
 
-  constructor(maxBytes = MAX_BYTES) {
+  constructor(maxBytes: number = MAX_RECENT_BYTES) {
     this.#maxBytes = maxBytes;
   }
 

@@ -3,7 +3,7 @@ import { coversScope, VersionIndex, type VersionScope } from './version-index.js
 import { VersionSpills, type SpillOptions } from './version-spills.js';
 
 /** All indexes together take at most this much memory. */
-const MAX_BYTES = 64 << 20;
+export const MAX_INDEX_BYTES: number = 64 << 20;
 /** An index is not halved below this share. Otherwise it would save no pass. */
 const MIN_SHARE = 1 / 32;
 /** When the indexes take this share, a pass spills. */
@@ -33,7 +33,7 @@ export class VersionIndexes {
   readonly #indexes = new Map<VersionIndex, Use>();
   #isSweepDue = false;
 
-  constructor(options: SpillOptions, maxBytes = MAX_BYTES) {
+  constructor(options: SpillOptions, maxBytes: number = MAX_INDEX_BYTES) {
     this.spills = new VersionSpills(options);
     this.#clock = options.clock;
     this.#maxBytes = maxBytes;

@@ -27,12 +27,13 @@ import { ChangeFeed } from './change-feed.js';
 import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
 import { ChangesElsewhere } from './changes-elsewhere.js';
 import { EtcdChanges } from './etcd-changes.js';
-import { RecentChanges } from './recent-changes.js';
+import { MAX_RECENT_BYTES, RecentChanges } from './recent-changes.js';
 import { RoundDemand } from './round-demand.js';
 import { SharedReads } from './shared-reads.js';
 import { StateScan } from './state-scan.js';
 import { StoredChanges, type StoredChangesOptions } from './stored-changes.js';
 import { Topic } from './topic.js';
+import { MAX_INDEX_BYTES } from './version-indexes.js';
 import { Watch, type WatchHost } from './watch.js';
 import { WatchFilters } from './watch-filters.js';
 import { WatchedKeys } from './watched-keys.js';
@@ -78,9 +79,13 @@ export interface WatchesOptions extends ClusterContext, TimestampPinsOptions, Om
   /** Knows which nodes have a partition. */
   readonly parts: PartReads;
   readonly openScan: (options: ScanOptions) => Promise<Scan>;
+  /** The factor by which the recent changes and the version indexes shrink in a small container. */
+  readonly memoryShare: number;
 }
 
 const MAX_WATCHES = 100_000;
+/** With less memory, a few large writes would force even fast watches to read from the tables. */
+const MIN_WATCH_MEMORY_SHARE = 1 / 8;
 /** This many marked topics begin to read in one loop turn. */
 const PUBLISHED_AT_ONCE = 4096;
 /** A consumer reads at most this many bytes of changes at once. */
@@ -102,7 +107,7 @@ export class Watches implements WatchHost {
   readonly clock: Clock;
   readonly reader: ChangeReader;
   readonly feed: ChangeFeed;
-  readonly recent: RecentChanges = new RecentChanges();
+  readonly recent: RecentChanges;
   readonly stored: StoredChanges;
   readonly elsewhere: ChangesElsewhere;
   readonly etcd: EtcdChanges;
@@ -143,9 +148,11 @@ export class Watches implements WatchHost {
     this.#options = options;
     this.clock = options.clock;
     const { groups } = options.host;
-    const { recent } = this;
-    const stored = new StoredChanges({ ...options, groups });
+    const memoryShare = Math.max(options.memoryShare, MIN_WATCH_MEMORY_SHARE);
+    const recent = new RecentChanges(memoryShare * MAX_RECENT_BYTES);
+    const stored = new StoredChanges({ indexBytes: memoryShare * MAX_INDEX_BYTES, ...options, groups });
     const elsewhere = new ChangesElsewhere(options);
+    this.recent = recent;
     this.stored = stored;
     this.elsewhere = elsewhere;
     this.#allPartitions = groups.map(({ partition }) => partition);

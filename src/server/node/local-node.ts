@@ -73,7 +73,7 @@ export interface LocalNodeOptions {
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   readonly logSegmentSizeBytes: number;
-  /** The share of KEPT_ENTRIES_BYTES that the groups keep: 1, or less in a small container. */
+  /** Scales KEPT_ENTRIES_BYTES and the buffers of watches: 1, or less in a small container. */
   readonly memoryShare?: number;
   /** The number of workers that may share one compaction. Default: 1. */
   readonly compactionThreads?: number;

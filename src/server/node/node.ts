@@ -210,6 +210,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     ...context,
     ...reads,
     records,
+    memoryShare: options.memoryShare ?? 1,
     openScan: (scan) => localService.openScan(scan),
   });
   const deliveredChanges = (): number => watches.deliveredChanges;

@@ -138,9 +138,12 @@ class EventStream {
     try {
       await this.#sendState();
       while (this.#exchange.isOpen && !context.draining) {
-        const event = await this.#watch.next();
+        let event = await this.#watch.next();
         if (event === null) break;
-        await this.#send(this.#bytesOf(event));
+        const bytes = this.#bytesOf(event);
+        // The changes are views of much larger slabs, which must not stay in memory while a slow client reads.
+        event = null;
+        await this.#send(bytes);
       }
       // The client reconnects to another node, with the id of the last event.
       await this.#stream.end(this.#framed(new Uint8Array(0)));

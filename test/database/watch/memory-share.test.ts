@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Prng } from '../../../sim/prng.js';
+import { SimMachine } from '../../../sim/sim-machine.js';
+import { ALL_KEYS } from '../../../src/base/key-ranges.js';
+import { SimNode } from '../../server/node/sim-node.js';
+
+const MIB = 1 << 20;
+const PUTS = 40;
+
+test('a node in a small container keeps fewer recent changes, and a stalled watch still gets all changes', async () => {
+  const sizes = { memtableSizeBytes: 16 * MIB, logSegmentSizeBytes: 4 * MIB, maxValueBytes: MIB / 4 };
+  const options = { ...sizes, maxEntryBytes: MIB / 2, tuning: { ringBytes: 2 * MIB }, memoryShare: 1 / 8 };
+  const sim = await SimNode.start(SimMachine.first(new Prng(1)), options);
+  const { watches } = sim.node;
+  const watch = await sim.run(watches.open({ ranges: [ALL_KEYS], since: 0, withState: false, withPrevious: false }));
+  const value = JSON.stringify('x'.repeat(250_000));
+  for (let i = 0; i < PUTS; i++) await sim.run(sim.put(`key${i}`, value));
+  const { bytes } = watches.recent;
+  assert.ok(bytes > 4 * MIB && bytes <= 8 * MIB, `${bytes} bytes`);
+
+  let delivered = 0;
+  for (let events = 0; events < 2 * PUTS && delivered < PUTS; events++) {
+    const event = await sim.run(watch.next());
+    if (event?.kind === 'changes') delivered += event.changes.length;
+  }
+  assert.equal(delivered, PUTS);
+  watch.close();
+  await sim.run(sim.node.close());
+});
