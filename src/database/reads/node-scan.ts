@@ -90,11 +90,15 @@ export class NodeScan implements Scan {
     if (this.#slice?.isOver === true) await this.#slice.turn();
     const slice = (this.#slice ??= new Slice(this.#clock));
     const { permit } = this.#options;
-    if (slice.startedMs - this.#openedMs > OLDEST_CURSOR_MS && permit?.isCursorNew !== true) this.#closeCursor();
+    this.#closeOldCursor(slice.startedMs - this.#openedMs);
     const item = this.#item;
     let count = 0;
     let bytes = 0;
+    /** Excludes the cursor's first seek, so that a read makes progress however long a seek takes. */
+    let readingSinceMs = slice.startedMs;
     while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
+      // On a busy node or a slow disk, a single read can outlast many memtables.
+      this.#closeOldCursor(slice.startedMs - readingSinceMs);
       if (this.#cursor === null) {
         const acquiring = permit?.acquire(this.#range) ?? null;
         if (acquiring !== null) await acquiring;
@@ -126,6 +130,7 @@ export class NodeScan implements Scan {
         if (slice.isOver) await slice.turn();
         if (this.#closed) return;
       }
+      if (!this.#isGiven) readingSinceMs = slice.startedMs;
       this.#isGiven = false;
       this.done = !cursor.valid;
       if (!slice.step()) continue;
@@ -168,6 +173,10 @@ export class NodeScan implements Scan {
   #stopBehind(key: Uint8Array): void {
     this.#closeCursor();
     this.#range = rangeBehind(this.#range, key);
+  }
+
+  #closeOldCursor(ageMs: number): void {
+    if (ageMs > OLDEST_CURSOR_MS && this.#options.permit?.isCursorNew !== true) this.#closeCursor();
   }
 
   #closeCursor(): void {

@@ -249,3 +249,31 @@ test('a scan that is closed while it passes tombstones ends at once, without an 
   assert.deepEqual(await items, []);
   assert.ok(clock.nowMs < 100, `it went on for ${clock.nowMs} ms`);
 });
+
+for (const reverse of [false, true]) {
+  test(`a single slow read replaces its cursor, and returns each key once (${reverse ? 'backward' : 'forward'})`, async (t) => {
+    const { engine } = await openHarness(newDisk());
+    const replicaIds = await engine.createReplicas([1, 2]);
+    const keys = Array.from({ length: 500 }, (_, i) => `key${1000 + i}`);
+    for (const [i, key] of keys.entries()) write(engine, replicaIds[i % 2]!, bytesOf(key), 10, putRecord('"v"'));
+    const found: string[] = [];
+    const clock = new HastyClock();
+    t.mock.method(clock, 'monotonicMs', () => 50 * found.length);
+    const { mock: opened } = t.mock.method(engine, 'scan');
+    const scan = new NodeScan({
+      engine,
+      clock,
+      groups: replicaIds.map((replicaId, partition) => leadingGroup(partition, replicaId)),
+      indexes: [0, 0],
+      scan: { startKey: new Uint8Array(0), endKey: null, reverse, keysOnly: false },
+      revision: 10,
+    });
+    await scan.read(Infinity, Infinity, ({ key, keyStart, keyLength }) => {
+      found.push(Buffer.from(key.subarray(keyStart, keyStart + keyLength)).toString());
+    });
+    assert.deepEqual(found, reverse ? keys.toReversed() : keys);
+    assert.equal(opened.callCount(), 4);
+    scan.close();
+    await engine.close();
+  });
+}
