@@ -15,8 +15,11 @@ RUN npm run build \
   && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs
 
 FROM node:24-trixie-slim
+# The malloc thresholds make glibc return large freed buffers to the system (docs/operate/tune.md).
 ENV NODE_ENV=production \
     UV_THREADPOOL_SIZE=16 \
+    MALLOC_MMAP_THRESHOLD_=524288 \
+    MALLOC_TRIM_THRESHOLD_=2097152 \
     CAIRN_HOST=0.0.0.0 \
     CAIRN_DATA_DIR=/data
 WORKDIR /app

@@ -15,8 +15,14 @@ const MEMTABLES = 3;
 const OTHER_MB = 300;
 /** Entries that are kept for slow followers, and the buffers of incoming snapshots. Both shrink with the memtables. */
 const REPLICATION_MB = 100;
-/** The rest is for the system, which counts its cache of files against a container's limit. */
-const USABLE_SHARE = 0.85;
+/** The recent changes and the version indexes of watches. */
+const WATCHES_MB = 128;
+const SHRINKING_MB = MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB + REPLICATION_MB + WATCHES_MB;
+/**
+ * The rest is for flushed memtables that slow scans still read, and for the kernel, whose page cache and socket buffers
+ * count against a container's limit.
+ */
+const USABLE_SHARE = 0.75;
 const MAX_WORKERS = 4;
 /** A worker takes 15 MB while it idles, and several times that in a job. */
 const MB_FOR_EACH_WORKER = 512;
@@ -42,12 +48,12 @@ export interface DefaultSizes {
 export const LARGE_MACHINE: Machine = { cores: Infinity, memoryBytes: 4096 * MEBIBYTE };
 
 /**
- * The sizes for options that are not given. Below 1.1 GiB of memory all shrink by the same factor. Above 4 GiB the
+ * The sizes for options that are not given. Below 1.4 GiB of memory all shrink by the same factor. Above 4 GiB the
  * block cache grows.
  */
 export function defaultSizes({ cores, hasQuota = false, memoryBytes }: Machine): DefaultSizes {
   const memoryMb = memoryBytes / MEBIBYTE;
-  const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / (MEMTABLES * MEMTABLE_MB + BLOCK_CACHE_MB + REPLICATION_MB);
+  const fitting = (USABLE_SHARE * memoryMb - OTHER_MB) / SHRINKING_MB;
   const memoryShare = Math.max(MIN_MEMORY_SHARE, Math.min(1, fitting));
   const grownCacheMb = Math.min(Math.max(BLOCK_CACHE_MB, BLOCK_CACHE_SHARE * memoryMb), MAX_BLOCK_CACHE_MB);
   const threadsFor = (free: number): number =>

@@ -164,14 +164,14 @@ export const OPTIONS = {
     flag: 'memtable-size-mb',
     placeholder: '<MiB>',
     defaultText: '100',
-    help: 'size of the memtable, which buffers writes in memory before they are flushed to a table; the default shrinks below 1.1 GiB of memory, and is 8 on an edge',
+    help: 'size of the memtable, which buffers writes in memory before they are flushed to a table; the default shrinks below 1.4 GiB of memory, and is 8 on an edge',
     parse: mebibytes(1, 1024),
   },
   blockCacheSizeBytes: {
     flag: 'block-cache-size-mb',
     placeholder: '<MiB>',
     defaultText: '256',
-    help: 'size of the cache for table blocks; the default shrinks below 1.1 GiB of memory, is 1/16 of the memory above 4 GiB (at most 4096), and is 16 on an edge',
+    help: 'size of the cache for table blocks; the default shrinks below 1.4 GiB of memory, is 1/16 of the memory above 4 GiB (at most 4096), and is 16 on an edge',
     parse: mebibytes(1, 65_536),
   },
   logSegmentSizeBytes: {

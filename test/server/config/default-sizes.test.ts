@@ -17,8 +17,8 @@ test('the defaults follow cores and memory, up to a cap', () => {
   assert.deepEqual(sizesOn(2.5, 24_576), [100, 1536, 2]);
   assert.deepEqual(sizesOn(96, 1_048_576), [100, 4096, 4]);
   assert.deepEqual(sizesOn(2, 2048), [100, 256, 1]);
-  assert.deepEqual(sizesOn(96, 1024), [86, 222, 2]);
-  assert.deepEqual(sizesOn(0.5, 512), [20, 52, 1]);
+  assert.deepEqual(sizesOn(96, 1024), [59, 152, 2]);
+  assert.deepEqual(sizesOn(0.5, 512), [10, 27, 1]);
   assert.deepEqual(sizesOn(96, 128), [4, 10, 1]);
 });
 
