@@ -86,7 +86,7 @@ export interface Surroundings {
   readonly output: { readonly lostLines: number };
   /** The encryption keys, if the caller has already read them. Keys from a pipe can be read only once. */
   readonly encryptionKeys?: KeyList | undefined;
-  /** Makes a start fail that still waits for the nodes of --discover. */
+  /** Makes a start fail that still waits for the nodes of --discover or --join. */
   readonly stopSignal?: AbortSignal;
   /** The log goes to a terminal, where details would bury the node's addresses. */
   readonly isTerminal?: boolean;

@@ -52,6 +52,20 @@ test('SIGTERM ends a node that waits for the others, and leaves its directory wi
   assert.equal(existsSync(`${directory}/identity.json`), false);
 });
 
+test('a node keeps trying to join until SIGTERM', async (t) => {
+  const loopback = await Loopback.claim();
+  const port = await loopback.port(2);
+  const flags = ['--host', loopback.host, '--peer-port', String(port), '--join', `${loopback.host}:${port + 1}`];
+  const child = spawn(process.execPath, [CAIRN, 'serve', '--data-dir', temporaryDirectory(t), ...FREE_PORTS, ...flags]);
+  t.after(() => child.kill('SIGKILL'));
+  const exit = once(child, 'exit');
+  let log = '';
+  child.stdout.on('data', (chunk) => (log += String(chunk)));
+  await until('six attempts', () => log.split('waiting for a node').length > 6 || child.exitCode !== null);
+  child.kill('SIGTERM');
+  assert.deepEqual(await exit, [0, null]);
+});
+
 test('--discover must list this node with its peer port, and replaces --join', async (t) => {
   const flags = ['--data-dir', temporaryDirectory(t), ...(await discovering())(0, 1)];
   for (const [wrong, message] of [

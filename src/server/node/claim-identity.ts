@@ -43,7 +43,9 @@ export interface BootstrapOptions {
 }
 
 export interface ClaimOptions
-  extends BootstrapOptions, Pick<JoinClusterOptions, 'own' | 'disk' | 'network' | 'clock' | 'random' | 'logger'> {}
+  extends
+    BootstrapOptions,
+    Pick<JoinClusterOptions, 'own' | 'disk' | 'network' | 'clock' | 'random' | 'logger' | 'stopSignal'> {}
 
 /** The folders of a data directory. The first start makes them. */
 export const STORAGE_DIRECTORIES = ['log', 'tables'];

@@ -29,7 +29,7 @@ export interface NodeOptions
   readonly advertiseHost: string;
   /** All nodes that the cluster should have, including this node. Replaces `cluster` and `join`. */
   readonly discover?: BootstrapOptions['cluster'];
-  /** Makes a start fail that still waits for the nodes of `discover`. */
+  /** Makes a start fail that still waits for the nodes of `discover` or `join`. */
   readonly stopSignal?: AbortSignal | undefined;
   /** Returns the port of the binary protocol, or 0 until that port is open. */
   readonly clientPort: () => number;

@@ -119,6 +119,8 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
   };
   const stop = new AbortController();
   void signal.then(() => stop.abort());
+  // The node's own timers do not keep the process alive, and a node that waits to join has no open port.
+  const keepAlive = setInterval(() => undefined, 60_000);
   try {
     node = await startNode(config, logger, end, onRemoved, {
       machine,
@@ -130,6 +132,8 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
   } catch (error) {
     if (error !== stop.signal.reason) throw error;
     return logger.info('stopped');
+  } finally {
+    clearInterval(keepAlive);
   }
   if (isAuditLogRenamed) node.reopenAuditLog();
   const stopWaiting = announce({ config, node, logger, isTerminal: process.stdout.isTTY });

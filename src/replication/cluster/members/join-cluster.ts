@@ -33,6 +33,8 @@ export interface JoinClusterOptions extends Pick<ClusterContext, 'nodeId' | 'clo
   readonly known: NodeIdentity | null;
   readonly disk: SyncDisk;
   readonly network: Network;
+  /** Ends the attempts. */
+  readonly stopSignal?: AbortSignal | undefined;
 }
 
 /**
@@ -69,7 +71,17 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
 }
 
 async function askUntilAnswered(
-  { addresses, nodeId, own, zone = '', network, clock, logger, highestVersion = HIGHEST_VERSION }: JoinClusterOptions,
+  {
+    addresses,
+    nodeId,
+    own,
+    zone = '',
+    network,
+    clock,
+    logger,
+    stopSignal,
+    highestVersion = HIGHEST_VERSION,
+  }: JoinClusterOptions,
   incarnation: string,
 ): Promise<ClusterResponse> {
   // The node tells its client port later, when that is open.
@@ -81,6 +93,7 @@ async function askUntilAnswered(
   for (;;) {
     const reasons: string[] = [];
     for (const address of addresses) {
+      stopSignal?.throwIfAborted();
       try {
         const options = { network, clock, self, timeoutMs: ANSWER_MS };
         return (await callSeed(options, address, MEMBERSHIP, request)) as ClusterResponse;
