@@ -23,6 +23,8 @@ const WATCHDOG = new URL('./plugin-watchdog.js', import.meta.url);
 /** Beside twice its heap, a process may have this much for code, threads, Buffers and WebAssembly. */
 const EXTRA_RESIDENT_MB = 512;
 const MAX_LOG_BACKLOG_BYTES = 32 << 20;
+/** How long a failed process waits for its node to read the cause. */
+const LAST_MESSAGE_MS = 1000;
 
 /** The thread starts with the first lock, so a plugin without triggers does not pay for it. */
 function threadLocks(start: StartMessage): ThreadLocks {
@@ -57,7 +59,11 @@ function registerImportHook(): void {
 }
 
 function exit(code: number): void {
-  void channel.flush().then(() => process.exit(code));
+  if (code === 0) return void channel.flush().then(() => process.exit(code));
+  // If the node sent a ping after the exit, the failed write would close its pipe and discard the unread cause.
+  onChannelClosed = () => process.exit(code);
+  setTimeout(onChannelClosed, LAST_MESSAGE_MS);
+  channel.end();
 }
 
 /** A node that is gone can't end the processes that the plugin has started. */
@@ -101,7 +107,11 @@ preferForOomKiller();
 registerImportHook();
 
 let runtime: PluginRuntime | null = null;
-const channel = channelToNode((message) => {
-  if (message.type === 'start') runtime = run(message);
-  else runtime?.receive(message);
-}, exitWithoutNode);
+let onChannelClosed = exitWithoutNode;
+const channel = channelToNode(
+  (message) => {
+    if (message.type === 'start') runtime = run(message);
+    else runtime?.receive(message);
+  },
+  () => onChannelClosed(),
+);

@@ -86,6 +86,12 @@ export class PluginChannel<Sent extends Message, Received extends Message> {
     return new Promise((resolve) => void this.#pipe.write('', () => resolve()));
   }
 
+  /** Sends the waiting frames and nothing more. The channel closes when the other end has read these frames. */
+  end(): void {
+    this.write();
+    this.#pipe.end();
+  }
+
   readonly #endTurn = (): void => {
     this.#isDeferred = false;
     this.write();
