@@ -179,12 +179,14 @@ export class Raft implements Transitions {
     this.#core.log.releaseTo(Math.min(index, this.#core.applied));
   }
 
-  /** The entries up to `index`, all of them applied, are no longer on disk. */
+  /** The entries up to `index`, which are applied or covered by a snapshot, are no longer on disk. */
   compact(index: number): void {
     const { applied, log } = this.#core;
+    // While a snapshot is being installed, the log already starts above the applied index.
+    if (index <= log.baseIndex) return;
     if (!(index <= applied))
       throw new AssertionFailure(`only applied entries are compacted: ${index}, applied ${applied}`);
-    if (index > log.baseIndex) log.compactTo(index);
+    log.compactTo(index);
   }
 
   /** Answers a load request. `null` if the entries are compacted by now. */

@@ -247,6 +247,16 @@ function refusedSnapshots(hosts: readonly MemoryHost[], timeouts: number, wasBeg
   return count;
 }
 
+test('a log segment can be released while a snapshot that covers its entries is being installed', () => {
+  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const snapshot = leaderWithoutEntriesFor(hosts, 'everywhere').snapshotMeta();
+  const { raft } = hosts[2]!;
+  raft.step({ type: 'snapshot', group: GROUP, from: 1, to: 3, term: 1, snapshot });
+  raft.compact(4);
+  assert.deepEqual([raft.appliedIndex, raft.baseIndex], [1, 6]);
+  assert.throws(() => raft.compact(7), /only applied entries are compacted/);
+});
+
 for (const where of ['everywhere', 'on disk'] as const) {
   test(`the waits between snapshots to a member that refuses them grow (entries gone ${where})`, () => {
     const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
