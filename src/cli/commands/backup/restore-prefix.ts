@@ -24,6 +24,7 @@ import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { agrees } from '../../terminal/questions.js';
 import { keyspaceRevision } from '../etcd/keyspace-calls.js';
+import { checkNoImportAt } from '../etcd/keyspace-history.js';
 import { Spool } from '../transfer/spool.js';
 import { SchemaGate } from './schema-gate.js';
 import { WriteProbe } from './write-probe.js';
@@ -80,8 +81,8 @@ class PrefixRestore {
   }
 
   /**
-   * Compares the past with the present. Throws if the history is too short, or the user may not
-   * write a key.
+   * Compares the past with the present. Throws if the history is too short, the user may not write a key, or the past
+   * has an incomplete etcd keyspace.
    */
   async compare(): Promise<void> {
     const { prefix, at, dryRun } = this.#options;
@@ -95,6 +96,7 @@ class PrefixRestore {
       unchanged: () => this.#pastItems(nowMs, expired),
       async *lastChanges() {},
     };
+    let isImportChecked = false;
     const progress = startProgress(this.#terminal, 'comparing', 0);
     try {
       for await (const page of differences(past, presentKeys(this.#client, span), nowMs)) {
@@ -108,6 +110,10 @@ class PrefixRestore {
           const etcdKind = etcdKindOf(key);
           if (etcdKind !== null) this.#hasEtcdKeyspace ??= (await keyspaceRevision(this.#client)) !== null;
           if (etcdKind === 'reserved' && this.#hasEtcdKeyspace) continue;
+          if (etcdKind === 'key' && this.#hasEtcdKeyspace && !isImportChecked) {
+            await checkNoImportAt(this.#terminal, this.#client, at);
+            isImportChecked = true;
+          }
           if (covers(forbidden, key)) {
             this.obstacle ??= missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
             if (dryRun !== true) throw this.obstacle;

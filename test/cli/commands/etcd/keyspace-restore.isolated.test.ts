@@ -187,6 +187,25 @@ test('Rule etcd-imports-are-exclusive: a backup of an unfinished import restores
   assert.deepEqual((await list())['a'], { value: '1', createRevision: 2, version: 3, lease: 0n });
 });
 
+test('a prefix of etcd keys is not restored from the history of an unfinished import', async (t) => {
+  const { cairn, run, client, list } = await keyspaceNode(t);
+  const target = new Target(client);
+  await target.begin('e1', 0);
+  const during = String((await client.getRaw('state{etcd}'))!.revision);
+  await target.open(0);
+  const after = String((await writeEtcd(client, changes({ a: '1' }))).revision);
+  await writeEtcd(client, changes({ b: '1' }));
+  for (const words of [['{'], ['{etcd}a'], ['{etcd}', '--dry-run']]) {
+    const { code, err } = await run(['restore', '--at', during, '--prefix', ...words]);
+    assert.match(err, /import of etcd was unfinished/);
+    assert.equal(code, 4);
+  }
+  await cairn('restore', '--at', during, '--prefix', 's');
+  assert.deepEqual(Object.keys(await list()), ['a', 'b']);
+  await cairn('restore', '--at', after, '--prefix', '{etcd}');
+  assert.deepEqual(Object.keys(await list()), ['a']);
+});
+
 test('a restore changes nothing if its user lacks a right for the etcd keyspace', async (t) => {
   const { folder } = await backUp(t);
   const data = temporaryDirectory(t);
@@ -221,7 +240,11 @@ test('a restore changes nothing if its user lacks a right for the etcd keyspace'
 
   await assertRefused(wide, /may not enable the etcd keyspace/);
   await cairn(admin, 'etcd', 'enable');
-  await cairn(narrow, 'put', '{etcd}lock/newer', '1');
+  const { revision } = JSON.parse(await cairn(narrow, 'put', '{etcd}lock/newer', '1')) as { revision: number };
+  await cairn(narrow, 'put', '{etcd}lock/newer', '2');
+  const undone = await run(narrow, ['restore', '--prefix', '{etcd}lock/', '--at', String(revision)]);
+  assert.match(undone.err, /cannot check whether an import/);
+  assert.equal(undone.code, 0);
   await assertRefused(narrow, /may not write all keys under "\{etcd\}"/);
   assert.match(await cairn(wide, ...restore), /"written":2,"deleted":1,/);
 });
