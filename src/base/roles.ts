@@ -1,3 +1,4 @@
+import { compareBytes } from './bytes.js';
 import { invalidRequest } from './errors.js';
 
 /** `read` includes watching. */
@@ -61,6 +62,9 @@ function ruleOf(rule: unknown, where: string): Rule {
   }
   if (length === 3 && 'start' in members && 'end' in members) {
     const bounds = { start: boundOf(start, `${where}.start`), end: boundOf(end, `${where}.end`) };
+    if (compareBytes(decodeBound(bounds.start), decodeBound(bounds.end)) >= 0) {
+      throw invalidRequest(`${where}.end: expected a key that sorts after ${describe(start)}, found ${describe(end)}`);
+    }
     return { ...bounds, rights: namesOf(rights, KEY_RIGHTS, `${where}.rights`) };
   }
   throw invalidRequest(`${where}: expected ${EXAMPLE}, found ${describe(rule)}`);
@@ -69,6 +73,13 @@ function ruleOf(rule: unknown, where: string): Rule {
 function boundOf(value: unknown, where: string): string {
   if (typeof value === 'string' && !/%(?![\da-f]{2})/i.test(value)) return value;
   throw invalidRequest(`${where}: expected a key with two hexadecimal digits after each %, found ${describe(value)}`);
+}
+
+/** Returns the key that a bound of a range rule stands for. */
+export function decodeBound(text: string): Uint8Array {
+  const utf8 = new TextEncoder();
+  const parts = text.split(/%([\da-f]{2})/i);
+  return Uint8Array.from(parts.flatMap((part, i) => (i % 2 === 0 ? [...utf8.encode(part)] : parseInt(part, 16))));
 }
 
 function namesOf<T extends string>(value: unknown, known: readonly T[], where: string): readonly T[] {

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { compareBytes } from '../../base/bytes.js';
 import { keyBehind, prefixRange, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import type { KeyRight, KeyRule } from '../../base/roles.js';
+import { decodeBound, type KeyRight, type KeyRule } from '../../base/roles.js';
 
 export function rangeOfRule(rule: KeyRule): KeyRange {
   if ('start' in rule) return { startKey: decodeBound(rule.start), endKey: decodeBound(rule.end) };
@@ -27,9 +27,4 @@ function encodeBound(key: Uint8Array): string {
   const escaped = (byte: string): string => `%${Buffer.from(byte, 'latin1').toString('hex').toUpperCase()}`;
   const bytes = Buffer.from(key).toString('latin1');
   return bytes.replace(/[^ -~]|%/g, escaped);
-}
-
-function decodeBound(text: string): Uint8Array {
-  const parts = text.split(/%([\da-f]{2})/i);
-  return Buffer.concat(parts.map((part, i) => Buffer.from(part, i % 2 === 0 ? 'utf8' : 'hex')));
 }

@@ -70,3 +70,10 @@ test('a range rule with a malformed bound is rejected', () => {
     assert.throws(() => rulesOf([{ start: '', end, rights: ['read'] }]), /allow\[0\]\.end/);
   }
 });
+
+test('a range rule must end after its start, in the order of bytes', () => {
+  const parse = (start: string, end: string): unknown => rulesOf([{ start, end, rights: ['read'] }]);
+  for (const end of ['', 'a', 'b', '%62']) assert.throws(() => parse('b', end), /allow\[0\]\.end: .* sorts after "b"/);
+  for (const end of ['b%00', '%FF']) assert.doesNotThrow(() => parse('b', end));
+  assert.doesNotThrow(() => parse('\uffff', '\u{10000}'));
+});
