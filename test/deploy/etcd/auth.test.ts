@@ -186,6 +186,13 @@ test('etcdctl secures a cluster', { skip: missing('etcdctl') }, async (t) => {
     assert.ok((await callJson(`${url}/v3/auth/role/get`, { role: 'app' }, root)).includes(JSON.stringify(perm)));
   });
 
+  await t.test('a JSON keep-alive without a token fails with an error that Patroni retries', async () => {
+    const { ID } = await client.call('LeaseGrant', { TTL: 600 }, await logIn(client, 'ann'));
+    const response = await callJson(`${url}/v3/lease/keepalive`, { ID: String(ID) });
+    assert.match(response, /^503 .*"grpc_code":14,.*log in and retry/);
+    await assert.rejects(client.call('LeaseKeepAlive', { ID }), /user name is empty/);
+  });
+
   await t.test('a watch and a lease outlive their login', async (t) => {
     const root = await logIn(client, 'root');
     const { header, ID } = await client.call('LeaseGrant', { TTL: 600 }, root);

@@ -66,9 +66,11 @@ const BY_CODE: Readonly<Partial<Record<ErrorCode, Row>>> = {
   corruption: ['dataLoss'],
 };
 
+const NO_USER = 'etcdserver: user name is empty';
+
 /** Clients log in again after etcd's two texts, which would not help with a certificate. */
 const UNAUTHENTICATED: Readonly<Record<Credential, Row>> = {
-  none: ['invalidArgument', 'etcdserver: user name is empty'],
+  none: ['invalidArgument', NO_USER],
   token: ['unauthenticated', 'etcdserver: invalid auth token'],
   certificate: ['unauthenticated'],
 };
@@ -77,6 +79,15 @@ export function failureOf(error: CairnError, credential: Credential): GrpcFailur
   const [name, text] = rowOf(error, credential);
   const code = GRPC_CODES[name];
   return text === undefined ? { code, message: error.message } : { code, message: text, detail: error.message };
+}
+
+/**
+ * Patroni sends keep-alives without a token while its other thread logs in again. It retries after Unavailable, but
+ * demotes its primary after the usual error. A gRPC call keeps that error, because the Go client would retry forever.
+ */
+export function jsonKeepAliveFailure(failure: GrpcFailure): GrpcFailure {
+  if (failure.message !== NO_USER) return failure;
+  return { code: GRPC_CODES.unavailable, message: 'expected a token or a certificate, found none; log in and retry' };
 }
 
 function rowOf(error: CairnError, credential: Credential): Row {

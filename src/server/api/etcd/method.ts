@@ -35,7 +35,7 @@ export interface MethodCaller extends Caller {
   audit(names: AuditedCall['names']): void;
 }
 
-/** A method with the right `anybody` has no rate limit, and does not need the keyspace. */
+/** A method with the right `anybody` does not need the keyspace. As management traffic, it has no rate limit. */
 interface Description<In extends MessageName, Out extends MessageName> extends RequestKind, Demand {
   readonly request: In;
   readonly response: Out;

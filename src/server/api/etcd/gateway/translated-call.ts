@@ -2,6 +2,7 @@ import { CairnError, errorOrThrow } from '../../../../base/errors.js';
 import { MAX_ETCD_REQUEST_BYTES } from '../../../../database/commands/etcd/spec.js';
 import { jsonOfProtobuf, protobufOfJson } from '../../../../encoding/codec/etcd-protojson.js';
 import type { GrpcCall, GrpcFailure, GrpcReceiver, JsonCall } from '../../../../ports/grpc.js';
+import { jsonKeepAliveFailure } from '../failures.js';
 import type { Method } from '../method.js';
 import { METHODS } from '../table.js';
 import type { Route } from './routes.js';
@@ -93,6 +94,7 @@ export class TranslatedCall implements GrpcCall, GrpcReceiver {
   }
 
   end(failure: GrpcFailure | null): void {
-    this.#call.end(failure);
+    const isKeepAlive = this.#messages.request === 'LeaseKeepAliveRequest';
+    this.#call.end(failure !== null && isKeepAlive ? jsonKeepAliveFailure(failure) : failure);
   }
 }
