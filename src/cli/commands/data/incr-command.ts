@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import { ConflictError, withNameOf } from '../../../client/errors.js';
+import { ConflictError, PatchError, withNameOf } from '../../../client/errors.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import type { CairnClient, RawEntry, TxnRequest } from '../../../client/index.js';
-import { parsePath, type PathStep } from '../../../encoding/json/filter/path.js';
+import { jsonPathTo, parsePath, type PathStep } from '../../../encoding/json/filter/path.js';
 import { positionWarnings } from '../../../encoding/json/filter/position-warnings.js';
 import { findValue } from '../../../encoding/json/find.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
@@ -72,8 +72,9 @@ function stepsOf(text: string): readonly PathStep[] {
 
 /** A node creates only the last member of a path, so the command creates missing parents with a compare-and-swap. */
 async function add(client: CairnClient, counter: Counter): Promise<{ value: number; revision: number }> {
+  const needsValue = counter.steps.length > 1 || counter.steps.some((step) => /^\d+$/.test(String(step)));
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const creation = counter.steps.length > 1 ? creationOf(counter, await client.getRaw(counter.key)) : null;
+    const creation = needsValue ? creationOf(counter, await client.getRaw(counter.key)) : null;
     const { succeeded, results, revision } = await client.txn(creation ?? requestOf(counter));
     if (creation === null) return { value: results[0]!.value as number, revision };
     if (succeeded) return { value: counter.by, revision };
@@ -86,15 +87,28 @@ function creationOf({ key, steps, by, ttl }: Counter, entry: RawEntry | null): T
   if (entry !== null && entry.contentType !== JSON_TYPE) return null;
   const text = entry && new JsonText(entry.bytes);
   const parents = steps.map((_, depth) => pointerTo(steps.slice(0, depth).map(String)));
-  const missing = parents.findIndex((parent) => text === null || findValue(text, parsePointer(parent)) === null);
-  const needsNewElement = steps.some((step, depth) => typeof step === 'number' && depth >= missing - 1);
-  if (missing === -1 || needsNewElement) return null;
+  const found = parents.map((parent) => text && findValue(text, parsePointer(parent)));
+  checkPositions(
+    steps,
+    found.map((parent) => parent !== null && text!.isArray(parent)),
+  );
+  const missing = found.indexOf(null);
+  if (missing === -1 || typeof steps[missing - 1] === 'number') return null;
   const value = steps.slice(missing).reduceRight<unknown>((inner, name) => ({ [name]: inner }), by);
   const write =
     entry === null
       ? { put: key, value, ...(ttl && { ttlSeconds: ttl }) }
       : { patch: key, changes: [{ op: 'add' as const, path: parents[missing]!, value }] };
   return { compare: [{ key, revision: entry?.revision ?? 0 }], success: [write] };
+}
+
+/** The node receives a JSON pointer, in which the position 0 and the name "0" are the same step. */
+function checkPositions(steps: readonly PathStep[], isInArray: readonly boolean[]): void {
+  const depth = steps.findIndex((step, i) => (typeof step === 'number') !== isInArray[i]);
+  if (depth === -1) return;
+  const parent = jsonPathTo(steps.slice(0, depth));
+  const problem = isInArray[depth] ? `an object at ${parent}, found an array` : `an array at ${parent}, found none`;
+  throw new PatchError('patch_failed', `expected ${problem}`, 'refused');
 }
 
 function requestOf({ key, steps, by, ttl }: Counter): TxnRequest {

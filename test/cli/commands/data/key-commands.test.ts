@@ -95,3 +95,15 @@ test('a patch of one key that looks like a MongoDB update is applied with a warn
   for (const patch of ['{"at":{"$date":1,"a.b":1}}', '[{"op":"remove","path":"/$set"}]'])
     assert.equal((await cairn(`patch k ${patch}`)).err, '');
 });
+
+test('incr applies a position only to an array, and a name only to an object', async (t) => {
+  const cairn = await nodeWith(t, { k: '{"hours":{"0":5},"loc":[5]}', list: '[5]' });
+  const { code } = await cairn('incr k');
+  for (const wrong of ['k $.hours[0]', 'k $.loc["0"]', 'k $.loc["-"].a', 'k $[0]', 'new $[0]', 'list $["0"]']) {
+    const ran = await cairn(`incr ${wrong.replace(' ', ' --path ')}`);
+    assert.match(ran.err, /patch_failed: .*expected an (?:array|object) at \$/);
+    assert.equal(ran.code, code);
+  }
+  await cairn('incr list --path $[0]');
+  assert.equal((await cairn('get k new list -o raw')).out, '{"hours":{"0":5},"loc":[5]}\n\n[6]\n');
+});
