@@ -24,7 +24,7 @@ const TYPES: ReadonlySet<string> = new Set([
   ...['$timestamp', '$regularExpression', '$minKey', '$maxKey', '$code', '$symbol', '$dbPointer', '$undefined'],
 ]);
 const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
-const OBJECT_ID_CELL = /^ObjectId\(("?)(?<id>[\da-f]{24})\1\)$/;
+const OBJECT_ID_CELL = /^\s*ObjectId\(("?)(?<id>[\da-f]{24})\1\)\s*$/;
 const DOLLAR = 0x24;
 
 /** Returns the function that applies `--extended-json` to an item, or null if there is nothing to do. */

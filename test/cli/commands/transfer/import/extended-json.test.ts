@@ -63,4 +63,6 @@ test('the warnings about a CSV file of mongoexport name the options that unwrap 
   assert.match(plain.err, /--text "address.city".*--extended-json unwrap/s);
   const { out } = await runCli([...command, ...UNWRAP, '--text', 'address.city', '--json', 'loc.x'], table);
   assert.deepEqual(JSON.parse(out), { key: id, value: { _id: id, address: { city: 'Bern' }, loc: { x: 7 } } });
+  const padded = await runCli([...command, ...UNWRAP], `n,_id\n1, ObjectId(${id}) \n`);
+  assert.deepEqual(JSON.parse(padded.out), { key: id, value: { n: 1, _id: id } });
 });
