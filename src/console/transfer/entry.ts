@@ -18,6 +18,8 @@ export interface Entry {
 export type Members = ReadonlyMap<string, string>;
 
 export const OTHER_FORMATS = '“cairn import” also reads CSV, records without a key, and files of etcd and Consul.';
+/** The wrappers that `cairn import` can unwrap. The pattern cannot match inside a string, where quotes are escaped. */
+const EXTENDED_JSON = /\{\s*"\$(?:oid|date|uuid|binary|number(?:Int|Long|Double|Decimal))"\s*:/;
 const MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
 /** With these types a node expects `{"value": ...}` in a PUT. */
 const JSON_BODY = /^\s*(?:application\/(?:json|x-www-form-urlencoded)\s*)?(?:;|$)/i;
@@ -29,12 +31,22 @@ export function entryOf(line: number, members: Members): Entry {
     const other = [...members.keys()].find((name) => !MEMBERS.includes(name));
     if (other === 'delete' || other === 'deleteBase64') throw new Error(onlyByCommand('a line that deletes a key'));
     if (other !== undefined) {
-      throw new Error(`expected "key" and "value", found the member ${JSON.stringify(other)}. ${OTHER_FORMATS}`);
+      throw new Error(`expected "key" and "value", found the member ${JSON.stringify(other)}. ${remedyFor(members)}`);
     }
     return { line, key: keyOf(members), ...valueOf(members), ...expiryOf(members) };
   } catch (error) {
     throw new FileError(line, (error as Error).message);
   }
+}
+
+export function hasExtendedJson(value: Entry['value']): boolean {
+  return typeof value === 'string' && EXTENDED_JSON.test(value);
+}
+
+/** Names the command for a record that has no key. */
+export function remedyFor(record: Members): string {
+  if (!record.has('_id')) return OTHER_FORMATS;
+  return "For an export of MongoDB, use “cairn import FILE --key '{_id}' --extended-json unwrap”.";
 }
 
 export function onlyByCommand(what: string): string {

@@ -6,7 +6,7 @@
 
 import { END, OPEN_BRACE, OPEN_BRACKET } from '../../encoding/import/json-splitter.js';
 import { members } from '../json/text.js';
-import { entryOf, OTHER_FORMATS, type Entry, type Members } from './entry.js';
+import { entryOf, OTHER_FORMATS, remedyFor, type Entry, type Members } from './entry.js';
 import { FileError } from './file-text.js';
 import { JsonReader } from './json-reader.js';
 
@@ -36,9 +36,7 @@ export async function* fileEntries(text: AsyncGenerator<Uint8Array>): AsyncGener
     if (first === OPEN_BRACKET) yield* entriesOfItems(elementsOf(reader), false);
     else if (first === OPEN_BRACE) yield* entriesOfObjects(reader);
     else throw new FileError(reader.line, `expected JSON that begins with { or [. ${OTHER_FORMATS}`);
-    if ((await reader.peek()) !== END) {
-      throw new FileError(reader.line, `expected the end of the file, or "key" in every line. ${OTHER_FORMATS}`);
-    }
+    await expectEnd(reader, OTHER_FORMATS);
   } finally {
     await text.return(undefined);
   }
@@ -61,6 +59,12 @@ async function* entriesOfObjects(reader: JsonReader): AsyncGenerator<Entry> {
   }
   yield* first.map(entryOfMember);
   for await (const member of rest) yield entryOfMember(member);
+  await expectEnd(reader, remedyFor(found));
+}
+
+async function expectEnd(reader: JsonReader, remedy: string): Promise<void> {
+  if ((await reader.peek()) === END) return;
+  throw new FileError(reader.line, `expected the end of the file, or "key" in every line. ${remedy}`);
 }
 
 function isLine(found: Members): boolean {

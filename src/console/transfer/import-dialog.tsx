@@ -150,7 +150,7 @@ function Progress({ text, share }: { readonly text: string; readonly share: numb
 }
 
 function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix: string }): JSX.Element {
-  const { keys, outside, expired, reserved, first } = plan;
+  const { keys, outside, expired, reserved, wrapped, first } = plan;
   return (
     <>
       <p role="status">
@@ -169,6 +169,13 @@ function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix:
           Left out: {count(reserved, 'key')} with the state and the leases of an etcd keyspace. Run{' '}
           <code>cairn etcd enable</code> before the import, or the keys under <code>{'{etcd}'}</code> become ordinary
           keys.
+        </p>
+      )}
+      {wrapped > 0 && (
+        <p class="warning">
+          {count(wrapped, 'value contains', 'values contain')} MongoDB's types, such as <code>$date</code>, which
+          filters and sums treat as objects. To store plain strings and numbers, use{' '}
+          <code>cairn import --extended-json unwrap</code>.
         </p>
       )}
       {keys > 0 && (

@@ -2,7 +2,7 @@
 // so a file with a mistake writes nothing. The second one writes. Neither keeps the file in memory.
 
 import { reservedKind } from '../../encoding/import/reserved-keys.js';
-import { onlyByCommand, type Entry } from './entry.js';
+import { hasExtendedJson, onlyByCommand, type Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
 import { FileError, fileText } from './file-text.js';
 
@@ -21,6 +21,8 @@ export interface ImportPlan {
   readonly expired: number;
   /** Left out, as they are the state or the leases of the etcd keyspace. */
   readonly reserved: number;
+  /** The number of written values that contain MongoDB's Extended JSON. */
+  readonly wrapped: number;
   readonly first: readonly { readonly key: string; readonly preview: string }[];
 }
 
@@ -37,14 +39,17 @@ export async function planImport(
   onRead: (share: number) => void,
   signal: AbortSignal,
 ): Promise<ImportPlan> {
-  const plan = { keys: 0, outside: 0, expired: 0, reserved: 0, first: [] as ImportPlan['first'][number][] };
+  const plan = { keys: 0, outside: 0, expired: 0, reserved: 0, wrapped: 0, first: [] as ImportPlan['first'][number][] };
   for await (const found of fileEntries(fileText(file, onRead))) {
     signal.throwIfAborted();
     const entry = withTargetKey(found, destination);
     if (entry === null) plan.outside++;
     else if (reservedKind(entry.key, entry.value) !== null) plan.reserved++;
     else if (hasExpired(entry, nowMs)) plan.expired++;
-    else if (plan.keys++ < SHOWN_KEYS) plan.first.push({ key: entry.key, preview: previewOf(entry) });
+    else {
+      if (hasExtendedJson(entry.value)) plan.wrapped++;
+      if (plan.keys++ < SHOWN_KEYS) plan.first.push({ key: entry.key, preview: previewOf(entry) });
+    }
   }
   return plan;
 }

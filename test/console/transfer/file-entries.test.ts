@@ -123,6 +123,7 @@ test('a plan leaves out what has expired or lacks the prefix, unless the prefix 
     outside: 1,
     expired: 1,
     reserved: 0,
+    wrapped: 0,
     first: [{ key: 'p/b', preview: '[1, 2]' }],
   });
   assert.deepEqual(
@@ -140,4 +141,12 @@ test('the state and the leases of the etcd keyspace are left out, but similar ke
   };
   const { reserved, first } = await plan(JSON.stringify(file, null, 2));
   assert.deepEqual([reserved, first.map(({ key }) => key)], [2, ['leases{etcd}mine', '{etcd}/a']]);
+});
+
+test("an export of MongoDB is referred to the command, and values with MongoDB's types are counted", async () => {
+  const record = '{"_id":{"$oid":"65a1b2c3d4e5f60718293a4b"},"n":1}';
+  for (const file of [`${record}\n${record}\n`, `[${record}]`])
+    await assert.rejects(plan(file), /--extended-json unwrap/);
+  const values = { date: { at: { $date: 1 } }, text: record, other: { $ref: 'a' } };
+  assert.equal((await plan(JSON.stringify(values, null, 2))).wrapped, 1);
 });
