@@ -277,6 +277,9 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     await summary('3 keys');
     await button('Patch…').click();
     await dialog.getByRole('textbox').fill('{"done":true}');
+    await page.route('**/query/patch', (route) => route.fulfill({ status: 429, json: { code: 'rate_limited' } }), {
+      times: 1,
+    });
     await button('Patch 3 keys', dialog).click();
     await page.getByRole('columnheader', { name: 'done' }).waitFor();
     await button('Delete…').click();

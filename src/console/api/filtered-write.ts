@@ -1,6 +1,8 @@
 import type { FilteredWriteResult, FilteredWriteStepJson } from '../../base/filtered-write-json.js';
 import { NO_STEPS, withStep } from '../../client/management/filtered-write-totals.js';
-import { requestJson } from './request.js';
+import { ApiError, requestJson, type RequestOptions } from './request.js';
+
+const RETRY_MS = 1000;
 
 /** `filter` and `patch` are valid JSON text, so their numbers keep every digit. */
 interface FilteredWrite {
@@ -24,14 +26,22 @@ export async function writeByFilter(
   let cursor: string | undefined;
   do {
     const body = `{${texts},${JSON.stringify({ ...members, cursor }).slice(1)}`;
-    const step = await requestJson<FilteredWriteStepJson>('POST', path, {
-      body,
-      signal,
-      ...(members.dryRun && { isRead: true }),
-    });
+    const step = await sendStep(path, { body, signal, ...(members.dryRun && { isRead: true }) });
     total = withStep(total, step);
     onProgress?.(total.matched);
     cursor = step.cursor;
   } while (cursor !== undefined);
   return total;
+}
+
+/** A step can use up the user's rate limit. The next step then waits until it is admitted, or the user cancels. */
+async function sendStep(path: string, options: RequestOptions): Promise<FilteredWriteStepJson> {
+  for (;;) {
+    try {
+      return await requestJson('POST', path, options);
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.code !== 'rate_limited') throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
 }

@@ -37,6 +37,11 @@ export class RateLimit {
     throw invalidRequest(`expected requests per second or minute, as 5000/s or 300/m, found ${found}`);
   }
 
+  /** The keys that are charged as one second's allowance, rounded up to whole requests. */
+  get keysPerSecond(): number {
+    return Math.ceil(this.requests / this.seconds) * KEYS_OF_REQUEST;
+  }
+
   toString(): string {
     return `${this.requests}/${this.seconds === 1 ? 's' : 'm'}`;
   }

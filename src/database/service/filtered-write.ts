@@ -46,6 +46,8 @@ export interface StepContext {
   readonly service: Pick<Service, 'query' | 'get' | 'write' | 'partitionCount'>;
   readonly clock: Clock;
   readonly caller: Caller;
+  /** The caller's rate limit, which is charged for the step's keys as for a batch. */
+  readonly allowance?: { readonly limit: { readonly keysPerSecond: number }; charge(keys: number): void } | null;
 }
 
 type Match = { readonly revision: Revision } & ({ readonly key: string } | { readonly keyBase64: string });
@@ -63,10 +65,12 @@ const STEP_MS = 3000;
 /** Applies separately to the conflicts of a key, and to the rejections of one write by a busy node. */
 const MAX_ATTEMPTS = 8;
 const FIRST_RETRY_MS = 10;
+/** An edge forwards each write separately, so a step can exceed the rate limit of the source. */
+const RATE_LIMITED_RETRY_MS = 1000;
 /** A result lists at most this many failed keys, and counts the others. */
 const MAX_LISTED_FAILURES = 10;
 /** A write with one of these errors was not executed, and may succeed soon. */
-const BUSY: ReadonlySet<ErrorCode> = new Set(['overloaded', 'key_locked']);
+const BUSY: ReadonlySet<ErrorCode> = new Set(['overloaded', 'key_locked', 'rate_limited']);
 
 export class FilteredWriteStep {
   readonly #context: StepContext;
@@ -103,15 +107,20 @@ export class FilteredWriteStep {
   }
 
   async #readPage(): Promise<Page> {
-    const { service, caller } = this.#context;
-    const { query, position } = this.#request;
-    const json = await service.query(query, { caller, keyOrder: { afterKey: position?.lastKey ?? null } });
+    const { service, caller, allowance } = this.#context;
+    const { query, position, isDry } = this.#request;
+    // The charge for a larger step could delay the next step beyond the client's deadline.
+    const limit = allowance && !isDry ? Math.min(query.limit, allowance.limit.keysPerSecond) : query.limit;
+    const json = await service.query(
+      { ...query, limit },
+      { caller, keyOrder: { afterKey: position?.lastKey ?? null } },
+    );
     return JSON.parse(Buffer.from(json).toString('utf8')) as Page;
   }
 
   /** Begins the keys in order and finishes each one, so the processed keys are the first `matched` items. */
   async #changeAll(items: readonly Match[]): Promise<void> {
-    const { clock, caller } = this.#context;
+    const { clock, caller, allowance } = this.#context;
     const counts = this.#counts;
     const endMs = clock.monotonicMs() + STEP_MS;
     const changeNextKeys = async (): Promise<void> => {
@@ -121,6 +130,7 @@ export class FilteredWriteStep {
       }
     };
     await Promise.all(Array.from({ length: CONCURRENT_WRITES }, changeNextKeys));
+    allowance?.charge(counts.matched);
     const [cause] = this.#errors;
     if (cause === undefined) return;
     if (counts.changed === 0 && this.#errors.every(({ code }) => code === cause.code)) throw cause;
@@ -165,7 +175,7 @@ export class FilteredWriteStep {
     for (let attempt = 1; ; attempt++) {
       const outcome = await new Promise<Outcome>((resolve) => service.write(command, resolve));
       if (!(outcome instanceof CairnError) || !BUSY.has(outcome.code) || attempt === MAX_ATTEMPTS) return outcome;
-      await sleep(clock, FIRST_RETRY_MS * 2 ** (attempt - 1));
+      await sleep(clock, outcome.code === 'rate_limited' ? RATE_LIMITED_RETRY_MS : FIRST_RETRY_MS * 2 ** (attempt - 1));
     }
   }
 

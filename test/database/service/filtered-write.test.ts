@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deletionOf, putOf, write } from '../../../sim/writing.js';
 import { CairnError } from '../../../src/base/errors.js';
+import { Allowance, RateLimit } from '../../../src/database/access/rate-limits.js';
 import type { Patch } from '../../../src/database/commands/command.js';
 import {
   FilteredWriteStep,
@@ -29,6 +30,7 @@ function step(
   members: object,
   interfere?: Interference,
   position: RunPosition | null = null,
+  allowance: Allowance | null = null,
 ): Promise<StepResult> {
   const body = Buffer.from(JSON.stringify({ prefix: 'order:', filter: { open: true }, ...members }));
   const request = parseFilteredWrite('patch' in members ? 'patch' : 'delete', body);
@@ -41,7 +43,7 @@ function step(
         outcome instanceof CairnError ? done(outcome) : world.service.write(command, done),
       ),
   };
-  const context = { service, clock: world.machines[0]!.clock, caller: { isOpen: true } };
+  const context = { service, clock: world.machines[0]!.clock, caller: { isOpen: true }, allowance };
   return world.run(new FilteredWriteStep(context, { ...request, position }).run());
 }
 
@@ -113,4 +115,23 @@ test("MongoDB's spellings of positions and updates are rejected, because they wo
   assert.doesNotThrow(parse({ filter: { '$.loc[0]': 1, '$.loc["0"]': 1, 'sales.2026': 1 } }));
   assert.doesNotThrow(parse({ patch: { at: { $date: '2026' }, hosts: { 'a.example': 1 } } }));
   assert.doesNotThrow(parse({ patch: [{ op: 'add', path: '/a.b', value: { $inc: 1 } }] }));
+});
+
+test("a step is charged like a batch, and uses at most one second's allowance", async () => {
+  const world = await worldWith(210);
+  const allowance = new Allowance(RateLimit.parse('2/s'));
+  allowance.take(0);
+  assert.equal((await step(world, { dryRun: true }, undefined, null, allowance)).matched, 210);
+  const { changed, next } = await step(world, {}, undefined, null, allowance);
+  assert.equal(changed, 200);
+  assert.equal((await step(world, {}, undefined, next, allowance)).changed, 10);
+  const admitted = Array.from({ length: 10 }, () => allowance.take(0)).filter((refusal) => refusal === null);
+  assert.equal(admitted.length, 8);
+});
+
+test("a step on an edge waits for the source's rate limit", async () => {
+  const world = await worldWith(100);
+  const source = new Allowance(RateLimit.parse('20/s'));
+  const { changed, next } = await step(world, APPEND, async () => source.take(world.machines[0]!.clock.monotonicMs()));
+  assert.deepEqual([changed, next], [100, null]);
 });

@@ -1,4 +1,5 @@
 import type { Identity } from '../../../database/access/identity.js';
+import type { Allowance } from '../../../database/access/rate-limits.js';
 import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
@@ -227,9 +228,13 @@ export class ClientConnection implements Session {
     return false;
   }
 
+  get allowance(): Allowance | null {
+    return this.host.admission.allowance(this.identity, this.#network);
+  }
+
   /** Rejects the request and returns false if the client has exceeded its rate limit. */
   #isWithinLimit(id: number, request: Request | null): boolean {
-    const allowance = this.host.admission.allowance(this.identity, this.#network);
+    const { allowance } = this;
     if (allowance === null) return true;
     const keys = request === null ? 1 : this.#costOf(request);
     if (keys === 0) return true;

@@ -1,6 +1,7 @@
 // The half of an operation that the binary protocol and forwarding use, with its common forms.
 
 import type { Identity } from '../../../database/access/identity.js';
+import type { Allowance } from '../../../database/access/rate-limits.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Request } from '../../../encoding/codec/client-protocol.js';
 import type { Command } from '../../../database/commands/command.js';
@@ -53,6 +54,8 @@ export interface SessionHost {
 export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   /** Null while authentication is off. */
   readonly identity: Identity | null;
+  /** Null if no rate limit applies to this client. */
+  readonly allowance: Allowance | null;
   /** The service as this client may use it. */
   readonly service: Service;
   readonly host: SessionHost;

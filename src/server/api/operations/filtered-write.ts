@@ -7,13 +7,12 @@ import { prefixRange } from '../../../base/key-ranges.js';
 import type { Identity } from '../../../database/access/identity.js';
 import { FilteredWriteStep, type StepContext } from '../../../database/service/filtered-write.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
-import { PageStream } from '../binary/page-stream.js';
+import { SinglePageStream } from '../binary/single-page-stream.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { parseFilteredWrite, type ChangeKind, type FilteredWriteRequest } from '../http/request/filtered-write-body.js';
 import { encodeCursor } from '../http/request/pages.js';
 import { throwIf } from '../problem.js';
-import type { Session } from './binary-request.js';
 import {
   array,
   boolean,
@@ -99,7 +98,12 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
       isForwarded: false,
       handle(session, { id, idempotencyKey }, { json }) {
         if (idempotencyKey) throw invalidRequest(`expected no idempotency key for a ${kind} by a filter, found one`);
-        const stream = new StepStream(id, parseFilteredWrite(kind, json ?? new Uint8Array(0)), session);
+        const request = parseFilteredWrite(kind, json ?? new Uint8Array(0));
+        const stream = new SinglePageStream(id, session, async (caller) => {
+          const { service, host, identity, allowance } = session;
+          const step = await runStep({ service, clock: host.clock, caller, allowance }, identity, request);
+          return { id, query: { json: Buffer.from(step, 'utf8') } };
+        });
         if (session.addStream(stream)) stream.start();
       },
     },
@@ -107,10 +111,10 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
 }
 
 async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): Promise<void> {
-  const { context, service, identity, audited } = exchange;
+  const { context, service, identity, allowance, audited } = exchange;
   if (audited !== null) Object.assign(audited.names, auditedPrefix({ json }));
   const step = await runStep(
-    { service, clock: context.clock, caller: exchange },
+    { service, clock: context.clock, caller: exchange, allowance },
     identity,
     parseFilteredWrite(kind, json),
   );
@@ -128,37 +132,4 @@ async function runStep(
   const { next, ...result } = await new FilteredWriteStep(context, request).run();
   const step: FilteredWriteStepJson = { ...result, ...(next && { cursor: encodeCursor(next, request.parameters) }) };
   return JSON.stringify(step);
-}
-
-/** A step is a stream of one page, like a query, so that the client can cancel it. */
-class StepStream extends PageStream<Session> {
-  readonly #request: FilteredWriteRequest;
-
-  constructor(id: number, request: FilteredWriteRequest, session: Session) {
-    super(id, 1, session);
-    this.#request = request;
-  }
-
-  get isOpen(): boolean {
-    return !this.isStopped;
-  }
-
-  override get endsWithInput(): boolean {
-    return true;
-  }
-
-  start(): void {
-    this.begin(() => Promise.resolve());
-  }
-
-  protected async sendPage(): Promise<boolean> {
-    const { service, host, identity } = this.owner;
-    const step = await runStep({ service, clock: host.clock, caller: this }, identity, this.#request);
-    if (this.isOpen) this.owner.answer({ id: this.id, query: { json: Buffer.from(step, 'utf8') } });
-    return true;
-  }
-
-  protected close(): void {
-    // The step ends by itself when `isOpen` is false.
-  }
 }

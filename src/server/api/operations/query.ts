@@ -1,13 +1,11 @@
 import { CairnError } from '../../../base/errors.js';
-import type { Caller, ReadOptions } from '../../../database/reads/scan.js';
-import type { Service } from '../../../database/service/service.js';
-import { wire, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import { wire } from '../../../encoding/codec/client-protocol.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { parseAggregate, parseQuery } from '../../../encoding/json/query/parse-request.js';
 import type { AnyRequest } from '../../../encoding/json/query/request.js';
 import type { AuditedCall } from '../admission.js';
-import { PageStream, type StreamOwner } from '../binary/page-stream.js';
 import { readOptionsOf, stalenessField, type FieldsOf } from '../binary/requests.js';
+import { SinglePageStream } from '../binary/single-page-stream.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.js';
@@ -67,7 +65,14 @@ export const QUERY: Operation<'query'> = {
     audited: auditedPrefix,
     isForwarded: false,
     handle(session, { id }, fields) {
-      const stream = new QueryStream(id, parseMessage(fields), readOptionsOf(fields), session);
+      const request = parseMessage(fields);
+      const { at: _, ...consistency } = readOptionsOf(fields);
+      const stream = new SinglePageStream(id, session, async (caller) => {
+        let stalenessMs = 0;
+        const onStaleness = (ms: number): number => (stalenessMs = stalenessField(ms));
+        const json = await session.service.query(request, { caller, onStaleness, ...consistency });
+        return { id, query: { json, stalenessMs } };
+      });
       if (session.addStream(stream)) stream.start();
     },
   },
@@ -131,50 +136,5 @@ export function auditedPrefix({ json }: Pick<FieldsOf<'query'>, 'json'>): Audite
   } catch {
     // The handler refuses such a request, and says why.
     return {};
-  }
-}
-
-interface QueryOwner extends StreamOwner {
-  readonly service: Service;
-  answer(response: ResponseFields): void;
-}
-
-/**
- * A query or an aggregate. It has one answer, but may run for minutes. As a stream of one page it
- * can be stopped, and takes no slot of the reads that wait for the disk.
- */
-class QueryStream extends PageStream<QueryOwner> implements Caller {
-  readonly #request: AnyRequest;
-  readonly #consistency: Omit<ReadOptions, 'at'>;
-
-  constructor(id: number, request: AnyRequest, { at: _, ...consistency }: ReadOptions, owner: QueryOwner) {
-    super(id, 1, owner);
-    this.#request = request;
-    this.#consistency = consistency;
-  }
-
-  get isOpen(): boolean {
-    return !this.isStopped;
-  }
-
-  /** The query ends when the client closes its sending side, because a killed client looks the same. */
-  override get endsWithInput(): boolean {
-    return true;
-  }
-
-  start(): void {
-    this.begin(() => Promise.resolve());
-  }
-
-  protected async sendPage(): Promise<boolean> {
-    let stalenessMs = 0;
-    const onStaleness = (ms: number): number => (stalenessMs = stalenessField(ms));
-    const json = await this.owner.service.query(this.#request, { caller: this, onStaleness, ...this.#consistency });
-    if (this.isOpen) this.owner.answer({ id: this.id, query: { json, stalenessMs } });
-    return true;
-  }
-
-  protected close(): void {
-    // The query ends by itself when it finds that its caller is not open.
   }
 }

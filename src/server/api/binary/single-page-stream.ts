@@ -1,0 +1,45 @@
+import type { Caller } from '../../../database/reads/scan.js';
+import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import { PageStream, type StreamOwner } from './page-stream.js';
+
+interface Owner extends StreamOwner {
+  answer(response: ResponseFields): void;
+}
+
+type Work = (caller: Caller) => Promise<ResponseFields>;
+
+/**
+ * A request that has one response but may run for minutes, such as a query. As a stream, the request can be cancelled,
+ * and takes no slot of the reads that wait for the disk.
+ */
+export class SinglePageStream extends PageStream<Owner> implements Caller {
+  readonly #work: Work;
+
+  constructor(id: number, owner: Owner, work: Work) {
+    super(id, 1, owner);
+    this.#work = work;
+  }
+
+  get isOpen(): boolean {
+    return !this.isStopped;
+  }
+
+  /** The work ends when the client closes its sending side, because a killed client looks the same. */
+  override get endsWithInput(): boolean {
+    return true;
+  }
+
+  start(): void {
+    this.begin(() => Promise.resolve());
+  }
+
+  protected async sendPage(): Promise<boolean> {
+    const response = await this.#work(this);
+    if (this.isOpen) this.owner.answer(response);
+    return true;
+  }
+
+  protected close(): void {
+    // The work ends by itself when `isOpen` is false.
+  }
+}
