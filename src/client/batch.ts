@@ -7,7 +7,7 @@ import { xxHash32 } from '../base/hash.js';
 import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import { ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
-import { NO_BYTES, batchFields, listOf, wanted, type BatchFields } from './fields.js';
+import { NO_BYTES, batchFields, checkKeyCount, listOf, wanted, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
 import type { Channels } from './pool.js';
 import type { BatchResult } from './results.js';
@@ -132,6 +132,7 @@ function sendPart<Operation>(
 ): Promise<BatchResult[]> {
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
+    check: () => checkKeyCount(operations.length),
     encode: (id, session) => form.encode(id, operations, session),
     decode: (response, isUncertain) =>
       (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }) => {

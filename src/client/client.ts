@@ -16,6 +16,7 @@ import {
   BYTES_TYPE,
   binaryOf,
   bytesOf,
+  checkKeyCount,
   conditionFields,
   expiryFields,
   givenBytes,
@@ -183,6 +184,7 @@ export class BinaryClient {
     const multiGet = { keys: [...keys], at: options.at ?? 0, everywhere, ...this.#calls.consistency.fieldsOf(options) };
     return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
+      check: () => checkKeyCount(keys.length),
       encode: (id) => encodeRequestFrame({ id, multiGet }),
       decode: (response) => {
         const { revision, versions, stalenessMs } = wanted(response.multiGet, response);

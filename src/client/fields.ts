@@ -1,7 +1,8 @@
 import { isUint8Array } from 'node:util/types';
+import { CairnError } from '../base/errors.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { MAX_TTL_SECONDS } from './check-options.js';
-import { ClientError, invalid } from './errors.js';
+import { ClientError, clientError, invalid } from './errors.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import type { BatchOperation, Key, PutOptions, WriteOptions } from './options.js';
@@ -16,6 +17,19 @@ export type WireItem = NonNullable<NonNullable<ResponseFields['rangePage']>['ite
 export const JSON_TYPE = 'application/json';
 export const BYTES_TYPE = 'application/octet-stream';
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
+
+const MAX_REQUEST_KEYS = 10_000;
+
+/**
+ * Throws `too_large`, as a node would. A node does not even decode a much larger request. It closes the connection
+ * instead, so the client would repeat the request until its deadline.
+ */
+export function checkKeyCount(keys: number): void {
+  if (keys <= MAX_REQUEST_KEYS) return;
+  const message = `expected at most ${MAX_REQUEST_KEYS} keys in a request, found ${keys}`;
+  const extra = { limitKeys: MAX_REQUEST_KEYS, maxKeys: MAX_REQUEST_KEYS };
+  throw clientError(new CairnError('too_large', message, { extra }));
+}
 
 export function listOf<T>(list: readonly T[], where: string): T[] {
   if (!Array.isArray(list)) throw new TypeError(`${where}: expected an array, found ${found(list)}`);

@@ -7,7 +7,18 @@ import {
 import type { Calls } from './calls.js';
 import { COMPARES, OPERATIONS, OPTIONS, checkMembers } from './check-options.js';
 import { ClientError } from './errors.js';
-import { batchFields, binaryOf, bytesOf, listOf, NO_BYTES, parsed, patchFields, rawEntry, wanted } from './fields.js';
+import {
+  batchFields,
+  binaryOf,
+  bytesOf,
+  checkKeyCount,
+  listOf,
+  NO_BYTES,
+  parsed,
+  patchFields,
+  rawEntry,
+  wanted,
+} from './fields.js';
 import { found } from './found.js';
 import { jsonBytes } from './json-value.js';
 import {
@@ -45,6 +56,7 @@ export function sendTxn(
 ): Promise<TxnAnswer<RawTxnResult>> {
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: isReading(txn),
+    check: () => checkKeyCount((txn.compare?.length ?? 0) + (txn.success?.length ?? 0) + (txn.failure?.length ?? 0)),
     encode: (id, session) => encodeRequestFrame({ id, txn, session }),
     decode: (response) => txnAnswer(txn, wanted(response.txn, response)),
   };

@@ -594,6 +594,15 @@ test('the stack of an error names the line that made the call', async (t) => {
   await nobody.close();
 });
 
+test('a request with more keys than a node decodes is rejected instead of repeated', async (t) => {
+  const client = clientFor(t, (await startServer(t)).server.port);
+  const keys = Array.from({ length: 100_001 }, (_, i) => `k${i}`);
+  const puts = keys.slice(0, 26_000).map((put) => ({ put, value: 1 }));
+  await assert.rejects(client.batch(puts), { code: 'too_large' });
+  await assert.rejects(client.txn({ success: puts }), { code: 'too_large' });
+  await assert.rejects(client.getMany(keys), { code: 'too_large' });
+});
+
 test('a request above the limit of a frame is refused, and the other calls on the connection go on', async (t) => {
   const { server, service } = await startServer(t);
   const client = clientFor(t, server.port);
