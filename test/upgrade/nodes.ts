@@ -126,9 +126,9 @@ export class Nodes {
     await this.stop('SIGKILL');
   }
 
-  client(build: Build, token = this.token): CairnClient {
+  client(build: Build, token = this.token, endpoints = this.endpoints): CairnClient {
     const timeout = { deadlineMs: TIMEOUT_MS, connectTimeoutMs: 30_000 };
-    const client = new build.Client({ endpoints: this.endpoints, ...timeout, ...(token !== '' && { token }) });
+    const client = new build.Client({ endpoints, ...timeout, ...(token !== '' && { token }) });
     this.#clients.push(client);
     return client;
   }

@@ -10,6 +10,7 @@ import { FIXTURE_KEY_NAME } from './encryption.js';
 import { checkFeedsAndZonesBeforeUpgrade, RunningFeeds } from './feeds.js';
 import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
+import { checkQueryOptionsInMixedCluster, checkReleaseRejectsQueryOptions } from './query-options.js';
 import { LATER, newestRevision, readState } from './stored-state.js';
 import type { Written } from './write-data.js';
 
@@ -26,6 +27,8 @@ export async function rollUnderLoad(
 ): Promise<void> {
   const feeds = hasFeature(old, 'feeds') ? await RunningFeeds.allow(t, nodes) : null;
   await nodes.start(old, names);
+  const lacksQueryOptions = !hasFeature(old, 'projections');
+  if (lacksQueryOptions) await checkReleaseRejectsQueryOptions(nodes);
   await feeds?.create();
   const backup = join(nodes.folder, 'backup');
   await startBackup(nodes, backup, hasFeature(old, 'encrypted-backups') ? FIXTURE_KEY_NAME : undefined);
@@ -37,6 +40,7 @@ export async function rollUnderLoad(
       await nodes.start(build, [name]);
       await load.goesOn();
       await feeds?.write();
+      if (build === TODAY && lacksQueryOptions && name === names[0]) await checkQueryOptionsInMixedCluster(nodes);
       if (build === TODAY && !hasFeature(old, 'indexes')) await checkQueriesBeforeUpgrade(nodes, name);
       if (build === TODAY && !hasFeature(old, 'zones')) await checkFeedsAndZonesBeforeUpgrade(nodes, name);
     }
