@@ -61,7 +61,8 @@ export class NodeScan implements Scan {
   #isGiven = false;
   /** The group of that item, if it has one. */
   #group: Uint8Array | null = null;
-  #openedMs = 0;
+  /** When the cursor's first seek ended. The cursor's age excludes that seek, so that slow seeks cannot starve a scan. */
+  #positionedMs = 0;
   /** Pages that follow each other at once share slices. Null before the first. */
   #slice: TimeSlice | null;
   #idle: Timer | null = null;
@@ -90,15 +91,12 @@ export class NodeScan implements Scan {
     if (this.#slice?.isOver === true) await this.#slice.turn();
     const slice = (this.#slice ??= new Slice(this.#clock));
     const { permit } = this.#options;
-    this.#closeOldCursor(slice.startedMs - this.#openedMs);
     const item = this.#item;
     let count = 0;
     let bytes = 0;
-    /** Excludes the cursor's first seek, so that a read makes progress however long a seek takes. */
-    let readingSinceMs = slice.startedMs;
     while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
       // On a busy node or a slow disk, a single read can outlast many memtables.
-      this.#closeOldCursor(slice.startedMs - readingSinceMs);
+      this.#closeOldCursor(slice.startedMs - this.#positionedMs);
       if (this.#cursor === null) {
         const acquiring = permit?.acquire(this.#range) ?? null;
         if (acquiring !== null) await acquiring;
@@ -108,7 +106,6 @@ export class NodeScan implements Scan {
         if (passing !== null) await passing;
         if (this.#closed) return;
         this.#cursor = this.#openCursor();
-        this.#openedMs = slice.startedMs;
       } else {
         this.#group = this.#groupAt(this.#cursor);
         item.show(this.#cursor, this.#range.keysOnly || this.#group !== null);
@@ -130,7 +127,7 @@ export class NodeScan implements Scan {
         if (slice.isOver) await slice.turn();
         if (this.#closed) return;
       }
-      if (!this.#isGiven) readingSinceMs = slice.startedMs;
+      if (!this.#isGiven) this.#positionedMs = slice.startedMs;
       this.#isGiven = false;
       this.done = !cursor.valid;
       if (!slice.step()) continue;

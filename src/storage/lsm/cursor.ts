@@ -41,6 +41,8 @@ export interface Cursor {
    * All rows that it skipped are invisible. Null if the move returned false because a block is missing.
    */
   yieldedKey?(): Uint8Array | null;
+  /** Gives up the position and its pinned blocks. The next move must be a seek. */
+  unpin?(): void;
   /** Releases pinned files and blocks. */
   close(): void;
 

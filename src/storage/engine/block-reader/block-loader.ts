@@ -48,9 +48,13 @@ export class BlockLoader {
   readonly #cache: BlockCache;
   readonly #reader: BlockReader | null;
   readonly #clock: Clock;
-  /** The kinds take turns, so that a point read does not wait for all blocks of several ranges. */
-  readonly #queues = { point: new Fifo<Load>(), scan: new Fifo<Load>() };
-  #lastKind: ReadKind = 'scan';
+  /**
+   * The seek of a new scan can queue a thousand loads at once. Point reads and running scans need one block after
+   * another, and must not wait behind these loads for each block. So the queues are served round robin.
+   */
+  readonly #queues = { point: new Fifo<Load>(), scan: new Fifo<Load>(), seek: new Fifo<Load>() };
+  readonly #rotation = Object.values(this.#queues);
+  #nextQueue = 0;
   #threadLoads = 0;
   /** Loads that the thread cannot do. */
   readonly #diskQueue = new Fifo<Load>();
@@ -88,7 +92,8 @@ export class BlockLoader {
     const handle = meta.index.handle(index);
     const load = { fileNumber, index, kind, table, handle, receivers: receiver === null ? [] : [receiver] };
     table.loads.set(index, load);
-    (handle.sizeBytes > MAX_REUSED_BLOCK_BYTES ? this.#diskQueue : this.#queues[kind]).push(load);
+    if (handle.sizeBytes > MAX_REUSED_BLOCK_BYTES) this.#diskQueue.push(load);
+    else this.#queues[receiver?.isSeeking === true ? 'seek' : kind].push(load);
     if (this.#isDispatchDue) return;
     this.#isDispatchDue = true;
     // Dispatching reuses memory of which the caller may still have views (rule blocks-in-use-stay-intact).
@@ -101,7 +106,8 @@ export class BlockLoader {
   #dispatch(): void {
     while (this.#diskQueue.length > 0 && this.#diskPermits > 0) void this.#readFromDisk(this.#diskQueue.shift()!);
     const reader = this.#reader;
-    while (this.#queues.point.length + this.#queues.scan.length > 0) {
+    const { point, scan, seek } = this.#queues;
+    while (point.length + scan.length + seek.length > 0) {
       if (this.prefersDisk) void this.#readFromDisk(this.#takeNext());
       else if (reader?.hasRoom === true && this.#threadLoads < MAX_THREAD_LOADS)
         this.#readOnThread(reader, this.#takeNext());
@@ -109,11 +115,13 @@ export class BlockLoader {
     }
   }
 
+  /** At least one queue must have a load. */
   #takeNext(): Load {
-    const { point, scan } = this.#queues;
-    const load = (scan.length === 0 || (point.length > 0 && this.#lastKind === 'scan') ? point : scan).shift()!;
-    this.#lastKind = load.kind;
-    return load;
+    for (;;) {
+      const load = this.#rotation[this.#nextQueue]!.shift();
+      this.#nextQueue = (this.#nextQueue + 1) % this.#rotation.length;
+      if (load !== undefined) return load;
+    }
   }
 
   /** A single read that hangs must not hold up all other loads. */

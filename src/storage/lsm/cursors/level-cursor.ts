@@ -113,6 +113,10 @@ export class LevelCursor implements Cursor {
   }
 
   close(): void {
+    this.unpin();
+  }
+
+  unpin(): void {
     this.#current?.close();
     this.#arriving?.close();
     this.#current = undefined;
@@ -165,7 +169,7 @@ export class LevelCursor implements Cursor {
   }
 
   #leave(): boolean {
-    this.close();
+    this.unpin();
     return true;
   }
 }

@@ -277,7 +277,11 @@ export abstract class Merge implements Cursor {
 
   /** Updates the child's head. False when the child has no entry that belongs to the merge. */
   #look(child: Cursor, rank: number): boolean {
-    if (!child.valid || !this.isWithin(child, rank, this.#direction)) return false;
+    if (!child.valid || !this.isWithin(child, rank, this.#direction)) {
+      // In a narrow range, most children have no entry. Their blocks would fill a small cache.
+      child.unpin?.();
+      return false;
+    }
     const { key, keyStart, keyLength } = child;
     this.#heads[rank] = keyHead(key, keyStart + this.#headAt, keyStart + keyLength);
     return true;

@@ -119,8 +119,11 @@ export class TableCursor implements Cursor {
     const { table } = this;
     const wanted = this.#wanted;
     if (wanted < 0) return;
+    const step = wanted - this.#blockIndex;
+    const isSeeking = this.#blockIndex < 0 || Math.abs(step) !== 1;
     batch.begin();
     table.source.load(table, wanted, 'scan', {
+      isSeeking,
       blockLoaded: (index, block) => {
         // The cursor may have moved or closed meanwhile.
         if (index === this.#wanted) {
@@ -131,12 +134,15 @@ export class TableCursor implements Cursor {
       },
       loadFailed: batch.fail,
     });
-    const step = wanted - this.#blockIndex;
     const ahead = Math.min(MAX_READAHEAD_BLOCKS, this.#sequentialBlocks - 1);
-    if (ahead > 0 && Math.abs(step) === 1) table.source.prefetch?.(table, wanted, step * ahead);
+    if (ahead > 0 && !isSeeking) table.source.prefetch?.(table, wanted, step * ahead);
   }
 
   close(): void {
+    this.unpin();
+  }
+
+  unpin(): void {
     this.#leave();
     this.#current.reset(undefined);
     this.#spare?.reset(undefined);

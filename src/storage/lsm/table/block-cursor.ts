@@ -62,7 +62,7 @@ export class BlockCursor {
     this.#block = block;
     this.#runPosition = -1;
     this.valid = false;
-    if (block !== undefined) this.value = block.bytes;
+    this.value = block === undefined ? EMPTY : block.bytes;
   }
 
   get isFirst(): boolean {

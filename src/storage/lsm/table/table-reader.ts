@@ -37,6 +37,8 @@ export interface BlockSource {
 
 /** Gets the result of a load. Unlike a promise, a call lets the receiver pin the block in time. Must not throw. */
 export interface BlockReceiver {
+  /** True if a cursor needs the block for a seek, and not for a step to an adjacent block. */
+  readonly isSeeking?: boolean;
   blockLoaded(index: number, block: Block): void;
   /** The error is usually a CorruptionError or a DiskError. */
   loadFailed(error: unknown): void;

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { NodeScan } from '../../../src/database/reads/node-scan.js';
+import { collectItems } from '../../../src/database/reads/scan-items.js';
+import type { Engine } from '../../../src/storage/engine/engine.js';
+import type { Cursor } from '../../../src/storage/lsm/cursor.js';
+import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { Block } from '../../../src/storage/lsm/table/block.js';
+import { leadingGroup } from '../../replication/groups/leading-group.js';
+import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.js';
+
+const REPLICAS = Array.from({ length: 40 }, (_, i) => i + 1);
+
+/** Each replica has the keys `a/ID` to `e/ID`, and each key has a block. No block is cached. */
+async function openTables(t: TestContext): Promise<Engine> {
+  const options = { memtableSizeBytes: 4 << 20, blockCacheSizeBytes: 0, concurrentReads: 1 };
+  const { engine } = await openHarness(newDisk(), options);
+  t.after(() => engine.close());
+  for (const id of await engine.createReplicas(REPLICAS)) {
+    for (const letter of 'abcde') write(engine, id, bytesOf(`${letter}/${id}`), 1, putRecord('x'.repeat(5000)));
+  }
+  await engine.flush();
+  return engine;
+}
+
+async function seek(engine: Engine, replicas: readonly number[], start: string, end: string): Promise<Cursor> {
+  const spaces = replicas.map((id) => spaceOf(id, USER_DATA));
+  const cursor = engine.scan({ spaces, startKey: bytesOf(start), endKey: bytesOf(end), at: 1 });
+  while (!cursor.seekToFirst()) await cursor.load();
+  return cursor;
+}
+
+test('a running scan does not wait for all loads of a seek in many partitions', async (t) => {
+  const engine = await openTables(t);
+  const running = await seek(engine, [1], 'a', 'z');
+  const finish = async (): Promise<Cursor> => {
+    while (running.valid) if (!running.next()) await running.load();
+    return running;
+  };
+  const scans = [seek(engine, REPLICAS.slice(2), 'a', 'z'), finish()];
+  const first = await Promise.race(scans);
+  for (const cursor of await Promise.all(scans)) cursor.close();
+  assert.ok(first === running);
+});
+
+test('a scan pins no block of a partition that has no key in its range', async (t) => {
+  const engine = await openTables(t);
+  const pins = t.mock.method(Block.prototype, 'pin');
+  const cursor = await seek(engine, REPLICAS, 'c/7', 'c/8');
+  const pinned = new Set(pins.mock.calls.map((call) => call.this as Block).filter((block) => block.isPinned));
+  cursor.close();
+  assert.equal(pinned.size, 1);
+});
+
+test('a scan does not repeat a slow seek for each page', async (t) => {
+  const engine = await openTables(t);
+  const clock = new StandingClock();
+  let cursors = 0;
+  const open = engine.scan.bind(engine);
+  engine.scan = (range) => {
+    cursors++;
+    clock.nowMs += 10_000;
+    return open(range);
+  };
+  const range = { startKey: bytesOf(''), endKey: null, reverse: false, keysOnly: false };
+  const scan = new NodeScan({ engine, clock, groups: [leadingGroup(0, 1)], indexes: [0], scan: range, revision: 1 });
+  while (!scan.done) await collectItems(scan, 1, 1 << 20);
+  assert.equal(cursors, 1);
+});
