@@ -98,7 +98,7 @@ export class ChangeReader {
     try {
       return await this.readHere(request);
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
+      if (!(error instanceof CairnError) || request.isAbandoned?.() === true) throw error;
       return this.#options.elsewhere.read(request, indexOf, error);
     }
   }

@@ -122,3 +122,6 @@ function inOrder(a: Change, b: Change): number {
   if (a.position === null || b.position === null) return Number(a.position !== null) - Number(b.position !== null);
   return compareBytes(a.position, b.position);
 }
+
+/** Returns true if nobody waits for a read any more, for example because its watch was closed. */
+export type IsAbandoned = () => boolean;

@@ -7,7 +7,7 @@
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
-import type { Change, ChangeList } from './change.js';
+import type { Change, ChangeList, IsAbandoned } from './change.js';
 import type { ChangeFeed } from './change-feed.js';
 import type { ChangeReader, IndexOf } from './change-reader.js';
 import { SharedReads, type ReadKeys, type SharedReadsOptions } from './shared-reads.js';
@@ -70,8 +70,8 @@ export class EtcdChanges {
   }
 
   /** Reads one list, which has whole revisions. The value of each `previous` is a whole record. */
-  read(keys: ReadKeys, after: Revision, upTo: Revision): Promise<ChangeList> {
-    return this.#reads.read(keys, after, null, upTo);
+  read(keys: ReadKeys, after: Revision, upTo: Revision, isAbandoned: IsAbandoned): Promise<ChangeList> {
+    return this.#reads.read(keys, after, null, upTo, isAbandoned);
   }
 
   /** Returns the change at `from`, and perhaps later changes, with their previous records. */

@@ -3,7 +3,7 @@ import { Fifo } from '../../base/fifo.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import { nextTurn, SLICE_MS } from '../../ports/slice.js';
-import { bytesOf, LIST_BYTES, type Change, type ChangeList } from './change.js';
+import { bytesOf, LIST_BYTES, type Change, type ChangeList, type IsAbandoned } from './change.js';
 import type { ChangesRequest, IndexOf } from './change-reader.js';
 import { RangeIndex } from './range-index.js';
 import type { Topic } from './topic.js';
@@ -35,6 +35,7 @@ interface Reader {
   readonly after: Revision;
   readonly within: Uint8Array | null;
   readonly upTo: Revision;
+  readonly isAbandoned: IsAbandoned | undefined;
   readonly resolve: (list: ChangeList) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -73,11 +74,17 @@ export class SharedReads {
   }
 
   /** Reads one list of changes. The list may end before `upTo`, even if it is empty. */
-  read(keys: ReadKeys, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
+  read(
+    keys: ReadKeys,
+    after: Revision,
+    within: Uint8Array | null,
+    upTo: Revision,
+    isAbandoned?: IsAbandoned,
+  ): Promise<ChangeList> {
     return new Promise((resolve, reject) => {
       const name = `${keys.withPrevious} ${after} ${within?.join() ?? ''}`;
       const pass = this.#open.get(name) ?? this.#newPass(name);
-      join(pass, { keys, after, within, upTo, resolve, reject });
+      join(pass, { keys, after, within, upTo, isAbandoned, resolve, reject });
       if (pass.ranges < MAX_RANGES && pass.rangeBytes < MAX_RANGE_BYTES) this.#open.set(name, pass);
       else this.#open.delete(name);
     });
@@ -149,7 +156,8 @@ export class SharedReads {
     const { readers, topics } = pass;
     const { keys: first, after, within } = readers[0]!;
     const upTo = readers.reduce((end, reader) => Math.min(end, reader.upTo), readers[0]!.upTo);
-    const request = { after, within, upTo, withPrevious: first.withPrevious, maxBytes: LIST_BYTES };
+    const isAbandoned = (): boolean => readers.every((reader) => reader.isAbandoned?.() === true);
+    const request = { after, within, upTo, withPrevious: first.withPrevious, maxBytes: LIST_BYTES, isAbandoned };
     this.#spend(LIST_WORK);
     const partitions = topics.size === 1 ? first.partitions : partitionsOf(topics);
     // The feed forgets a partition whose watches end meanwhile.

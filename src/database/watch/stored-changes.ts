@@ -17,10 +17,10 @@ import { historyGone } from '../reads/history-gone.js';
 import { storedVersion } from '../reads/record-view.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { Slice } from '../../ports/slice.js';
-import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList } from './change.js';
+import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList, type IsAbandoned } from './change.js';
 import { firstRangeFrom, isInRanges } from './range-index.js';
 import type { IndexedVersion, VersionIndex } from './version-index.js';
-import { VersionIndexes } from './version-indexes.js';
+import { readAbandoned, VersionIndexes } from './version-indexes.js';
 import type { SpillOptions } from './version-spills.js';
 
 /** The assumed size of a change, for deriving the default of `maxChanges` from `maxBytes`. */
@@ -44,6 +44,8 @@ export interface StoredRequest {
   readonly maxBytes: number;
   /** The same for the number of written changes. By default it follows from `maxBytes`. */
   readonly maxChanges?: number;
+  /** An abandoned read may reject with `unavailable`. */
+  readonly isAbandoned?: IsAbandoned;
 }
 
 export interface StoredChangesOptions extends SpillOptions {
@@ -74,7 +76,7 @@ export class StoredChanges {
 
   /** Lists the writes, oldest first, up to `listUpTo` at most. A later list continues with the rest. */
   versions(partitions: readonly number[], request: StoredRequest, listUpTo = request.upTo): Promise<ChangeList> {
-    const { ranges, after, upTo, maxBytes, maxChanges = maxBytes / BYTES_OF_CHANGE } = request;
+    const { ranges, after, upTo, maxBytes, isAbandoned, maxChanges = maxBytes / BYTES_OF_CHANGE } = request;
     return this.#pinning(after, async (pin) => {
       if (upTo <= after) return { changes: [], to: upTo, within: null };
       const replicas = new Map(partitions.map((partition) => [partition, this.#groups[partition]!.replicaId]));
@@ -83,9 +85,9 @@ export class StoredChanges {
         for (const partition of partitions) if (empty.to > after) await this.#addVersions(partition, empty, slice, pin);
       };
       const scope = { replicas, ranges, after, upTo };
-      let index = await this.indexes.covering(scope, maxBytes, fill);
+      let index = await this.indexes.covering(scope, maxBytes, fill, isAbandoned);
       // Another reader's pass may have halved the index meanwhile, or its spill may have failed.
-      while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill);
+      while (index.to <= after) index = await this.indexes.covering(scope, maxBytes, fill, isAbandoned);
       const { versions, to } = index.read(partitions, { ranges, after, upTo: listUpTo, maxChanges, maxBytes });
       await this.#complete(versions, slice, pin);
       return { changes: versions, to, within: null };
@@ -125,12 +127,23 @@ export class StoredChanges {
     const { endKey } = ranges.at(-1)!;
     const lower = makeRowKey(space, ranges[0]!.startKey);
     const upper = endKey === null ? makeRowKey(space + 1, EMPTY) : makeRowKey(space, endKey);
-    const cursor = this.#engine.cursor({ lower, upper, above: after });
+    let cursor = this.#engine.cursor({ lower, upper, above: after });
     try {
       while (!cursor.seek(lower, LATEST)) await cursor.load();
+      let memtable = this.#engine.activeMemtable;
       while (cursor.valid && compareRanges(cursor.key, cursor.keyStart, cursor.keyLength, upper, 0, upper.length) < 0) {
-        this.rowsRead++;
+        if (index.isCancelled) throw readAbandoned();
         const { key, revision } = cursor;
+        if (memtable !== this.#engine.activeMemtable) {
+          // A cursor pins its memtables. A new cursor shows the same versions, because the history is pinned.
+          const row = copyBytes(key, cursor.keyStart, cursor.keyLength);
+          cursor.close();
+          cursor = this.#engine.cursor({ lower: row, upper, above: after });
+          while (!cursor.seek(row, revision)) await cursor.load();
+          memtable = this.#engine.activeMemtable;
+          continue;
+        }
+        this.rowsRead++;
         const start = cursor.keyStart + SPACE_BYTES;
         const length = cursor.keyLength - SPACE_BYTES;
         const { startKey } = ranges[firstRangeFrom(ranges, key, start, length)]!;

@@ -55,6 +55,8 @@ export class VersionIndex {
   /** All versions up to this revision are here. `halve` lowers it. */
   to: Revision;
   bytes = 0;
+  /** True if the pass must stop, because all its readers have left. */
+  isCancelled = false;
   #runs: Run[] = [];
   /** The remaining memory for large records, in bytes. */
   #roomForRecords: number;

@@ -1,4 +1,6 @@
+import { CairnError } from '../../base/errors.js';
 import type { Clock } from '../../ports/clock.js';
+import type { IsAbandoned } from './change.js';
 import { coversScope, VersionIndex, type VersionScope } from './version-index.js';
 import { VersionSpills, type SpillOptions } from './version-spills.js';
 
@@ -11,13 +13,22 @@ const SPILL_SHARE = 3 / 4;
 /** An index that is filled from a spill takes about this share. */
 const REFILL_SHARE = 1 / 4;
 const MAX_INDEXES = 1000;
-/** An unread index is dropped after one to two of these intervals. */
+/**
+ * An unread index is dropped after one to two of these intervals. A pass without readers is cancelled after the same
+ * time, so a client that reconnects quickly can join its earlier pass.
+ */
 const IDLE_MS = 10_000;
 
 interface Use {
   /** Resolves when the pass has ended, even if it has failed. Null after that. */
   building: Promise<void> | null;
+  /** The readers that wait for the pass. */
+  readers: IsAbandoned[];
   wasRead: boolean;
+}
+
+export function readAbandoned(): CairnError {
+  return new CairnError('unavailable', 'the read of changes was cancelled, because its watches have ended');
 }
 
 /**
@@ -53,23 +64,44 @@ export class VersionIndexes {
     scope: VersionScope,
     recordBytes: number,
     fill: (index: VersionIndex) => Promise<void>,
+    isAbandoned: IsAbandoned = () => false,
   ): Promise<VersionIndex> {
     // The spill must not expire while its reader is busy with one index.
     this.spills.find(scope);
-    for (const [index, use] of this.#indexes) {
+    for (;;) {
+      if (isAbandoned()) throw readAbandoned();
+      const complete = this.#findComplete(scope);
+      if (complete !== null) return complete;
       // A node whose request has timed out repeats it, and must not begin the pass anew each time.
-      if (use.building !== null && index.scope.after === scope.after && index.covers(scope)) await use.building;
-      if (use.building !== null || !this.#indexes.has(index)) continue;
+      const pass = this.#findPass(scope);
+      if (pass === null) return this.#build(new VersionIndex(scope, recordBytes), fill, isAbandoned);
+      pass.readers.push(isAbandoned);
+      pass.wasRead = true;
+      await pass.building;
+    }
+  }
+
+  /** Do not await in these loops: a suspended iterator keeps dropped indexes in memory. */
+  #findPass(scope: VersionScope): Use | null {
+    for (const [index, use] of this.#indexes) {
+      if (use.building !== null && index.scope.after === scope.after && index.covers(scope)) return use;
+    }
+    return null;
+  }
+
+  #findComplete(scope: VersionScope): VersionIndex | null {
+    for (const [index, use] of this.#indexes) {
+      if (use.building !== null) continue;
       if (index.covers(scope)) {
         this.#indexes.delete(index);
-        this.#indexes.set(index, { building: null, wasRead: true });
+        this.#indexes.set(index, { building: null, readers: [], wasRead: true });
         return index;
       }
       // The reader of this index has reached its end.
       if (index.to === scope.after && coversScope(scope, Infinity, { ...index.scope, after: index.to }))
         this.#indexes.delete(index);
     }
-    return this.#build(new VersionIndex(scope, recordBytes), fill);
+    return null;
   }
 
   /** Ends a run of a pass, and makes room for it. */
@@ -88,10 +120,14 @@ export class VersionIndexes {
     }
   }
 
-  async #build(index: VersionIndex, fill: (index: VersionIndex) => Promise<void>): Promise<VersionIndex> {
+  async #build(
+    index: VersionIndex,
+    fill: (index: VersionIndex) => Promise<void>,
+    reader: IsAbandoned,
+  ): Promise<VersionIndex> {
     if (this.#indexes.size >= MAX_INDEXES) this.#dropOldest();
     let ended!: () => void;
-    const use: Use = { building: new Promise((resolve) => (ended = resolve)), wasRead: true };
+    const use: Use = { building: new Promise((resolve) => (ended = resolve)), readers: [reader], wasRead: true };
     this.#indexes.set(index, use);
     if (!this.#isSweepDue) this.#sweepLater();
     try {
@@ -109,6 +145,7 @@ export class VersionIndexes {
       throw error;
     } finally {
       use.building = null;
+      use.readers = [];
       ended();
     }
   }
@@ -120,9 +157,10 @@ export class VersionIndexes {
 
   #dropIdle(): void {
     for (const [index, use] of this.#indexes) {
-      if (use.building !== null) continue;
-      if (!use.wasRead) this.#indexes.delete(index);
-      use.wasRead = false;
+      use.readers = use.readers.filter((isAbandoned) => !isAbandoned());
+      if (use.wasRead) use.wasRead = use.readers.length > 0;
+      else if (use.building === null) this.#indexes.delete(index);
+      else index.isCancelled = true;
     }
     this.#isSweepDue = false;
     if (this.#indexes.size > 0) this.#sweepLater();

@@ -3,7 +3,7 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Change, ChangeList, PackedChanges } from './change.js';
+import type { Change, ChangeList, IsAbandoned, PackedChanges } from './change.js';
 import type { StateScan } from './state-scan.js';
 import type { Topic, Waiting } from './topic.js';
 import type { WatchFilter } from './watch-filters.js';
@@ -29,7 +29,13 @@ export interface WatchHost {
   resolvedRevision(topic: Topic): Revision;
   /** Resolves when this revision is resolved, or after a while. */
   whenResolved(topic: Topic, revision: Revision): Promise<void>;
-  read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList>;
+  read(
+    topic: Topic,
+    after: Revision,
+    within: Uint8Array | null,
+    upTo: Revision,
+    isAbandoned: IsAbandoned,
+  ): Promise<ChangeList>;
   /** Returns the change at `from`, and perhaps later ones, with their previous values. */
   previous(changes: readonly Change[], from: number): Promise<readonly Change[]>;
   stalled(topic: Topic): readonly number[];
@@ -85,8 +91,8 @@ export class Watch implements Waiting {
   /** The client waits to hear that everything up to this revision was delivered. 0: it does not. */
   #awaited: Revision = 0;
   #isHurrying = false;
-  /** A read of the history, which may take long. */
-  #reading: Promise<void> | null = null;
+  /** Non-null during a read of the history, which may take long. Ends the latest wait for that read. */
+  #onRead: ((read: Promise<void>) => void) | null = null;
   /** Ends the wait for the next list. */
   #wake: (() => void) | null = null;
   /**
@@ -148,7 +154,7 @@ export class Watch implements Waiting {
         return { kind: 'stalled', partitions: stalled };
       }
       const next = this.#seen === topic.published - 1 ? topic.last : null;
-      const isBusy = this.#reading !== null || this.#list !== null;
+      const isBusy = this.#onRead !== null || this.#list !== null;
       if (!isBusy && this.#seen === topic.published) await this.#nextList();
       else if (isBusy || next === null) await this.#readOn(part);
       else {
@@ -261,16 +267,25 @@ export class Watch implements Waiting {
    * heartbeat. `unfiltered` are changes that only need filtering.
    */
   #readOn(unfiltered: readonly Change[] | null): Promise<void> {
-    if (unfiltered !== null) this.#reading ??= this.#applyFilter(unfiltered);
-    const reading = (this.#reading ??= this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list));
-    return new Promise((resolve, reject) => {
+    if (this.#onRead === null) {
+      const read = this.#beginRead(unfiltered);
+      const ended = (): void => this.#onRead!(read);
+      // A promise keeps all its handlers, so a handler for each wait would leak memory during a long read.
+      read.then(ended, ended);
+    }
+    return new Promise((resolve) => {
       const timer = this.#host.clock.setTimer(PROGRESS_MS, resolve);
-      const ended = (): void => {
+      this.#onRead = (read) => {
         timer.cancel();
-        this.#reading = null;
+        this.#onRead = null;
+        resolve(read);
       };
-      reading.finally(ended).then(resolve, reject);
     });
+  }
+
+  #beginRead(unfiltered: readonly Change[] | null): Promise<void> {
+    if (unfiltered !== null) return this.#applyFilter(unfiltered);
+    return this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list);
   }
 
   /** Reads what the topic has published for others, or before this watch began. */
@@ -285,7 +300,7 @@ export class Watch implements Waiting {
     if (this.#seen >= 0 && bugPlanted('watch-slow-reader-skips')) this.#after = upTo;
     if (upTo > this.#after || this.#within !== null) {
       try {
-        this.#take(await this.#host.read(topic, this.#after, this.#within, upTo));
+        this.#take(await this.#host.read(topic, this.#after, this.#within, upTo, () => this.#isClosed));
       } catch (error) {
         await this.#pauseAfter(error);
         return;

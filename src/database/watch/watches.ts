@@ -22,7 +22,7 @@ import type { PartReads } from '../reads/parts/part-reads.js';
 import type { Scan, ScanOptions } from '../reads/scan.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import { nextTurn } from '../../ports/slice.js';
-import { LIST_BYTES, type Change, type ChangeList } from './change.js';
+import { LIST_BYTES, type Change, type ChangeList, type IsAbandoned } from './change.js';
 import { ChangeFeed } from './change-feed.js';
 import { ChangeReader, type ChangesRequest, type IndexOf } from './change-reader.js';
 import { ChangesElsewhere } from './changes-elsewhere.js';
@@ -333,11 +333,17 @@ export class Watches implements WatchHost {
     });
   }
 
-  read(topic: Topic, after: Revision, within: Uint8Array | null, upTo: Revision): Promise<ChangeList> {
+  read(
+    topic: Topic,
+    after: Revision,
+    within: Uint8Array | null,
+    upTo: Revision,
+    isAbandoned: IsAbandoned,
+  ): Promise<ChangeList> {
     const from = bugPlanted('watch-since-included') ? after - 1 : after;
-    if (!topic.isConsumer) return this.#watchReads.read(topic, from, within, upTo);
+    if (!topic.isConsumer) return this.#watchReads.read(topic, from, within, upTo, isAbandoned);
     const { ranges, partitions, withPrevious, recordedFrom } = topic;
-    const request = { ranges, partitions, withPrevious, after: from, within, upTo, recordedFrom };
+    const request = { ranges, partitions, withPrevious, after: from, within, upTo, recordedFrom, isAbandoned };
     topic.consumedUpTo = after;
     if (topic.demand !== null) {
       // A short list is read in the time that the consumer's destination needs for the one before.
@@ -431,7 +437,7 @@ export class Watches implements WatchHost {
       return;
     }
     try {
-      const list = await this.#topicReads.read(topic, topic.after, null, upTo);
+      const list = await this.#topicReads.read(topic, topic.after, null, upTo, () => topic.watches === 0);
       if (list.within === null) topic.publish(list);
       else topic.skipTo(upTo);
     } catch (error) {

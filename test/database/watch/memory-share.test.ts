@@ -28,3 +28,18 @@ test('a node in a small container keeps fewer recent changes, and a stalled watc
   watch.close();
   await sim.run(sim.node.close());
 });
+
+test('the read of a watch is abandoned when the watch is closed', async (t) => {
+  const sim = await SimNode.start(SimMachine.first(new Prng(1)));
+  const { watches } = sim.node;
+  const { revision: since } = await sim.run(sim.put('a', '1'));
+  await sim.run(sim.put('b', '1'));
+  const reads = t.mock.method(watches.stored, 'versions');
+  const watch = await sim.run(watches.open({ ranges: [ALL_KEYS], since, withState: false, withPrevious: false }));
+  assert.equal((await sim.run(watch.next()))?.kind, 'changes');
+  const { isAbandoned } = reads.mock.calls[0]!.arguments[1];
+  assert.equal(isAbandoned?.(), false);
+  watch.close();
+  assert.equal(isAbandoned?.(), true);
+  await sim.run(sim.node.close());
+});

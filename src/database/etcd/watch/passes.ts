@@ -132,9 +132,10 @@ export class Passes {
   async #advance(batch: readonly Watcher[], upTo: Revision): Promise<void> {
     const { etcd, clock } = this.#watches;
     const keys = keysOf(batch);
+    const isAbandoned = (): boolean => !batch.some((watcher) => this.#behind.has(watcher));
     for (const oldest of batch) {
       while (oldest.mayLackEvents(upTo) && this.#behind.has(oldest)) {
-        const list = await etcd.read(keys, oldest.after, upTo).catch(errorOrThrow);
+        const list = await etcd.read(keys, oldest.after, upTo, isAbandoned).catch(errorOrThrow);
         if (!(list instanceof CairnError)) await this.#distribute(batch, keys, list.changes, list.to);
         else if (list.code === 'history_gone') await this.#listener.cancel(oldest, list);
         else await pauseAfter(list, clock);

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { SimRandom } from '../../../sim/ports/sim-random.js';
+import { ALL_KEYS } from '../../../src/base/key-ranges.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { keyOf, type ChangeList } from '../../../src/database/watch/change.js';
+import { StoredChanges } from '../../../src/database/watch/stored-changes.js';
+import type { Engine } from '../../../src/storage/engine/engine.js';
+import { leadingGroup } from '../../replication/groups/leading-group.js';
+import { bytesOf, DIRECTORY, HastyClock, openHarness, putRecord, write } from '../../storage/engine/engine-harness.js';
+
+/** The key of each revision from 1 on. A key has many versions, so a pass also pauses between them. */
+const KEYS = Array.from({ length: 1000 }, (_, i) => `key${i % 97}`);
+const REQUEST = { ranges: [ALL_KEYS], after: 0, within: null, upTo: KEYS.length, maxBytes: 1 << 20 };
+
+/** Every time slice ends at the first check, and `betweenSlices` runs before the next slice. */
+class BusyClock extends HastyClock {
+  betweenSlices = (): Promise<void> => Promise.resolve();
+
+  override monotonicMs(): number {
+    return (this.nowMs += 10);
+  }
+
+  override defer(callback: () => void): void {
+    void this.betweenSlices().then(() => super.defer(callback));
+  }
+}
+
+async function openHistory(
+  t: TestContext,
+  clock = new BusyClock(),
+): Promise<{ engine: Engine; stored: StoredChanges }> {
+  const { engine, disk } = await openHarness();
+  t.after(() => engine.close());
+  assert.deepEqual(await engine.createReplicas([1]), [1]);
+  for (const [i, key] of KEYS.entries()) write(engine, 1, bytesOf(key), i + 1, putRecord('1'));
+  const ports = { clock, disk, dataDir: DIRECTORY, random: new SimRandom(1), logger: SILENT_LOGGER };
+  return { engine, stored: new StoredChanges({ ...ports, engine, groups: [leadingGroup(0, 1)] }) };
+}
+
+function keysOf({ changes }: ChangeList): string[] {
+  return changes.map((change) => Buffer.from(keyOf(change)).toString());
+}
+
+test('Rule watches-miss-nothing: a long pass releases flushed memtables, and finds each version once', async (t) => {
+  const clock = new BusyClock();
+  const { engine, stored } = await openHistory(t, clock);
+  const cursors = t.mock.method(engine, 'cursor');
+  let revision = KEYS.length;
+  clock.betweenSlices = () => {
+    write(engine, 1, bytesOf('key50'), ++revision, putRecord('2'));
+    return engine.compact();
+  };
+  assert.deepEqual(keysOf(await stored.versions([0], REQUEST)), KEYS);
+  assert.ok(cursors.mock.callCount() > 10);
+  assert.ok(cursors.mock.calls.every(({ result }) => !result!.valid));
+});
+
+test('a pass stops when its only reader has left', async (t) => {
+  const { stored } = await openHistory(t);
+  const isAbandoned = (): boolean => stored.rowsRead > 0;
+  await assert.rejects(stored.versions([0], { ...REQUEST, isAbandoned }), { code: 'unavailable' });
+  assert.ok(stored.rowsRead < KEYS.length / 2, `${stored.rowsRead} rows`);
+  assert.deepEqual(keysOf(await stored.versions([0], REQUEST)), KEYS);
+});
+
+test('a pass continues for a second reader when its first reader has left', async (t) => {
+  const { stored } = await openHistory(t);
+  const first = stored.versions([0], { ...REQUEST, isAbandoned: () => stored.rowsRead > 0 });
+  const [, second] = await Promise.all([first, stored.versions([0], REQUEST)]);
+  assert.deepEqual(keysOf(second), KEYS);
+  assert.equal(stored.rowsRead, KEYS.length);
+});
