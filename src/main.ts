@@ -204,7 +204,11 @@ export async function startNode(
         void running?.peers.close();
         // The data directory stays locked: the write may still reach the disk.
         // Not process.exit, which waits for that thread.
-        clock.setTimer(CLOSING_MS, () => process.kill(process.pid, 'SIGKILL'));
+        clock.setTimer(CLOSING_MS, () => {
+          process.kill(process.pid, 'SIGKILL');
+          // Linux ignores that signal if the node is PID 1 of a container.
+          process.abort();
+        });
       },
       onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
       onRemoved,

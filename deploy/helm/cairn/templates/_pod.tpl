@@ -3,7 +3,7 @@
 {{- define "cairn.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-# As PID 1, Cairn would miss a SIGTERM while it loads, and could not kill itself when its disk hangs.
+# As PID 1, Cairn would miss a SIGTERM while it loads.
 shareProcessNamespace: true
 securityContext:
   runAsNonRoot: true
