@@ -47,9 +47,10 @@ test('a scan pins no block of a partition that has no key in its range', async (
   const engine = await openTables(t);
   const pins = t.mock.method(Block.prototype, 'pin');
   const cursor = await seek(engine, REPLICAS, 'c/7', 'c/8');
-  const pinned = new Set(pins.mock.calls.map((call) => call.this as Block).filter((block) => block.isPinned));
+  const pinned = pins.mock.calls.map((call) => call.this as Block).filter((block) => block.isPinned);
+  const keys = new Set(pinned.map(({ bytes }) => /[a-e]\/\d+/.exec(Buffer.from(bytes).toString())?.[0]));
   cursor.close();
-  assert.equal(pinned.size, 1);
+  assert.deepEqual([...keys], ['c/7']);
 });
 
 test('a scan does not repeat a slow seek for each page', async (t) => {
