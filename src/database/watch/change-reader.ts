@@ -7,6 +7,7 @@ import { keyAfter } from '../reads/user-keys.js';
 import { keyOf, LIST_BYTES, mergeLists, type Change, type ChangeList } from './change.js';
 import type { RecentChanges } from './recent-changes.js';
 import { replicaLeft, type StoredChanges, type StoredRequest } from './stored-changes.js';
+import { readAbandoned } from './version-indexes.js';
 
 export interface ChangesRequest extends Omit<StoredRequest, 'maxChanges'> {
   readonly partitions: readonly number[];
@@ -98,7 +99,9 @@ export class ChangeReader {
     try {
       return await this.readHere(request);
     } catch (error) {
-      if (!(error instanceof CairnError) || request.isAbandoned?.() === true) throw error;
+      if (!(error instanceof CairnError)) throw error;
+      // The local error must not escape, because `history_gone` means that no node has the history.
+      if (request.isAbandoned?.() === true) throw readAbandoned();
       return this.#options.elsewhere.read(request, indexOf, error);
     }
   }

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 import { ALL_KEYS } from '../../../src/base/key-ranges.js';
+import { historyGone } from '../../../src/database/reads/history-gone.js';
 import { SimNode } from '../../server/node/sim-node.js';
 
 const MIB = 1 << 20;
@@ -41,5 +42,15 @@ test('the read of a watch is abandoned when the watch is closed', async (t) => {
   assert.equal(isAbandoned?.(), false);
   watch.close();
   assert.equal(isAbandoned?.(), true);
+  await sim.run(sim.node.close());
+});
+
+test('an abandoned read asks no other node, and so does not claim that the history is gone', async (t) => {
+  const sim = await SimNode.start(SimMachine.first(new Prng(1)));
+  const { reader } = sim.node.watches;
+  t.mock.method(reader, 'readHere', () => Promise.reject(historyGone(1, 2)));
+  const keys = { ranges: [ALL_KEYS], partitions: [0], withPrevious: false };
+  const request = { ...keys, after: 1, within: null, upTo: 3, maxBytes: MIB, isAbandoned: () => true };
+  await assert.rejects(sim.run(reader.read(request, () => 0)), { code: 'unavailable' });
   await sim.run(sim.node.close());
 });
