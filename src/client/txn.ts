@@ -4,21 +4,11 @@ import {
   type RequestFields,
   type ResponseFields,
 } from '../encoding/codec/client-protocol.js';
+import { longListProblem } from '../base/txn-lengths.js';
 import type { Calls } from './calls.js';
 import { COMPARES, OPERATIONS, OPTIONS, checkMembers } from './check-options.js';
-import { ClientError } from './errors.js';
-import {
-  batchFields,
-  binaryOf,
-  bytesOf,
-  checkKeyCount,
-  listOf,
-  NO_BYTES,
-  parsed,
-  patchFields,
-  rawEntry,
-  wanted,
-} from './fields.js';
+import { ClientError, clientError } from './errors.js';
+import { batchFields, binaryOf, bytesOf, listOf, NO_BYTES, parsed, patchFields, rawEntry, wanted } from './fields.js';
 import { found } from './found.js';
 import { jsonBytes } from './json-value.js';
 import {
@@ -56,7 +46,10 @@ export function sendTxn(
 ): Promise<TxnAnswer<RawTxnResult>> {
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: isReading(txn),
-    check: () => checkKeyCount((txn.compare?.length ?? 0) + (txn.success?.length ?? 0) + (txn.failure?.length ?? 0)),
+    check: () => {
+      const problem = longListProblem([txn.compare, txn.success, txn.failure].map((list) => list?.length ?? 0));
+      if (problem !== null) throw clientError(problem);
+    },
     encode: (id, session) => encodeRequestFrame({ id, txn, session }),
     decode: (response) => txnAnswer(txn, wanted(response.txn, response)),
   };

@@ -599,7 +599,7 @@ test('a request with more keys than a node decodes is rejected instead of repeat
   const keys = Array.from({ length: 100_001 }, (_, i) => `k${i}`);
   const puts = keys.slice(0, 26_000).map((put) => ({ put, value: 1 }));
   await assert.rejects(client.batch(puts), { code: 'too_large' });
-  await assert.rejects(client.txn({ success: puts }), { code: 'too_large' });
+  await assert.rejects(client.txn({ success: puts }), { code: 'too_large', message: /at most 1000 entries/ });
   await assert.rejects(client.getMany(keys), { code: 'too_large' });
 });
 

@@ -1,4 +1,5 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
+import { longListProblem } from '../../base/txn-lengths.js';
 import type { CommandSpec } from './command-spec.js';
 import type { Compare, Txn, TxnOperation } from './command.js';
 import { COMPARE } from './compare.js';
@@ -8,8 +9,6 @@ import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
 import { operationSpecOf } from './txn-operation.js';
 import { firstProblem } from './write-limits.js';
 
-/** The limit of each list. It bounds how long a transaction blocks the event loop. */
-const MAX_TXN_OPERATIONS = 1_000;
 /** The limit of all keys, values and patches together. */
 const MAX_TXN_BYTES = 4 << 20;
 
@@ -111,13 +110,10 @@ export function isGet({ kind }: TxnOperation): boolean {
  * before they decode the lists.
  */
 export function lengthProblem(...lengths: readonly number[]): CairnError | null {
-  const longest = Math.max(...lengths);
-  if (longest === 0) {
+  if (Math.max(...lengths) === 0) {
     return invalidRequest('expected a transaction that names a key, found an empty one');
   }
-  if (longest <= MAX_TXN_OPERATIONS) return null;
-  const expected = `expected at most ${MAX_TXN_OPERATIONS} entries in each list of a transaction`;
-  return new CairnError('too_large', `${expected}, found ${longest}`);
+  return longListProblem(lengths);
 }
 
 function listProblem<T>(
