@@ -152,6 +152,12 @@ export class ChangeFeed {
     return this.#followed[partition]!.index;
   }
 
+  /** Like `indexOf`, for a read that may outlive its watch. The result still works after a partition is forgotten. */
+  retainedIndexOf(): (partition: number) => number {
+    const followed = [...this.#followed];
+    return (partition) => followed[partition]!.index;
+  }
+
   /** The partitions whose resolved revision has not advanced for this long. */
   stalled(partitions: readonly number[], forMs: number): readonly number[] {
     const sinceMs = this.#clock.monotonicMs() - forMs - this.resolver.travelMs;

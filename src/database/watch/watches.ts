@@ -321,7 +321,8 @@ export class Watches implements WatchHost {
     this.feed.want(revision);
     return new Promise((resolve) => {
       const isReached = (): void => {
-        if (this.resolvedRevision(topic) >= revision || this.#isClosed) end();
+        // The feed may have forgotten the partitions of a topic without watches.
+        if (this.#isClosed || topic.watches === 0 || this.resolvedRevision(topic) >= revision) end();
       };
       const end = (): void => {
         timer.cancel();
@@ -344,13 +345,14 @@ export class Watches implements WatchHost {
     if (!topic.isConsumer) return this.#watchReads.read(topic, from, within, upTo, isAbandoned);
     const { ranges, partitions, withPrevious, recordedFrom } = topic;
     const request = { ranges, partitions, withPrevious, after: from, within, upTo, recordedFrom, isAbandoned };
+    const indexOf = this.feed.retainedIndexOf();
     topic.consumedUpTo = after;
     if (topic.demand !== null) {
       // A short list is read in the time that the consumer's destination needs for the one before.
-      return this.#readList({ ...request, maxBytes: PROMPT_BYTES, isShort: true }, this.#indexOf, topic.room);
+      return this.#readList({ ...request, maxBytes: PROMPT_BYTES, isShort: true }, indexOf, topic.room);
     }
     return sleep(this.clock, CONSUMER_PAUSE_MS).then(() =>
-      this.#readList({ ...request, maxBytes: CONSUMER_BYTES, inSlices: true }, this.#indexOf),
+      this.#readList({ ...request, maxBytes: CONSUMER_BYTES, inSlices: true }, indexOf),
     );
   }
 
@@ -364,9 +366,10 @@ export class Watches implements WatchHost {
   }
 
   async previous(changes: readonly Change[], from: number): Promise<readonly Change[]> {
+    const indexOf = this.feed.retainedIndexOf();
     // Otherwise a fast client would get all parts of a revision in one loop turn.
     await nextTurn(this.clock);
-    return this.reader.previous(changes, from, this.#indexOf);
+    return this.reader.previous(changes, from, indexOf);
   }
 
   delivered(changes: number): void {

@@ -44,6 +44,22 @@ test('the planted bug watch-skipped-change-unnoticed is found', async (t) => {
   await assert.rejects(skipping(t), /a change is missing/);
 });
 
+test('the read of a consumer can outlive its watch', async (t) => {
+  const world = new StagedCluster(1, { nodes: 1, groups: 2, limits: { ...ROOMY, historyWindowMs: 60_000 } });
+  await world.start();
+  t.after(() => world.cluster.stopAll());
+  const { watches } = world.cluster.hosts[0]!.running!.node;
+  const options = { ranges: [], since: 0, withState: false, withPrevious: false, ...consumerOf('a') };
+  const watch = await world.run(watches.open(options));
+  await world.scheduler.runFor(100);
+  const reads = t.mock.method(watches.reader, 'read');
+  await world.run(watches.read(watch.topic, watch.from, null, watch.from, () => false));
+  watch.close();
+  await world.until('the feed forgets the partition', () => !watches.feed.follows(0), 70_000);
+  const [, indexOf] = reads.mock.calls[0]!.arguments;
+  assert.ok(indexOf(0) > 0);
+});
+
 test('a consumer demands a round only while it waits, and later after many changes', async () => {
   const scheduler = new Scheduler(new Prng(1));
   const wanted: number[] = [];
