@@ -157,6 +157,13 @@ const VERSIONS = {
     /** Paths such as `$.loc[0]` in a QUERY_STEP, an index or a feed. An earlier release cannot evaluate them. */
     'array-positions',
   ],
+  15: [
+    /**
+     * A replica whose tables are damaged asks its leader for a snapshot. An earlier release would ignore the request,
+     * and the replica would wait for ever.
+     */
+    'table-repair',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];
