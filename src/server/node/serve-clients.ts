@@ -5,53 +5,25 @@ import { LeaseBrowser } from '../../database/etcd/leases/lease-browser.js';
 import type { PortName, PluginCalls } from '../api/operations/data-calls.js';
 import { recorded } from '../api/operations/management/access-policy.js';
 import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
-import type { AuditLog } from '../observability/audit-log.js';
 import type { EtcdServer } from '../api/etcd/etcd-server.js';
-import { startHttpServer } from '../api/http/http-server.js';
-import { MetricsHistory, HISTORY } from '../observability/metrics-history.js';
+import { startHttpServer, type HttpServer } from '../api/http/http-server.js';
+import { HISTORY, type MetricsHistory } from '../observability/metrics-history.js';
 import { startManagementServer } from '../api/management/management-server.js';
-import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.js';
-import type { Metrics } from '../observability/metrics.js';
 import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.js';
 import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
 import { TcpServer } from '../api/binary/tcp-server.js';
 import type { Logger } from '../../base/logger.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Grpc } from '../../ports/grpc.js';
 import type { ConsoleFile, Http } from '../../ports/http.js';
 import type { Network } from '../../ports/network.js';
 import type { Passwords } from '../../ports/passwords.js';
 import type { Random } from '../../ports/random.js';
-import {
-  observeBackup,
-  observeGroups,
-  observeReadTimestamps,
-  observeLeases,
-  observeMoves,
-  observeParts,
-  observePeers,
-  observeScans,
-  observeSchemas,
-  observeTransactions,
-  observeVersion,
-  observeWatches,
-} from '../observability/cluster-metrics.js';
-import { observeFeeds } from '../observability/feed-metrics.js';
-import { observeMirror } from '../observability/mirror-metrics.js';
 import { monitorLeaders, monitorWrites, type Monitor } from './monitors.js';
 import type { Node } from './node.js';
 import type { PluginStatus } from '../../ports/plugins.js';
-import { observePlugins } from '../observability/plugin-metrics.js';
-import {
-  observeProcess,
-  residentBytes,
-  observeEncryption,
-  type ObservedProcess,
-} from '../observability/process-metrics.js';
-import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
-import { observeZones } from '../observability/zone-metrics.js';
+import { registerMetrics, startHistory, type ObserveOptions } from './observe-node.js';
 
 /** The plugins of a node, as its ports use them. */
 interface ServedPlugins extends PluginCalls, PluginStatus {
@@ -59,7 +31,7 @@ interface ServedPlugins extends PluginCalls, PluginStatus {
   close(): void;
 }
 
-export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
+export interface ClientOptions extends ObserveOptions {
   readonly host: string;
   readonly httpPort: number;
   readonly clientPort: number;
@@ -75,8 +47,6 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly slowRequestMs: number;
   /** The limit for each user or anonymous address, or null for none. */
   readonly rateLimit: RateLimit | null;
-  /** Null: requests are not recorded. */
-  readonly audit: AuditLog | null;
   /** Absent or null without plugins. The caller starts them, and they stop with the ports. */
   readonly plugins?: ServedPlugins | null;
   readonly network: Network;
@@ -88,13 +58,8 @@ export interface ClientOptions extends Pick<ObservedProcess, 'startedAtMs' | 'di
   readonly directoryToken: DirectoryToken;
   /** The password of the first administrator, from --admin-password-file. */
   readonly adminPassword?: string | undefined;
-  readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly metrics: Metrics;
-  readonly loopDelay: LoopDelaySummary;
-  /** The history resets this histogram at each of its steps. */
-  readonly historyLoopDelay: LoopDelay;
   readonly consoleFiles: readonly ConsoleFile[];
 }
 
@@ -119,165 +84,214 @@ export interface ClientListeners {
   close(): void;
 }
 
-/** Opens the ports for clients. Rejects with `configuration` if one is taken; then none is open. */
+type PortNumbers = Partial<Record<PortName | 'etcd', number>>;
+type SharedOptions = ReturnType<typeof sharedOptions>;
+
+interface Servers {
+  readonly http: HttpServer;
+  readonly tcp: TcpServer;
+  readonly etcd: EtcdServer | null;
+  readonly management: HttpServer;
+}
+
+/** Opens the ports for clients. If a port is taken, closes the other ports and rejects with `configuration`. */
 export async function serveClients(node: Node, options: ClientOptions): Promise<ClientListeners> {
-  const { host, network, clock, random, logger, metrics, maxValueBytes, corsOrigins } = options;
-  const { service, membership, host: groups } = node;
+  const { clock, logger, adminPassword } = options;
   const monitors = startMonitors(node, options);
-  observe(node, options);
-  // The node prints URLs with its own host names, so those names are always allowed.
-  const members = options.cluster.map((member) => member.host);
-  const allowedHosts = [host, options.advertiseHost, ...members, ...options.allowedHosts];
+  registerMetrics(node, options);
   const slowRequestLog = new SlowRequests({ thresholdMs: options.slowRequestMs || Infinity, clock, logger });
-  const slowRequests = new RecentSlowRequests(slowRequestLog, clock);
-  const { access } = node;
-  const { audit, plugins = null } = options;
-  const logins = new Logins(access, options.passwords, clock);
+  const ports: PortNumbers = {};
+  const shared = sharedOptions(node, options, ports, slowRequestLog);
+  const history = startHistory(node, options);
+  node.peers.serve(HISTORY, async () => ({ nodeId: node.service.nodeId, samples: history.samples }));
+  const open: { close(): void }[] = [...monitors, slowRequestLog, history];
+  const close = (): void => {
+    options.plugins?.close();
+    for (const part of open.splice(0).reverse()) part.close();
+  };
+  if (adminPassword !== undefined) open.push(startFirstAdministrator(shared, adminPassword));
+  try {
+    const http = await openHttpPort(options, shared);
+    open.push(http);
+    ports.http = http.port;
+    const tcp = await openClientPort(node, options, shared);
+    // After `drain` nothing is left to close.
+    open.push({ close: () => void tcp.close(0) });
+    ports.client = tcp.port;
+    const etcd = await openEtcdPort(node, options, shared);
+    if (etcd !== null) {
+      open.push(etcd);
+      ports.etcd = etcd.port;
+    }
+    const management = await openManagementPort(node, options, shared, history, etcd);
+    open.push(management);
+    ports.management = management.port;
+    return { ...listenersOf(node, options, { http, tcp, etcd, management }), close };
+  } catch (error) {
+    close();
+    throw error;
+  }
+}
+
+/** The options that all ports share. The caller fills in `ports` as each port opens. */
+function sharedOptions(node: Node, options: ClientOptions, ports: PortNumbers, slowRequestLog: SlowRequests) {
+  const { host, clock, random, logger, metrics, maxValueBytes, corsOrigins, audit, plugins = null } = options;
+  const logins = new Logins(node.access, options.passwords, clock);
   const onChanged = (change: RecordedChange): void => recordChange(change, options);
-  const accessCalls = { access, logins, directoryToken: options.directoryToken, onChanged };
-  const ports: Partial<Record<PortName | 'etcd', number>> = {};
-  const common = {
+  return {
     openPorts: { clusterId: node.identity.clusterId, ports },
-    service,
+    service: node.service,
     storeBegin: () => node.historyBegin.revision,
     schemas: node.schemas,
     indexes: node.indexes,
     etcdKeyspace: node.etcd.keyspace,
     plugins,
     maxValueBytes,
-    access: access.known,
+    access: node.access.known,
     metrics,
     clock,
     random,
     logger,
-    slowRequests,
+    slowRequests: new RecentSlowRequests(slowRequestLog, clock),
     audit,
     // All ports share the limits, so that a client gains nothing by using several ports.
     rateLimits: new RateLimits(options.rateLimit),
     corsOrigins,
-  };
-  const history = historyOf(node, options);
-  node.peers.serve(HISTORY, async () => ({ nodeId: service.nodeId, samples: history.samples }));
-  const open: { close(): void }[] = [...monitors, slowRequestLog, history];
-  const close = (): void => {
-    plugins?.close();
-    for (const part of open.splice(0).reverse()) part.close();
-  };
-  if (options.adminPassword !== undefined) {
-    const attempts = createFirstAdministrator({
-      access,
-      logins,
-      clock,
-      logger,
-      password: options.adminPassword,
-      store: (change) => recorded(accessCalls, BY_PASSWORD_FILE, access.change('', change), () => change),
-      onCreated: () => options.directoryToken.used(),
-    });
-    open.push({ close: () => attempts.cancel() });
-  }
-  try {
-    const http = await startHttpServer({
-      ...common,
-      logins,
+    host,
+    // The node prints URLs with its own host names, so those names are always allowed.
+    allowedHosts: [
       host,
-      managementHost: options.managementHost,
-      port: options.httpPort,
-      http: options.dataHttp,
-      allowedHosts,
-    });
-    open.push(http);
-    ports.http = http.port;
-    const tcp = await TcpServer.listen({
-      ...common,
-      network,
-      host,
-      port: options.clientPort,
-      clusterMap: () =>
-        clusterMapFields(
-          membership.map,
-          groups.groups.map((group) => groups.leaderOf(group)),
-        ),
-      checkJson: jsonProblem,
-      source: node.mirror.source,
-      limits: { maxValueBytes },
-    });
-    // After `drain` nothing is left to close.
-    open.push({ close: () => void tcp.close(0) });
-    ports.client = tcp.port;
-    let etcd: EtcdServer | null = null;
-    if (options.etcd !== null) {
-      const { EtcdServer } = await import('../api/etcd/etcd-server.js');
-      etcd = await EtcdServer.listen({
-        ...common,
-        ...options.etcd,
-        host,
-        allowedHosts,
-        advertiseHost: options.advertiseHost,
-        etcd: node.etcd,
-        accessCalls,
-        feeds: node.feeds,
-        features: node.version,
-        peers: node.peers,
-        membership,
-      });
-      open.push(etcd);
-      ports.etcd = etcd.port;
-    }
-    const management = await startManagementServer({
-      ...common,
-      host: options.managementHost,
-      port: options.managementPort,
-      http: options.managementHttp,
-      allowedHosts: [options.managementHost, ...allowedHosts],
-      members: membership,
-      settings: node.settings,
-      backups: node.backups,
-      feeds: node.feeds,
-      mirror: node.mirror,
-      etcdLeases: new LeaseBrowser(node.etcd.keyspace, node.etcd.lessor, service),
-      etcdEndpoints: async (authority) => etcd?.endpoints(authority) ?? [],
-      accessCalls,
-      askStatus: (nodeId, timeoutMs) => node.peers.call(STATUS, nodeId, null, timeoutMs),
-      askHistory: (nodeId, timeoutMs) => node.peers.call(HISTORY, nodeId, null, timeoutMs),
-      upgrade: () => node.upgrade.run(),
-      compact: () => node.engine.compact(),
-      history,
-      recentSlowRequests: slowRequests,
-      consoleFiles: options.consoleFiles,
-    });
-    open.push(management);
-    ports.management = management.port;
-    return {
-      httpPort: http.port,
-      clientPort: tcp.port,
-      managementPort: management.port,
-      etcdPort: etcd?.port ?? null,
-      retire() {
-        http.retire();
-        management.retire();
-      },
-      renewCertificate: async () => {
-        await Promise.all([http.renew(), management.renew()]);
-      },
-      drain: async (timeoutMs) => {
-        const overMs = clock.monotonicMs() + timeoutMs;
-        const leftMs = (): number => Math.max(0, overMs - clock.monotonicMs());
-        const drainData = (limitMs: number): Promise<void> => {
-          node.queries.drain(limitMs);
-          return tcp.close(limitMs);
-        };
-        // Plugins need the client port to finish their calls and release their locks, so it closes after them.
-        const afterPlugins = plugins?.stop(timeoutMs * PLUGINS_SHARE_OF_SHUTDOWN).then(() => drainData(leftMs()));
-        await Promise.all([afterPlugins ?? drainData(timeoutMs), http.drain(timeoutMs), etcd?.drain(timeoutMs)]);
-        // The management port closes last, so that readyz can report the shutdown.
-        await management.drain(leftMs());
-      },
-      close,
-    };
-  } catch (error) {
-    close();
-    throw error;
-  }
+      options.advertiseHost,
+      ...options.cluster.map((member) => member.host),
+      ...options.allowedHosts,
+    ],
+    logins,
+    accessCalls: { access: node.access, logins, directoryToken: options.directoryToken, onChanged },
+  };
+}
+
+function openHttpPort(
+  { managementHost, httpPort, dataHttp }: ClientOptions,
+  shared: SharedOptions,
+): Promise<HttpServer> {
+  return startHttpServer({ ...shared, managementHost, port: httpPort, http: dataHttp });
+}
+
+function openClientPort(
+  { host, membership, mirror }: Node,
+  options: ClientOptions,
+  shared: SharedOptions,
+): Promise<TcpServer> {
+  return TcpServer.listen({
+    ...shared,
+    network: options.network,
+    port: options.clientPort,
+    clusterMap: () =>
+      clusterMapFields(
+        membership.map,
+        host.groups.map((group) => host.leaderOf(group)),
+      ),
+    checkJson: jsonProblem,
+    source: mirror.source,
+    limits: { maxValueBytes: options.maxValueBytes },
+  });
+}
+
+async function openEtcdPort(node: Node, options: ClientOptions, shared: SharedOptions): Promise<EtcdServer | null> {
+  if (options.etcd === null) return null;
+  const { EtcdServer } = await import('../api/etcd/etcd-server.js');
+  return EtcdServer.listen({
+    ...shared,
+    ...options.etcd,
+    advertiseHost: options.advertiseHost,
+    etcd: node.etcd,
+    feeds: node.feeds,
+    features: node.version,
+    peers: node.peers,
+    membership: node.membership,
+  });
+}
+
+function openManagementPort(
+  node: Node,
+  options: ClientOptions,
+  shared: SharedOptions,
+  history: MetricsHistory,
+  etcd: EtcdServer | null,
+): Promise<HttpServer> {
+  return startManagementServer({
+    ...shared,
+    host: options.managementHost,
+    port: options.managementPort,
+    http: options.managementHttp,
+    allowedHosts: [options.managementHost, ...shared.allowedHosts],
+    members: node.membership,
+    settings: node.settings,
+    backups: node.backups,
+    feeds: node.feeds,
+    mirror: node.mirror,
+    etcdLeases: new LeaseBrowser(node.etcd.keyspace, node.etcd.lessor, node.service),
+    etcdEndpoints: async (authority) => etcd?.endpoints(authority) ?? [],
+    askStatus: (nodeId, timeoutMs) => node.peers.call(STATUS, nodeId, null, timeoutMs),
+    askHistory: (nodeId, timeoutMs) => node.peers.call(HISTORY, nodeId, null, timeoutMs),
+    upgrade: () => node.upgrade.run(),
+    compact: () => node.engine.compact(),
+    history,
+    recentSlowRequests: shared.slowRequests,
+    consoleFiles: options.consoleFiles,
+  });
+}
+
+function listenersOf(node: Node, options: ClientOptions, servers: Servers): Omit<ClientListeners, 'close'> {
+  const { http, tcp, etcd, management } = servers;
+  return {
+    httpPort: http.port,
+    clientPort: tcp.port,
+    managementPort: management.port,
+    etcdPort: etcd?.port ?? null,
+    retire() {
+      http.retire();
+      management.retire();
+    },
+    renewCertificate: async () => {
+      await Promise.all([http.renew(), management.renew()]);
+    },
+    drain: (timeoutMs) => drain(node, options, servers, timeoutMs),
+  };
+}
+
+async function drain(
+  node: Node,
+  { clock, plugins }: ClientOptions,
+  servers: Servers,
+  timeoutMs: number,
+): Promise<void> {
+  const { http, tcp, etcd, management } = servers;
+  const overMs = clock.monotonicMs() + timeoutMs;
+  const leftMs = (): number => Math.max(0, overMs - clock.monotonicMs());
+  const drainData = (limitMs: number): Promise<void> => {
+    node.queries.drain(limitMs);
+    return tcp.close(limitMs);
+  };
+  // Plugins need the client port to finish their calls and release their locks, so it closes after them.
+  const afterPlugins = plugins?.stop(timeoutMs * PLUGINS_SHARE_OF_SHUTDOWN).then(() => drainData(leftMs()));
+  await Promise.all([afterPlugins ?? drainData(timeoutMs), http.drain(timeoutMs), etcd?.drain(timeoutMs)]);
+  // The management port closes last, so that readyz can report the shutdown.
+  await management.drain(leftMs());
+}
+
+function startFirstAdministrator({ accessCalls, clock, logger }: SharedOptions, password: string): { close(): void } {
+  const { access, logins, directoryToken } = accessCalls;
+  const attempts = createFirstAdministrator({
+    access,
+    logins,
+    clock,
+    logger,
+    password,
+    store: (change) => recorded(accessCalls, BY_PASSWORD_FILE, access.change('', change), () => change),
+    onCreated: () => directoryToken.used(),
+  });
+  return { close: () => attempts.cancel() };
 }
 
 /** Changes of rights are recorded even if requests are not. */
@@ -297,58 +311,4 @@ function startMonitors(node: Node, { clock, logger }: ClientOptions): Monitor[] 
     logger,
   });
   return [leaders, monitorWrites(() => host.proposing.trouble(), clock, logger)];
-}
-
-function historyOf(
-  { engine, log }: Node,
-  { clock, metrics, historyLoopDelay, diskSpace }: ClientOptions,
-): MetricsHistory {
-  return new MetricsHistory({
-    clock,
-    traffic: metrics.traffic,
-    diskSpace,
-    gauges() {
-      const { levels, compactionWrittenBytes } = engine.stats();
-      const loopDelayP99Ms = historyLoopDelay.count === 0 ? null : delaySeconds(historyLoopDelay.percentile(99)) * 1000;
-      historyLoopDelay.reset();
-      return {
-        logBytes: log.sizeBytes,
-        tableBytes: levels.reduce((sum, { bytes }) => sum + bytes, 0),
-        compactedBytes: compactionWrittenBytes,
-        memoryBytes: residentBytes(),
-        loopDelayP99Ms,
-      };
-    },
-  });
-}
-
-function observe(node: Node, options: ClientOptions): void {
-  const { metrics, audit, loopDelay, clock, startedAtMs, diskSpace } = options;
-  observePeers(metrics, () => node.peers.stats());
-  observeReadTimestamps(metrics, node.timestamps, node.fences);
-  observeParts(metrics, node.parts);
-  observeScans(metrics, node.scanPool);
-  observeTransactions(metrics, node.transactions, node.timestamps);
-  observeWatches(metrics, node.watches);
-  observeLeases(metrics, node.etcd.lessor);
-  observeSchemas(metrics, node.schemas.known);
-  observeQueries(metrics, node.queries);
-  observeIndexes(metrics, node.indexes);
-  if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);
-  if (node.feeds !== null) observeFeeds(metrics, node.identity.clusterId, node.feeds);
-  observeMirror(metrics, node.identity.clusterId, () => node.mirror.status());
-  observePlugins(metrics, node.identity.clusterId, options.plugins ?? null);
-  metrics.observeNode(node, loopDelay);
-  observeGroups(metrics, node.host.groups);
-  observeMoves(metrics, node.membership);
-  observeZones(metrics, node.identity.clusterId, () => node.membership.zones);
-  observeEncryption(metrics, () => node.encryption.status());
-  observeVersion(metrics, node.version);
-  observeAudit(metrics, audit);
-  observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });
-}
-
-function observeAudit(metrics: Metrics, audit: AuditLog | null): void {
-  const help = 'With --audit-log: lines that were not written, as the disk was full or too slow';
-  metrics.counterOf('cairn_audit_lost_lines_total', help, () => audit?.lostLines ?? 0);
 }

@@ -1,0 +1,99 @@
+// Connects the parts of a node to its Prometheus metrics, and to the history that the console plots.
+
+import type { Clock } from '../../ports/clock.js';
+import type { PluginStatus } from '../../ports/plugins.js';
+import type { AuditLog } from '../observability/audit-log.js';
+import { MetricsHistory } from '../observability/metrics-history.js';
+import {
+  observeBackup,
+  observeGroups,
+  observeReadTimestamps,
+  observeLeases,
+  observeMoves,
+  observeParts,
+  observePeers,
+  observeScans,
+  observeSchemas,
+  observeTransactions,
+  observeVersion,
+  observeWatches,
+} from '../observability/cluster-metrics.js';
+import { observeFeeds } from '../observability/feed-metrics.js';
+import { observeMirror } from '../observability/mirror-metrics.js';
+import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.js';
+import type { Metrics } from '../observability/metrics.js';
+import { observePlugins } from '../observability/plugin-metrics.js';
+import {
+  observeProcess,
+  residentBytes,
+  observeEncryption,
+  type ObservedProcess,
+} from '../observability/process-metrics.js';
+import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
+import { observeZones } from '../observability/zone-metrics.js';
+import type { Node } from './node.js';
+
+export interface ObserveOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
+  readonly clock: Clock;
+  readonly metrics: Metrics;
+  readonly loopDelay: LoopDelaySummary;
+  /** The history resets this histogram at each of its steps. */
+  readonly historyLoopDelay: LoopDelay;
+  /** Null: requests are not recorded. */
+  readonly audit: AuditLog | null;
+  readonly plugins?: PluginStatus | null;
+}
+
+export function startHistory(
+  { engine, log }: Node,
+  { clock, metrics, historyLoopDelay, diskSpace }: ObserveOptions,
+): MetricsHistory {
+  return new MetricsHistory({
+    clock,
+    traffic: metrics.traffic,
+    diskSpace,
+    gauges() {
+      const { levels, compactionWrittenBytes } = engine.stats();
+      const loopDelayP99Ms = historyLoopDelay.count === 0 ? null : delaySeconds(historyLoopDelay.percentile(99)) * 1000;
+      historyLoopDelay.reset();
+      return {
+        logBytes: log.sizeBytes,
+        tableBytes: levels.reduce((sum, { bytes }) => sum + bytes, 0),
+        compactedBytes: compactionWrittenBytes,
+        memoryBytes: residentBytes(),
+        loopDelayP99Ms,
+      };
+    },
+  });
+}
+
+export function registerMetrics(node: Node, options: ObserveOptions): void {
+  const { metrics, audit, loopDelay, clock, startedAtMs, diskSpace } = options;
+  observePeers(metrics, () => node.peers.stats());
+  observeReadTimestamps(metrics, node.timestamps, node.fences);
+  observeParts(metrics, node.parts);
+  observeScans(metrics, node.scanPool);
+  observeTransactions(metrics, node.transactions, node.timestamps);
+  observeWatches(metrics, node.watches);
+  observeLeases(metrics, node.etcd.lessor);
+  observeSchemas(metrics, node.schemas.known);
+  observeQueries(metrics, node.queries);
+  observeIndexes(metrics, node.indexes);
+  if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);
+  if (node.feeds !== null) observeFeeds(metrics, node.identity.clusterId, node.feeds);
+  observeMirror(metrics, node.identity.clusterId, () => node.mirror.status());
+  observePlugins(metrics, node.identity.clusterId, options.plugins ?? null);
+  metrics.observeNode(node, loopDelay);
+  observeGroups(metrics, node.host.groups);
+  observeMoves(metrics, node.membership);
+  observeZones(metrics, node.identity.clusterId, () => node.membership.zones);
+  observeEncryption(metrics, () => node.encryption.status());
+  observeVersion(metrics, node.version);
+  observeAudit(metrics, audit);
+  observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });
+}
+
+function observeAudit(metrics: Metrics, audit: AuditLog | null): void {
+  const help = 'With --audit-log: lines that were not written, as the disk was full or too slow';
+  metrics.counterOf('cairn_audit_lost_lines_total', help, () => audit?.lostLines ?? 0);
+}
