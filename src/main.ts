@@ -34,7 +34,8 @@ import { DescriptorReserve } from './platform/disk/descriptor-reserve.js';
 import { chooseServer } from './platform/http/choose-server.js';
 import { NodeHttp } from './platform/http/node-http.js';
 import { LogThreadWriter } from './platform/threads/log-thread-writer.js';
-import { openSourceAccess } from './platform/network/mirror-source.js';
+import { ExpiryMonitor } from './platform/network/certificate-expiry.js';
+import { MirrorCaExpiries, openSourceAccess } from './platform/network/mirror-source.js';
 import { collectWhenIdle } from './platform/process/idle-collection.js';
 import { concurrentDiskReads } from './platform/process/machine-limits.js';
 import { JwtKeys } from './platform/secrets/jwt-keys.js';
@@ -254,8 +255,8 @@ export async function startNode(
     const { description, reason, caveat } = httpServer;
     const level = isTerminal === true ? 'debug' : 'info';
     logger[level]({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
-    const help = 'With TLS: when the first certificate of this node expires, in seconds since 1970';
-    metrics.gaugeOf('cairn_certificate_expiry_timestamp_seconds', help, () => (tls?.expiresAtMs ?? 0) / 1000);
+    const expiries = monitorExpiries(config, tls, metrics, clock, logger);
+    open.push(() => expiries.close());
     if (tls !== null) {
       tls.watch(() => served.renewCertificate());
       open.push(() => tls.close());
@@ -290,6 +291,21 @@ async function mirrorFromOf(config: Config): Promise<NodeOptions['mirrorFrom']> 
     standby,
     maxStalenessMs,
   };
+}
+
+function monitorExpiries(
+  { mirrorCa }: Config,
+  tls: NodeTls | null,
+  metrics: Metrics,
+  clock: NodeClock,
+  logger: Logger,
+): ExpiryMonitor {
+  const sources = [tls, mirrorCa === '' ? null : new MirrorCaExpiries(mirrorCa)].filter((source) => source !== null);
+  const monitor = new ExpiryMonitor(sources, clock, logger);
+  const help =
+    'With TLS: when the first certificate of this node, of its chain or of its CAs expires, in seconds since 1970';
+  metrics.gaugeOf('cairn_certificate_expiry_timestamp_seconds', help, () => monitor.firstExpiryMs / 1000);
+  return monitor;
 }
 
 /** Returns null without --etcd-port. Such a node loads neither gRPC nor `node:http2`. */

@@ -6,6 +6,7 @@ import { createSecureContext, TLSSocket, type DetailedPeerCertificate } from 'no
 import { CairnError } from '../../base/errors.js';
 import { ANY_NODE, type Certified } from '../../ports/network.js';
 import { decodeAsciiFormat } from '../disk/user-text.js';
+import { authorityExpiries, certificatesIn, expiryOf, type Expiry } from './certificate-expiry.js';
 
 export interface CertificateFiles {
   readonly certFile: string;
@@ -21,16 +22,14 @@ export interface Credentials {
   readonly ca?: string;
 }
 
+type Expiries = readonly [own: Expiry, ...authorities: Expiry[]];
+
 const NODE_NAME = /(?:^|, )URI:cairn:node:([A-Za-z0-9._-]+)(?=,|$)/g;
 /** All nodes may share a certificate with this name. Helm can write no URI, and no public CA signs `.invalid`. */
 const SHARED_NAME = /(?:^|, )DNS:nodes\.cairn\.invalid(?=,|$)/;
 const USER_NAME = /(?:^|, )URI:cairn:user:([A-Za-z0-9._@-]+)(?=,|$)/g;
-const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 const MAX_CHAIN_LENGTH = 8;
 const POLL_INTERVAL_MS = 5_000;
-const DAY_MS = 24 * 3_600_000;
-/** A node warns once a day from this long before its certificate expires. */
-const WARNING_MS = 30 * DAY_MS;
 
 export interface CertificateRules {
   /** Errors name the options `--<flagStart>-cert` and `--<flagStart>-key`. Default: `tls`. */
@@ -47,7 +46,6 @@ export interface CertificateListeners {
   readonly onChanged: () => void;
   /** The changed files are invalid. The previous certificate stays in use until the files change again. */
   readonly onProblem: (error: CairnError) => void;
-  readonly onExpiring: () => void;
 }
 
 /** The name of a node in its certificate. Names of hosts don't say which node it is. */
@@ -108,7 +106,7 @@ function userOfCommonName(name: unknown): ReturnType<typeof userOf> {
  * client chooses, so each signature is verified here.
  */
 function leadsTo(chain: DetailedPeerCertificate, ca: string): boolean {
-  const authorities = (ca.match(PEM_CERTIFICATE) ?? []).flatMap(parseAuthority);
+  const authorities = certificatesIn(ca);
   for (let link = chain, length = 0; length < MAX_CHAIN_LENGTH; link = link.issuerCertificate, length++) {
     const certificate = new X509Certificate(link.raw);
     const hasSigned = (issuer: X509Certificate): boolean =>
@@ -119,15 +117,6 @@ function leadsTo(chain: DetailedPeerCertificate, ca: string): boolean {
   return false;
 }
 
-/** TLS does not trust a damaged certificate in the file either. */
-function parseAuthority(pem: string): X509Certificate[] {
-  try {
-    return [new X509Certificate(pem)];
-  } catch {
-    return [];
-  }
-}
-
 /**
  * The certificate of this node. Its files may be replaced while the node runs: the new certificate is used for new
  * connections.
@@ -135,7 +124,7 @@ function parseAuthority(pem: string): X509Certificate[] {
 export class Certificates {
   readonly files: CertificateFiles;
   #credentials: Credentials;
-  #expiresAtMs: number;
+  #expiries: Expiries;
   readonly #rules: CertificateRules;
   /** The contents of the files at the last poll, or the reason why they could not be read. */
   #seen: string;
@@ -154,15 +143,15 @@ export class Certificates {
       }
     });
     this.#seen = texts.join('\n');
-    [this.#credentials, this.#expiresAtMs] = checked(files, rules, texts);
+    [this.#credentials, this.#expiries] = checked(files, rules, texts);
   }
 
   get credentials(): Credentials {
     return this.#credentials;
   }
 
-  get expiresAtMs(): number {
-    return this.#expiresAtMs;
+  get expiries(): Expiries {
+    return this.#expiries;
   }
 
   get nodes(): readonly string[] {
@@ -171,21 +160,13 @@ export class Certificates {
 
   /** Starts polling the files for changes. */
   watch(listeners: CertificateListeners): void {
-    let warnedMs = -Infinity;
-    const poll = async (): Promise<void> => {
-      await this.#poll(listeners);
-      const nowMs = Date.now();
-      if (this.#expiresAtMs - nowMs > WARNING_MS || nowMs - warnedMs < DAY_MS) return;
-      warnedMs = nowMs;
-      listeners.onExpiring();
-    };
     // The next poll is scheduled only after this poll has ended, because the disk may hang.
     const next = (): void => {
       if (this.#isClosed) return;
-      this.#timer = setTimeout(() => void poll().then(next), POLL_INTERVAL_MS);
+      this.#timer = setTimeout(() => void this.#poll(listeners).then(next), POLL_INTERVAL_MS);
       this.#timer.unref();
     };
-    void poll().then(next);
+    void this.#poll(listeners).then(next);
   }
 
   close(): void {
@@ -206,7 +187,7 @@ export class Certificates {
       const seen = texts.join('\n');
       if (seen === this.#seen || this.#isClosed) return;
       this.#seen = seen;
-      [this.#credentials, this.#expiresAtMs] = checked(this.files, this.#rules, texts);
+      [this.#credentials, this.#expiries] = checked(this.files, this.#rules, texts);
     } catch (error) {
       const problem = error as CairnError;
       if (problem.message === this.#seen) return;
@@ -234,7 +215,7 @@ function checked(
   { certFile, keyFile, caFile }: CertificateFiles,
   { flagStart = 'tls', caFlag = 'tls-ca', mustFit }: CertificateRules,
   texts: readonly string[],
-): [Credentials, expiresAtMs: number] {
+): [Credentials, Expiries] {
   const [cert, key, ca] = texts as [string, string, string];
   const [certFlag, keyFlag] = [`${flagStart}-cert`, `${flagStart}-key`];
   const certificate = parsed(certFlag, certFile, 'a certificate', () => new X509Certificate(cert));
@@ -247,10 +228,18 @@ function checked(
   // The files may hold several certificates. A wrong one must not be found at the first connection.
   parsed(certFlag, certFile, 'certificates', () => createSecureContext({ cert, key }));
   mustFit?.(nodesOf(certificate));
-  if (caFile === '') return [{ cert, key }, expiresAtMs];
+  const chain = certificatesIn(cert);
+  const remedy =
+    nodesOf(certificate).length > 0 ? 'renew it with `cairn cert renew`' : 'get a new certificate from its CA';
+  const expiries: Expiries = [
+    expiryOf(certificate, certFile, 'the certificate of this node', remedy),
+    ...authorityExpiries(chain.slice(1), certFile, [certificate]),
+    ...authorityExpiries(certificatesIn(ca), caFile, chain),
+  ];
+  if (caFile === '') return [{ cert, key }, expiries];
   parsed(caFlag, caFile, 'a certificate', () => new X509Certificate(ca));
   parsed(caFlag, caFile, 'certificates', () => createSecureContext({ ca }));
-  return [{ cert, key, ca }, expiresAtMs];
+  return [{ cert, key, ca }, expiries];
 }
 
 function unreadable(flag: string, file: string, cause: unknown): CairnError {

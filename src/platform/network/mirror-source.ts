@@ -8,6 +8,7 @@ import { NetworkError, type Connection, type Network } from '../../ports/network
 import { NodeNetwork } from './node-network.js';
 import { loadTokenFile } from '../secrets/token-file.js';
 import { decodeAsciiFormat } from '../disk/user-text.js';
+import { authorityExpiries, certificatesIn, type Expiry, type ExpirySource } from './certificate-expiry.js';
 
 export interface SourceAccess {
   readonly network: Network;
@@ -47,6 +48,22 @@ class SourceNetwork extends NodeNetwork {
       throw new NetworkError('UNKNOWN', (error as Error).message, error);
     }
     return super.connect(host, port);
+  }
+}
+
+/** The expiries of the certificates in --mirror-ca. */
+export class MirrorCaExpiries implements ExpirySource {
+  expiries: readonly Expiry[] = [];
+  readonly #file: string;
+
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  async refresh(): Promise<void> {
+    // The next connection reports a file that cannot be read.
+    const pem = await loadCa(this.#file).catch(() => null);
+    if (pem !== null) this.expiries = authorityExpiries(certificatesIn(pem), this.#file);
   }
 }
 

@@ -6,6 +6,7 @@ import type { NodeGrpcOptions } from '../grpc/node-grpc.js';
 import { Certificates } from './certificates.js';
 import type { NodeNetworkOptions } from './node-network.js';
 import type { NetworkTls } from './secure-sockets.js';
+import type { Expiry } from './certificate-expiry.js';
 
 /** The members of `Config` that concern TLS. */
 export interface NodeTlsOptions {
@@ -72,9 +73,8 @@ export class NodeTls {
     this.#mustFit(this.#own.nodes);
   }
 
-  /** When the first of the node's certificates expires. */
-  get expiresAtMs(): number {
-    return Math.min(this.#own.expiresAtMs, this.forClients.expiresAtMs);
+  get expiries(): readonly Expiry[] {
+    return [this.#own, this.forClients, this.#forEtcd].flatMap((certificates) => certificates?.expiries ?? []);
   }
 
   /** Nodes show each other their certificates. */
@@ -136,7 +136,7 @@ export class NodeTls {
     const file = certificates.files.certFile;
     const expiry = (): { file: string; expiresAt: string } => ({
       file,
-      expiresAt: new Date(certificates.expiresAtMs).toISOString(),
+      expiresAt: new Date(certificates.expiries[0].expiresAtMs).toISOString(),
     });
     const renew = (): void => {
       use().then(
@@ -151,11 +151,6 @@ export class NodeTls {
       onChanged: renew,
       onProblem: ({ message }) =>
         logger.error({ file, reason: message }, "the certificate has changed and can't be used: the old one stays"),
-      onExpiring: () => {
-        const remedy =
-          certificates.nodes.length > 0 ? '`cairn cert renew` makes a new one' : 'get a new one from its authority';
-        logger.warn(expiry(), `the certificate of this node expires soon; ${remedy}`);
-      },
     });
   }
 

@@ -17,7 +17,8 @@ import { CHANNEL_FD, PluginChannel } from './plugin-channel.js';
 import { findPluginModule } from './plugin-module.js';
 import { PluginOutput } from './plugin-output.js';
 import { killGroup } from '../child-processes/process-group.js';
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
+import { certificatesIn } from '../network/certificate-expiry.js';
 
 /** The worker is not bundled, so that it shares the client's classes with the plugins that import them. */
 const WORKER = fileURLToPath(new URL('../../../workers/plugin-process.js', import.meta.url));
@@ -136,8 +137,6 @@ function localAddress(host: string): string {
   return isIPv6(host) ? `[${host}]` : host;
 }
 
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-
 /**
  * How a plugin verifies the client port of its node. It connects to a local address, which the
  * certificate need not name, so it expects a name that the certificate has. And `--tls-ca` need not
@@ -152,10 +151,6 @@ function pluginTrust({ credentials, files }: Pick<Certificates, 'credentials' | 
   if (isSignedBy(certificatesIn(credentials.ca ?? ''))) caFile = files.caFile;
   else if (isSignedBy(roots)) caFile = files.certFile;
   return { caFile: caFile === '' ? '' : path.resolve(caFile), serverName: nameIn(chain[0]!) };
-}
-
-function certificatesIn(pem: string): X509Certificate[] {
-  return Array.from(pem.matchAll(CERTIFICATE), ([text]) => new X509Certificate(text));
 }
 
 function nameIn({ subjectAltName = '', subject }: X509Certificate): string {
