@@ -16,6 +16,7 @@ import {
 } from '../client/errors.js';
 import { NotTextError } from '../platform/disk/user-text.js';
 import { mayComeBack } from './commands/backup/retrying-target.js';
+import { errorMessage } from '../base/error-message.js';
 
 /** Scripts rely on these codes. `cairn --help` lists all except `lockLost`, which only `cairn lock` uses. */
 export const EXIT_CODES = {
@@ -120,7 +121,7 @@ export function messageOf(error: unknown): string {
     return `${error.code}: ${error.message}${doubt}`;
   }
   if (error instanceof CairnError) return `${error.code}: ${error.message}`;
-  return error.message;
+  return errorMessage(error);
 }
 
 /**

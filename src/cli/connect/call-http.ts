@@ -5,6 +5,7 @@ import type { Call } from '../../client/management/calls.js';
 import { fetchNode, tlsOptionsOf } from './fetch-node.js';
 import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
 import type { AccessOptions } from './token-option.js';
+import { errorMessage } from '../../base/error-message.js';
 
 /** A port of a node, and how to call it. */
 export interface NodePort extends AccessOptions {
@@ -109,15 +110,15 @@ const WRONG_CA =
 
 /** Why a request got no answer, in words. */
 export function reasonOf(error: unknown, port: string, timeoutMs: number): string {
-  const { name, message, cause } = error as Error;
-  if (name === 'TimeoutError') return `no answer within ${timeoutMs} ms`;
-  // `fetch` puts the reason into `cause`, which has only a code after several addresses were tried.
-  const { code, message: below } = (cause ?? {}) as { code?: string; message?: string };
+  // `fetch` puts the reason into `cause`. `node:https` does so only for a timeout.
+  const { cause } = error as Error;
+  const reason = (cause instanceof Error ? cause : error) as NodeJS.ErrnoException;
+  if (reason.name === 'TimeoutError') return `no answer within ${timeoutMs} ms`;
+  const code = typeof reason.code === 'string' ? reason.code : '';
+  const text = errorMessage(reason);
   if (code === 'ECONNREFUSED') return 'nobody listens there';
-  const anyCode = code ?? (error as { code?: string }).code ?? '';
-  if (String(anyCode).startsWith('HPE_')) return `expected ${port}, found one that does not speak HTTP`;
-  if (code === 'UND_ERR_SOCKET') return `${below}; nodes with TLS need --tls-ca`;
-  const text = below || code || message;
-  if (anyCode === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;
-  return UNTRUSTED.has(anyCode) ? `${text}; ${WRONG_CA}` : text;
+  if (code.startsWith('HPE_')) return `expected ${port}, found one that does not speak HTTP`;
+  if (code === 'UND_ERR_SOCKET') return `${text}; nodes with TLS need --tls-ca`;
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;
+  return UNTRUSTED.has(code) ? `${text}; ${WRONG_CA}` : text;
 }

@@ -7,6 +7,7 @@ import type { Random } from '../../ports/random.js';
 import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
 import { type S3Answer, isTransient, s3Error, type S3ErrorContext } from './s3-answer.js';
 import type { CredentialSource, S3Credentials } from './s3-credentials.js';
+import { errorMessage } from '../../base/error-message.js';
 
 /** The default region is the region in the endpoint's name, or else `us-east-1`. */
 export interface S3ClientOptions extends S3Location {
@@ -211,8 +212,9 @@ async function sha256(bytes: Uint8Array): Promise<Buffer> {
 /** `fetch` says only that it failed. Its cause says why. */
 function reasonOf(error: unknown): string {
   const { message, cause } = error as Error;
-  const { code, message: reason } = (cause ?? {}) as NodeJS.ErrnoException;
-  if (reason === undefined || reason === '') return code ?? message;
+  if (!(cause instanceof Error)) return message;
+  const { code } = cause as NodeJS.ErrnoException;
+  const reason = errorMessage(cause);
   const isUntrusted = /UNABLE_TO_(VERIFY|GET_ISSUER)|SELF_SIGNED/.test(code ?? '');
   return isUntrusted ? `${reason}; set NODE_EXTRA_CA_CERTS to the file of the authority that has signed it` : reason;
 }

@@ -8,6 +8,7 @@ import type { EtcdMessages } from '../../encoding/codec/etcd-messages.js';
 import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../encoding/codec/etcd-protocol.js';
 import { GRPC_CODES } from '../../ports/grpc.js';
 import { MessageSplitter, withPrefix } from './framing.js';
+import { errorMessage } from '../../base/error-message.js';
 
 type Method = readonly [path: string, request: MessageName, response: MessageName];
 export type RequestOf<M extends Method> = Fields<EtcdMessages[M[1]]>;
@@ -51,6 +52,7 @@ export async function connectGrpc(
   try {
     await once(session, 'connect', { signal: timeout.signal });
   } catch (error) {
+    if (error instanceof AggregateError) error.message = errorMessage(error);
     throw timeout.signal.aborted ? new Error(`no connection within ${timeoutMs} ms`) : error;
   } finally {
     clearTimeout(timer);

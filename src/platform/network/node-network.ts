@@ -8,6 +8,7 @@ import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
 import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
+import { errorMessage } from '../../base/error-message.js';
 
 export interface NodeNetworkOptions {
   /** How long `connect` waits for the other end. Default: 5,000. */
@@ -35,7 +36,7 @@ const RESOLVED = Promise.resolve();
 function ignore(): void {}
 
 function networkError(error: Error): NetworkError {
-  return new NetworkError((error as NodeJS.ErrnoException).code ?? 'UNKNOWN', error.message, error);
+  return new NetworkError((error as NodeJS.ErrnoException).code ?? 'UNKNOWN', errorMessage(error), error);
 }
 
 /** The certificate of the other end is not to be trusted. */

@@ -4,6 +4,7 @@ import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { decodeAsciiFormat } from '../disk/user-text.js';
+import { errorMessage } from '../../base/error-message.js';
 
 const POLL_INTERVAL_MS = 60_000;
 /** Anybody can send tokens with unknown keys. They make a node ask the issuer at most so often. */
@@ -131,7 +132,7 @@ async function textOf(stream: AsyncIterable<Uint8Array>, name: string): Promise<
 /** `fetch` says only that it failed, and puts the reason into `cause`. */
 function reasonOf(error: unknown): string {
   const { message, cause } = error as Error;
-  return cause instanceof Error && cause.message !== '' ? `${message}: ${cause.message}` : message;
+  return cause instanceof Error ? `${message}: ${errorMessage(cause)}` : message;
 }
 
 function isUrl(source: string): boolean {

@@ -15,6 +15,7 @@ import { checkedRouteError } from './route-error.js';
 import { TriggerHold } from './triggers/handler-calls.js';
 import { Trigger, type TriggerLocks } from './triggers/trigger.js';
 import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.js';
+import { errorMessage } from '../../base/error-message.js';
 
 export const MAX_SETUP_MS = 60_000;
 /** Each trigger takes one of the 64 streams of `plugin.cairn`. */
@@ -93,7 +94,7 @@ export class PluginRuntime {
   fail(what: string, error: unknown): void {
     if (this.#state === 'ended') return;
     this.#ports.log.error({ error }, what);
-    this.#end(`${what}: ${error instanceof Error ? `${error.name}: ${error.message}` : found(error)}`);
+    this.#end(`${what}: ${error instanceof Error ? `${error.name}: ${errorMessage(error)}` : found(error)}`);
   }
 
   /** Returns null after a failure. */

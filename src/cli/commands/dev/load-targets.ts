@@ -6,6 +6,7 @@ import type { ConnectionOptions } from '../../connect/connection-options.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { httpsTrust, NO_CLIENT_CERTIFICATE } from '../../connect/fetch-node.js';
 import type { AccessOptions } from '../../connect/token-option.js';
+import { errorMessage } from '../../../base/error-message.js';
 
 /** One connection that load goes through. */
 export interface LoadTarget {
@@ -92,7 +93,7 @@ function exchange(
       });
       response.resume();
     });
-    call.on('error', ({ message }) => reject(new NotServingError(`${url.origin}: ${message}`)));
+    call.on('error', (error) => reject(new NotServingError(`${url.origin}: ${errorMessage(error)}`)));
     call.end(body ?? undefined);
   });
 }

@@ -7,6 +7,7 @@ import type { Timer, Clock } from '../../../ports/clock.js';
 import type { Change, TriggerHandler } from '../types.js';
 import { pause, pauseAfter, type TriggerContext } from './context.js';
 import { nextTurn } from '../../../ports/slice.js';
+import { errorMessage } from '../../../base/error-message.js';
 
 /** A change with the stored bytes. */
 export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {
@@ -123,7 +124,7 @@ function changeOf(raw: RawChange): Change {
 /** A handler may throw anything, also a value that has no text. */
 export function messageOf(error: unknown): string {
   try {
-    const text = String(error instanceof Error ? error.message : error);
+    const text = errorMessage(error);
     return text.length > MAX_ERROR_CHARACTERS ? `${text.slice(0, MAX_ERROR_CHARACTERS).toWellFormed()}...` : text;
   } catch {
     return 'a value that is no Error';
