@@ -104,7 +104,7 @@ export class Admission {
   identifyClient(client: Certified, token: string): Identity {
     const { certifiedUser: user, certifiedUntilMs: untilMs = Infinity, certificateProblem } = client;
     if (token === '' && certificateProblem !== undefined) {
-      const expected = 'expected a token, or a certificate for one user';
+      const expected = 'expected a token, or a certificate that names one user';
       throw new CairnError('unauthenticated', `${expected}, found ${certificateProblem}`);
     }
     return this.identify(token === '' && user !== undefined ? { user, untilMs } : token, FOR_KEYS);

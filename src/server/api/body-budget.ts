@@ -20,8 +20,8 @@ export class BodyBudget implements FrameBudget {
   grow(fromBytes: number, toBytes: number): CairnError | null {
     const maxBytes = toBytes <= SMALL_BODY_BYTES ? this.#maxBytes : this.#maxBytes - (this.#maxBytes >> 3);
     if (this.#usedBytes - fromBytes + toBytes > maxBytes) {
-      const expected = `expected the request bodies that are being received to have at most ${maxBytes} bytes`;
-      return new CairnError('overloaded', `${expected}, found more; retry`);
+      const expected = `concurrent request bodies exceed the node's limit of ${maxBytes} bytes`;
+      return new CairnError('overloaded', `${expected}; retry`);
     }
     this.#usedBytes += toBytes - fromBytes;
     return null;

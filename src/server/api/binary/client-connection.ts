@@ -300,7 +300,7 @@ export class ClientConnection implements Session {
     const { id, body } = request;
     try {
       if (body === undefined) {
-        throw new CairnError('not_implemented', 'expected a request kind that this version knows, found another');
+        throw new CairnError('not_implemented', 'this node does not support this kind of request; upgrade the node');
       }
       operationOf(body).request.handle(this, request, request[body]!);
     } catch (error) {
@@ -357,12 +357,13 @@ export class ClientConnection implements Session {
     const { limits } = this.host;
     const { id } = stream;
     if (this.#streams.has(id)) {
-      const problem = `expected a new request id, found ${id}, which a range or watch under way has`;
+      const problem = `request id ${id} is in use by an open range or watch`;
       this.fail(id, new CairnError('protocol_error', problem));
       return false;
     }
     if (this.#streams.size >= limits.maxRanges) {
-      const problem = `expected at most ${limits.maxRanges} ranges, watches and queries under way on one connection, found one more`;
+      const problem =
+        `a connection may have at most ${limits.maxRanges} open ranges, watches and queries; ` + 'close one first';
       this.answerError(id, new CairnError('overloaded', problem, { extra: { maxRanges: limits.maxRanges } }));
       return false;
     }
@@ -572,12 +573,19 @@ export class ClientConnection implements Session {
     if (this.#state === 'closing') {
       if (timeouts.hasLingered(nowMs, bufferedBytes > 0 && !isStalled)) this.#stream.destroy();
     } else if (this.#state === 'hello' && timeouts.isHelloLate(nowMs)) {
-      this.refuse(new CairnError('protocol_error', `expected a hello within ${limits.helloTimeoutMs} ms`));
+      this.refuse(
+        new CairnError('protocol_error', `the client sent no hello message within ${limits.helloTimeoutMs} ms`),
+      );
     } else if (isStalled) {
       logger.debug({ peer, bufferedBytes }, 'closing a client connection: the client does not read its answers');
       this.#stream.destroy();
     } else if (timeouts.isFrameStalled(nowMs, this.#splitter.inFrame && !this.#paused, this.#framesRead)) {
-      this.refuse(new CairnError('protocol_error', `expected the rest of a frame within ${limits.frameTimeoutMs} ms`));
+      this.refuse(
+        new CairnError(
+          'protocol_error',
+          `the client did not send the rest of a frame within ${limits.frameTimeoutMs} ms`,
+        ),
+      );
     } else {
       const timeoutMs = timeouts.streamTimeoutMs(bufferedBytes);
       for (const range of this.#streams.values()) if (range.isAbandoned(nowMs, timeoutMs)) this.#abandon(range);
@@ -588,7 +596,7 @@ export class ClientConnection implements Session {
 
   #abandon(range: PageStream): void {
     this.#stopStream(range.id);
-    const problem = `expected a request for more pages within ${this.host.limits.rangeTimeoutMs} ms`;
+    const problem = `the client did not request the next page within ${this.host.limits.rangeTimeoutMs} ms`;
     this.answerError(range.id, new CairnError('deadline_exceeded', problem));
   }
 }

@@ -110,7 +110,7 @@ export class ConnectionOutput {
   #noRoomFor({ watch, batch, txn, mirror }: ResponseFields, bytes: number): CairnError | null {
     const { limits, unreadBytes } = this.#host;
     if (watch || batch || unreadBytes + bytes <= limits.maxUnreadBytes) return null;
-    const problem = `${unreadBytes} bytes of answers wait for clients that read slowly; retry`;
+    const problem = `${unreadBytes} bytes of responses are queued for clients that read slowly; retry`;
     // A transaction has taken effect already, so its answer must not say that it was refused.
     return new CairnError(txn || mirror?.written ? 'deadline_exceeded' : 'overloaded', problem);
   }

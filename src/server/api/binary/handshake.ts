@@ -57,7 +57,7 @@ export function helloResponse(
   if (hello.clusterId && hello.clusterId !== clusterId) {
     throw new CairnError(
       'protocol_error',
-      `expected a client of cluster ${clusterId}, found one of ${hello.clusterId}`,
+      `this node belongs to cluster ${clusterId}, but the client expects cluster ${hello.clusterId}`,
     );
   }
   return {

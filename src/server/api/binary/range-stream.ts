@@ -53,7 +53,7 @@ export class RangeStream extends PageStream<RangeOwner> {
       const options = readOptionsOf(fields);
       checkBounds(fields.delimiter);
       if (fields.lines && (fields.countOnly || fields.delimiter?.length)) {
-        throw invalidRequest('expected no count_only or delimiter in a range with lines, found one');
+        throw invalidRequest('a range request cannot combine lines with count_only or delimiter');
       }
       this.#scan = await service.openScan({
         startKey: shortBound(fields.startKey ?? new Uint8Array(0)),

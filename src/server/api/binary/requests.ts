@@ -82,7 +82,7 @@ export function conditionProblem(fields: ConditionFields | null | undefined): Ca
   }
   if (count > 0 || fields.exists || fields.absent || fields.unchangedSince) return null;
   const members = 'revisions, exists, absent or unchanged_since';
-  return invalidRequest(`expected ${members} in a condition, found none of them`);
+  return invalidRequest(`a condition must set ${members}`);
 }
 
 export interface CommandChecks {
@@ -106,7 +106,7 @@ export function idempotent(
   user: string,
 ): Command {
   if (idempotencyKey && session) {
-    throw invalidRequest('expected an idempotency key or a session, found both');
+    throw invalidRequest('a request cannot have both an idempotency key and a session');
   }
   if (session) return { retry: sessionCallOf(session), ...command };
   return idempotencyKey ? withRetry(command, idempotencyKey, fingerprint ?? '', user) : command;

@@ -94,7 +94,8 @@ export class TcpServer implements ConnectionHost {
       const connection = new ClientConnection(stream, server, server.clock.monotonicMs());
       server.#connections.add(connection);
       if (server.#connections.size > server.limits.maxConnections) {
-        const problem = `expected at most ${server.limits.maxConnections} connections, found one more`;
+        const problem =
+          `the node accepts at most ${server.limits.maxConnections} connections; ` + 'retry later or use another node';
         connection.refuse(new CairnError('overloaded', problem));
       }
     });

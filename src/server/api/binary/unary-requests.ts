@@ -153,6 +153,6 @@ function withRefused(answer: Answer, refused: CheckedCommand['refused']): Answer
 }
 
 export function answerTooLarge(maxFrameBytes: number): CairnError {
-  const problem = `expected an answer of at most ${maxFrameBytes} bytes, found a larger one: ask for fewer keys at a time`;
+  const problem = `the response exceeds ${maxFrameBytes} bytes: ask for fewer keys at a time`;
   return new CairnError('too_large', problem, { extra: { maxFrameBytes } });
 }

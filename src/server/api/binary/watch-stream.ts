@@ -159,7 +159,7 @@ export class WatchStream extends PageStream<WatchOwner> {
 }
 
 function shuttingDown(): CairnError {
-  return new CairnError('shutting_down', 'the node is shutting down; watch at another one');
+  return new CairnError('shutting_down', 'the node is shutting down; resume the watch on another node');
 }
 
 function stateFields(item: ItemView, keysOnly: boolean): EventFields {

@@ -7,7 +7,7 @@ import { method, type Method } from './method.js';
 const CHECK_DATA = 'check the replicas with `cairn cluster status`, and a backup with `cairn backup verify`';
 
 const ALTERNATIVES: Readonly<Record<string, string>> = {
-  '/etcdserverpb.Maintenance/Snapshot': 'make a backup with `cairn backup start`',
+  '/etcdserverpb.Maintenance/Snapshot': 'create a backup with `cairn backup start`',
   '/etcdserverpb.Maintenance/Hash': CHECK_DATA,
   '/etcdserverpb.Maintenance/HashKV': CHECK_DATA,
   '/etcdserverpb.Maintenance/MoveLeader': 'use `cairn node lead` with the partition that `cairn etcd status` shows',

@@ -83,7 +83,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
 
   send(response: object): void {
     if (!this.isOpen || this.call.send(this.encode(response))) return;
-    this.end(new CairnError('unavailable', 'clients have not read too many earlier responses; open the stream again'));
+    this.end(new CairnError('unavailable', 'too many responses are queued for slow clients; open the stream again'));
   }
 
   whenWritable(): Promise<void> | null {

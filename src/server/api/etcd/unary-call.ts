@@ -50,6 +50,6 @@ export class UnaryCall extends AdmittedCall<UnaryMethod> {
 
 /** A write has taken effect by now, so its error must not say that it was rejected. */
 function responseDropped({ traffic }: UnaryMethod): CairnError {
-  const problem = 'the response was dropped, because clients have not read too many earlier responses';
+  const problem = 'the response was dropped, because too many responses are queued for slow clients';
   return new CairnError(traffic === 'write' ? 'deadline_exceeded' : 'overloaded', problem);
 }

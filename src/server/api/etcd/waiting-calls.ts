@@ -67,8 +67,9 @@ export class WaitingCalls {
 
   async #admit(bytes: number, work: () => Promise<void>): Promise<void> {
     if (this.#running.size >= MAX_WAITING_CALLS || this.#bytes + bytes > MAX_WAITING_BYTES) {
-      const expected = `expected at most ${MAX_WAITING_CALLS} waiting calls with ${MAX_WAITING_BYTES} bytes on this node`;
-      throw new CairnError('overloaded', `${expected}, found more; retry`);
+      const expected =
+        `this node allows at most ${MAX_WAITING_CALLS} waiting calls ` + `with ${MAX_WAITING_BYTES} bytes in total`;
+      throw new CairnError('overloaded', `${expected}; retry`);
     }
     const running = work();
     this.#running.add(running);

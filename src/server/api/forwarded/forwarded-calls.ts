@@ -76,7 +76,7 @@ export class ForwardedCalls {
     const isFull = this.#calls >= this.#maxCalls || this.#bytes + length > this.#maxBytes;
     if (isFull && this.#calls > 0) {
       const found = `${this.#calls} calls with ${this.#bytes} bytes`;
-      throw new CairnError('overloaded', `the leader is executing ${found} of other nodes; retry`);
+      throw new CairnError('overloaded', `the leader is busy with ${found} forwarded by other nodes; retry`);
     }
     const isPlainPut = this.#reader.read(body, 0, length) === 'put';
     const request = isPlainPut ? null : decodeRequest(body, 0, length);

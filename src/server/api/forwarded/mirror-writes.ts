@@ -66,7 +66,7 @@ export class MirrorWrite {
       throw new CairnError('not_implemented', `expected a write from the mirror, found ${body ?? 'an unknown kind'}`);
     }
     if (user.length + roles.length > MAX_PRINCIPAL_LENGTH) {
-      throw invalidRequest(`expected at most ${MAX_PRINCIPAL_LENGTH} characters in a user and its roles, found more`);
+      throw invalidRequest(`the user name and its roles exceed ${MAX_PRINCIPAL_LENGTH} characters`);
     }
     this.#request = request;
     this.#handler = WRITES[body as Command['kind']];
@@ -117,7 +117,11 @@ export class MirrorWrite {
   #admitClient({ identity, host: { admission }, readMs }: Session): Identity | null {
     if (identity === null) return null;
     const { user, roles } = this.#request;
-    if (user === '') throw new CairnError('unauthenticated', 'the source wants a user; send the request with a token');
+    if (user === '')
+      throw new CairnError(
+        'unauthenticated',
+        "the mirror's source requires authentication; send the request with a token",
+      );
     const client = admission.namedUser(principalOf(user, roles));
     throwIf(client.refusal());
     // The connection has charged the mirror's own user.
@@ -133,7 +137,7 @@ class MirrorCalls extends GuardedCalls<Service> {
   override write(command: Command, done: Done): void {
     const refusal = specOf(command).rights(command, this.identity);
     if (refusal === null) return this.service.write(command, done);
-    const message = `the mirror can't forward this write, as its own ${refusal.message}`;
+    const message = `the mirror can't forward this write, because the mirror's own ${refusal.message}`;
     const error =
       refusal.code === 'forbidden' ? new CairnError('forbidden', message, { extra: refusal.extra ?? {} }) : refusal;
     queueMicrotask(() => done(error));

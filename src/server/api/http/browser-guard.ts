@@ -157,10 +157,7 @@ export function isSameHost(origin: string, host: string): boolean {
 }
 
 function originProblem(origin: string): CairnError {
-  const found = origin === '' || origin === 'null' ? 'one that hides its origin' : `one from ${origin.slice(0, 200)}`;
-  const remedy = 'the option --cors-origin allows further sites';
-  return new CairnError(
-    'origin_not_allowed',
-    `expected no request from a web page of another site, found ${found}; ${remedy}`,
-  );
+  const found = origin === '' || origin === 'null' ? 'a hidden origin' : `the origin ${origin.slice(0, 200)}`;
+  const remedy = 'the option --cors-origin allows other sites';
+  return new CairnError('origin_not_allowed', `cross-site requests from ${found} are not allowed; ${remedy}`);
 }

@@ -111,7 +111,9 @@ export class Exchange implements AnswerTarget {
   ): void {
     const { unreadBytes, limits } = this.context;
     if (body.length > LARGE_ANSWER_BYTES && unreadBytes + body.length > limits.maxBodiesBytes) {
-      this.fail(new CairnError(code, `${unreadBytes} bytes of answers wait for clients that read slowly; retry`));
+      this.fail(
+        new CairnError(code, `${unreadBytes} bytes of responses are queued for clients that read slowly; retry`),
+      );
     } else this.answer(status, headers, body);
   }
 

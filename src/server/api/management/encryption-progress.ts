@@ -43,17 +43,21 @@ export function encryptionProgress(nodes: readonly NodeEncryption[]): Encryption
     message,
   });
   if (silent.length > 0) {
-    return open('unknown', `No answer from ${names(silent)}. Keep all keys: a silent node may need any of them.`);
+    return open('unknown', `No answer from ${names(silent)}. Keep all keys: an unreachable node may need any of them.`);
   }
   if (older.length > 0) {
     const remedy = 'Install the new release there before you give it a key.';
-    return open('unknown', `The release on ${names(older)} has no encryption, so the data there is plain. ${remedy}`);
+    return open(
+      'unknown',
+      `The release on ${names(older)} has no encryption, so the data there is unencrypted. ${remedy}`,
+    );
   }
   if (rewriting.length > 0) {
     return open('rewriting', `Files are being rewritten on ${names(rewriting)}. Keep all keys until that has ended.`);
   }
   if (plain.length > 0 && plain.length < known.length) {
-    const remedy = 'Restart the remaining nodes one by one, until all have a key in the first line, or all have plain.';
+    const remedy =
+      'Restart the remaining nodes one by one, until all key files begin with a key, or all begin with plain.';
     return open('partial', `The cluster is only partly encrypted: the data on ${names(plain)} is plain. ${remedy}`);
   }
   if (plain.length > 0) return { state: 'plain', isFinished: true, message: `No node encrypts. ${keysToKeep(known)}` };

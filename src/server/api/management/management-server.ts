@@ -23,7 +23,7 @@ export async function startManagementServer(options: ManagementServerOptions): P
   for (const operation of ALL_OPERATIONS)
     routes.add(operation, [...operation.routes, ...(operation.managementRoutes ?? [])]);
   routes.others(
-    `there are / for browsers, /openapi.json, /api/v1/kv/ and the other calls for data, ${topPaths().join(', ')}`,
+    `this port serves the console at /, /openapi.json, /api/v1/kv/ and the other data calls, ${topPaths().join(', ')}`,
   );
   return openServer(options, context, routes.all);
 }

@@ -41,10 +41,14 @@ const COMMA = new Literal(',');
 const REVISION = new Literal('{"revision":');
 const RESULT_END = new Literal('}');
 
-const ATOMIC = parameter('atomic', 'all keys in one transaction: one revision, and one wrong key refuses them all', {
-  ...boolean,
-  default: false,
-});
+const ATOMIC = parameter(
+  'atomic',
+  'write all keys in one transaction with one revision; if any key is rejected, nothing is written',
+  {
+    ...boolean,
+    default: false,
+  },
+);
 
 /** Writes many keys, each with an outcome of its own. */
 export const BATCH: Operation<'batch'> = {
@@ -56,6 +60,7 @@ export const BATCH: Operation<'batch'> = {
       path: '/api/v1/kv/batch',
       right: 'keys',
       operationId: 'batchPut',
+      summary: 'Write several keys',
       parameters: [ATOMIC, IDEMPOTENCY_KEY],
       requestBody: jsonBody({ type: 'object', maxProperties: 10_000 }),
       responses: batchResponses('all stored', { revision }),
@@ -79,6 +84,7 @@ export const BATCH_DELETE: HttpOperation = {
       path: '/api/v1/kv/batch/delete',
       right: 'keys',
       operationId: 'batchDelete',
+      summary: 'Delete several keys',
       parameters: [ATOMIC, IDEMPOTENCY_KEY],
       requestBody: keyList,
       responses: batchResponses('keys absent', { deleted: boolean, revision }),
@@ -158,7 +164,7 @@ function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCo
   }
   const repeated = repeatedKeys(operations);
   if (repeated.length === 0) return { command: { kind: 'batch', operations }, refused };
-  const twice = invalidRequest('expected this key once, found it twice');
+  const twice = invalidRequest('this key appears twice in the batch');
   for (const i of repeated) refused.set(positions[i]!, twice);
   return {
     command: { kind: 'batch', operations: operations.filter((_, i) => !refused.has(positions[i]!)) },
@@ -174,7 +180,7 @@ function operationProblem({ put, delete: deletion }: OperationFields, checks: Co
 
 function conditionProblem({ put, delete: deletion }: OperationFields): CairnError | null {
   if (!(put ?? deletion)!.condition) return null;
-  return invalidRequest('expected no condition in a batch, found one: use single requests');
+  return invalidRequest('a batch does not support conditions: use single requests');
 }
 
 /**

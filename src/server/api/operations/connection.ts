@@ -9,7 +9,7 @@ import type { Operation } from './operation.js';
 
 /** `binary/handshake.ts` answers the first hello of a connection. */
 export const HELLO = connectionOperation<'hello'>({ label: 'hello', traffic: 'other' }, (session, { id }) =>
-  session.fail(id, new CairnError('protocol_error', 'expected one hello, found a second')),
+  session.fail(id, new CairnError('protocol_error', 'the client sent a second hello message on this connection')),
 );
 
 export const PING = connectionOperation<'ping'>({ label: 'ping', traffic: 'other' }, (session, { id }) =>

@@ -20,6 +20,7 @@ export function consoleRedirect(dataHost: string, managementHost: string): HttpO
         path: '/',
         right: 'anybody',
         operationId: 'consoleRedirect',
+        summary: 'Find the web console',
         responses: {},
         handle(target, request, _query, { openPorts }) {
           const { http, management } = openPorts?.ports ?? {};

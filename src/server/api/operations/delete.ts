@@ -33,6 +33,7 @@ export const DELETE: Operation<'delete'> = {
       path: KEY_PATH,
       right: 'keys',
       operationId: 'delete',
+      summary: 'Delete a key',
       parameters: [IF_MATCH, IF_NONE_MATCH, IDEMPOTENCY_KEY],
       responses: {
         200: ok('key absent', object({ key: string, deleted: boolean, revision })),

@@ -38,12 +38,15 @@ const DELETE_MEMBERS = {
   ifUnchangedSince: { ...revision, description: 'skips the keys that were written after this revision' },
   index: SELECTION.index,
   timeout: SELECTION.timeout,
-  cursor: { type: ['string', 'null'], description: 'from the previous response' },
+  cursor: { type: ['string', 'null'], description: 'the cursor of the previous response' },
 };
 const PATCH_MEMBERS = {
   ...DELETE_MEMBERS,
   patch: { type: ['object', 'array'], description: 'a merge patch (RFC 7396) or a JSON patch (RFC 6902)' },
-  ttl: { ...duration, description: '0: never; missing: each key keeps its expiry' },
+  ttl: {
+    ...duration,
+    description: 'seconds until the keys expire, or 0 for never; by default each key keeps its expiry',
+  },
 };
 const EXAMPLE = { prefix: 'order:', filter: { status: 'open' }, dryRun: true };
 const STEP = object(
@@ -53,8 +56,8 @@ const STEP = object(
     skipped: { ...integer, description: 'keys that no longer matched, or were written after ifUnchangedSince' },
     failed: { ...integer, description: 'keys whose write was rejected; failures lists up to 10' },
     failures: array(object({ key: string, code: string, message: string }, ['key', 'code', 'message'])),
-    revision: { ...revision, description: 'at which the first step began' },
-    lastRevision: { ...revision, description: 'includes all writes of this step' },
+    revision: { ...revision, description: 'the revision at which the first step began' },
+    lastRevision: { ...revision, description: 'a revision that includes all writes of this step' },
     cursor: string,
   },
   ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],
@@ -80,7 +83,10 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
         path: `/api/v1/query/${kind}`,
         right: 'keys',
         operationId: `${kind}Many`,
-        description: `Runs one step of a ${kind} by a filter. Each key changes atomically, but the step is no transaction.`,
+        summary: `${kind === 'patch' ? 'Patch' : 'Delete'} the values that match a filter`,
+        description:
+          `Runs one step of a ${kind} by a filter. Each key changes atomically, ` +
+          'but the step is not a transaction.',
         requestBody: jsonBody(body),
         responses: {
           200: ok('the counts of this step; if there is a cursor, send the request again with it', STEP, LIST_HEADERS),
@@ -97,7 +103,7 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
       audited: auditedPrefix,
       isForwarded: false,
       handle(session, { id, idempotencyKey }, { json }) {
-        if (idempotencyKey) throw invalidRequest(`expected no idempotency key for a ${kind} by a filter, found one`);
+        if (idempotencyKey) throw invalidRequest(`a ${kind} by a filter does not support an idempotency key`);
         const request = parseFilteredWrite(kind, json ?? new Uint8Array(0));
         const stream = new SinglePageStream(id, session, async (caller) => {
           const { service, host, identity, allowance } = session;

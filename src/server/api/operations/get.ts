@@ -44,7 +44,7 @@ const WITH_VERSIONS = parameter('versions', 'list the versions of the key, newes
   ...boolean,
   default: false,
 });
-const RAW = parameter('raw', 'the value alone, without key and revision; not with versions', {
+const RAW = parameter('raw', 'return only the value, without key and revision; cannot be combined with versions', {
   ...boolean,
   default: false,
 });
@@ -65,7 +65,7 @@ const versionsPage = object(
   {
     key: string,
     versions: { ...array(pastVersion), description: 'newest first' },
-    minRevision: { ...revision, description: 'the history begins here: the least revision that "at" takes' },
+    minRevision: { ...revision, description: 'the oldest revision that "at" accepts' },
     cursor: string,
   },
   ['key', 'versions', 'minRevision'],
@@ -81,12 +81,17 @@ export const GET: Operation<'get'> = {
       path: KEY_PATH,
       right: 'keys',
       operationId: 'get',
+      summary: 'Read a key, or list its versions',
       parameters: [AT, CONSISTENCY, MIN_REVISION, WITH_VERSIONS, LIMIT, CURSOR, RAW, IF_NONE_MATCH],
       responses: {
         200: {
           description:
-            'the value; a raw value comes back raw with its content type. With versions=true a page of at most 4 MiB with the versions that the history still has',
-          headers: { ...DATA_HEADERS, Link: { schema: string, description: 'with versions: rel="next"' } },
+            'The value. A raw value is returned with its content type. With versions=true, ' +
+            'a page of at most 4 MiB of the retained versions.',
+          headers: {
+            ...DATA_HEADERS,
+            Link: { schema: string, description: 'with versions=true, the URL of the next page (rel="next")' },
+          },
           content: {
             ...json({
               oneOf: [
@@ -103,12 +108,13 @@ export const GET: Operation<'get'> = {
       pathParameter: inPath(
         'key',
         { ...string, minLength: 1 },
-        '1 to 4,096 bytes of percent-encoded UTF-8; slashes may stand as they are',
+        '1 to 4,096 bytes of percent-encoded UTF-8; slashes need no encoding',
       ),
       head: {
         operationId: 'head',
+        summary: 'Check whether a key exists',
         responses: {
-          200: { description: 'as GET, without the body', headers: DATA_HEADERS },
+          200: { description: 'the same headers as GET, without the body', headers: DATA_HEADERS },
           404: { description: 'absent' },
         },
       },

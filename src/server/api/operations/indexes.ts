@@ -24,10 +24,11 @@ export const INDEXES: HttpOperation = {
       path: PATH,
       right: 'user',
       operationId: 'listIndexes',
+      summary: 'List indexes',
       description: 'The indexes over keys that the user may read. An administrator sees all.',
       responses: {
         200: ok(
-          'by name; needsUpgrade while the cluster version allows no indexes',
+          'the indexes, sorted by name; needsUpgrade is set if the cluster version is too low for indexes',
           object({ items: array(INDEX), needsUpgrade: boolean }, ['items']),
           LIST_HEADERS,
         ),
@@ -44,6 +45,7 @@ export const INDEXES: HttpOperation = {
       path: `${PATH}/{name}`,
       right: 'user',
       operationId: 'getIndex',
+      summary: 'Get an index',
       responses: { 200: ok('found', INDEX, LIST_HEADERS), 404: problem('index_not_found'), 503: UNAVAILABLE },
       pathParameter: inPath('name', { ...string, pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$' }),
       handle: (target, request, _query, { indexes }) =>
@@ -59,14 +61,18 @@ export const INDEXES: HttpOperation = {
       path: `${PATH}/{name}`,
       right: 'admin',
       operationId: 'createIndex',
-      description: 'Answers at once, and builds the index in the background. The same definition may come again.',
+      summary: 'Create an index',
+      description:
+        'Returns immediately, and builds the index in the background. Repeating the same definition is safe.',
       requestBody: jsonBody(INDEX_DEFINITION),
       responses: {
-        200: ok('state says whether queries can use it', INDEX, LIST_HEADERS),
+        200: ok('the index; `state` says whether queries can use it', INDEX, LIST_HEADERS),
         400: problem('invalid_query, with the path of the mistake in the request; invalid_json'),
-        409: problem('index_refused: the name has another definition; read_only: the cluster is a mirror'),
+        409: problem(
+          'index_refused: an index of this name has a different definition; read_only: the cluster is a mirror',
+        ),
         413: problem('too_large: too many indexes'),
-        501: problem('not_implemented: the cluster has an earlier version'),
+        501: problem('not_implemented: the cluster version is too low'),
         503: UNAVAILABLE,
       },
       handle(target, request, _query, { indexes }) {
@@ -81,9 +87,10 @@ export const INDEXES: HttpOperation = {
       path: `${PATH}/{name}`,
       right: 'admin',
       operationId: 'deleteIndex',
-      description: 'Answers at once, and removes the rows in the background.',
+      summary: 'Delete an index',
+      description: 'Returns immediately, and removes the index entries in the background.',
       responses: {
-        200: ok('deleted says whether there was one', object({ name: string, deleted: boolean }), LIST_HEADERS),
+        200: ok('`deleted` says whether the index existed', object({ name: string, deleted: boolean }), LIST_HEADERS),
         409: problem('read_only: the cluster is a mirror'),
         503: UNAVAILABLE,
       },

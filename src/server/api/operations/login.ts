@@ -22,7 +22,7 @@ const credentials = object(
     cookie: {
       ...boolean,
       examples: [true],
-      description: 'for browsers: the token comes as a cookie that scripts do not see',
+      description: 'for browsers: return the token as an HttpOnly cookie',
     },
   },
   ['user', 'password'],
@@ -38,6 +38,7 @@ export const LOGIN: HttpOperation = {
       path: PATH,
       right: 'anybody',
       operationId: 'login',
+      summary: 'Log in with a password',
       responses: {
         200: described('the token is valid for 12 hours', object({ token: string, expiresAt: time }, ['expiresAt'])),
         401: problem('unauthenticated'),
@@ -53,6 +54,7 @@ export const LOGIN: HttpOperation = {
       path: PATH,
       right: 'anybody',
       operationId: 'logout',
+      summary: 'Log out of a browser',
       description: "Removes a browser's cookie. Its token stays valid until it expires or is revoked.",
       responses: { 200: described('removed', object({ loggedOut: { const: true } })) },
       isUnlimited: true,

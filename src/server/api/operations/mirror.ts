@@ -147,7 +147,8 @@ class MirrorStream extends PageStream<Session> {
   protected override async sendPage(): Promise<boolean> {
     const page = await this.pages!.next();
     if (page === null || this.isStopped) return page === null;
-    if (this.owner.isDraining) throw new CairnError('shutting_down', 'the node is shutting down; follow another one');
+    if (this.owner.isDraining)
+      throw new CairnError('shutting_down', 'the node is shutting down; connect to another node of the source');
     const { kind, rows, revision } = page;
     this.owner.sendPage(this.id, {
       maxBytes: maxMirrorPageFrameBytes(rows.length),

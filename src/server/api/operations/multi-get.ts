@@ -50,10 +50,11 @@ export const MULTI_GET: Operation<'multiGet'> = {
       path: '/api/v1/kv/batch/get',
       right: 'keys',
       operationId: 'batchGet',
+      summary: 'Read several keys',
       parameters: [AT, CONSISTENCY, MIN_REVISION],
       requestBody: keyList,
       responses: {
-        200: ok('all read at one read timestamp', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
+        200: ok('the values, all read from one snapshot', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
         ...READ_PROBLEMS,
       },
       isRead: true,

@@ -58,7 +58,7 @@ export function ok(description: string, schema: Schema, headers: Schema = DATA_H
 
 export const LIST_HEADERS: Schema = {
   'X-Cairn-Node': { schema: string, description: 'the node that answered' },
-  'X-Request-Id': { schema: string, description: 'the id that the client has sent, else a new one' },
+  'X-Request-Id': { schema: string, description: 'the request id that the client sent, or a generated id' },
 };
 export const DATA_HEADERS: Schema = {
   ...LIST_HEADERS,
@@ -66,29 +66,40 @@ export const DATA_HEADERS: Schema = {
   ETag: { schema: string, description: 'the revision in double quotes' },
 };
 
-export const AT = parameter('at', 'read the past: a revision (digits) or an RFC 3339 time', string);
-export const CONSISTENCY = parameter('consistency', 'a stale answer has the header X-Cairn-Staleness-Ms', {
-  enum: ['linearizable', 'stale'],
-  default: 'linearizable',
-});
+export const AT = parameter('at', 'read as of this revision (digits) or RFC 3339 time', string);
+export const CONSISTENCY = parameter(
+  'consistency',
+  'stale allows an outdated result, whose age is in the header X-Cairn-Staleness-Ms',
+  {
+    enum: ['linearizable', 'stale'],
+    default: 'linearizable',
+  },
+);
 export const MIN_REVISION = parameter(
   'minRevision',
-  'a stale answer shows all changes up to this revision: a mirror waits for them, and a source reads linearizably',
+  'a stale read includes all changes up to this revision: a mirror waits for them, and a source reads linearizably',
   revision,
 );
-export const LIMIT = parameter('limit', 'items of a page', {
+export const LIMIT = parameter('limit', 'the maximum number of items in a page', {
   type: 'integer',
   minimum: 1,
   maximum: 10_000,
   default: 100,
 });
-export const CURSOR = parameter('cursor', 'cursor of the page before; the other parameters must be the same', string);
-export const PREFER = header('Prefer', 'with return=representation the answer has the new value too');
+export const CURSOR = parameter(
+  'cursor',
+  'the cursor of the previous page; the other parameters must be the same',
+  string,
+);
+export const PREFER = header('Prefer', 'with return=representation, the response includes the new value');
 export const IDEMPOTENCY_KEY = header('Idempotency-Key', 'makes repetitions of the request safe for 24 hours');
-export const IF_MATCH = header('If-Match', 'a list of revisions in double quotes, or * for "exists"; "0" never holds');
+export const IF_MATCH = header(
+  'If-Match',
+  'a list of revisions in double quotes, or * for "exists"; "0" never matches',
+);
 export const IF_NONE_MATCH = header(
   'If-None-Match',
-  'on a write *: only when the key is absent; on a read of a key a revision: 304 when unchanged',
+  'on a write, * requires that the key is absent; on a read, a revision returns 304 if the key is unchanged',
 );
 
 export const NOT_MIRRORED = problem('not_mirrored: this node is an edge that does not follow these keys');
@@ -107,7 +118,7 @@ export const KEY_REUSED = problem(REUSED);
 export const READ_PROBLEMS: Schema = {
   400: problem('invalid_request, invalid_key'),
   404: problem('key_not_found'),
-  410: problem('history_gone, with minRevision'),
+  410: problem('history_gone: the revision is no longer retained; `minRevision` is the oldest available revision'),
   421: NOT_MIRRORED,
 };
 
@@ -130,7 +141,11 @@ export const written = object(
     valueBase64: string,
     contentType: string,
     expiresAt: string,
-    hint: { ...string, description: 'of a PUT: a body like {"value": ...} came as text, and was stored as bytes' },
+    hint: {
+      ...string,
+      description:
+        'set if a PUT body like {"value": ...} had a text content type, and was therefore stored as raw bytes',
+    },
   },
   ['key', 'revision'],
 );

@@ -9,8 +9,9 @@ export const OPENAPI: Schema = {
     title: 'Cairn',
     version: '1',
     description:
-      'A distributed JSON key/value store. The management port has all calls, the public port those for data. ' +
-      'Every call takes the header X-Request-Id, and every answer has it.',
+      'A distributed JSON key/value store. The management port serves all calls, ' +
+      'and the public port serves the data calls. Every call accepts the header X-Request-Id, ' +
+      'and every response includes it.',
     license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
   },
   // Only a relative URL is right behind every proxy. A generator that reads a saved copy needs the absolute URLs.
@@ -29,14 +30,14 @@ export const OPENAPI: Schema = {
   paths: describePaths(),
   components: {
     securitySchemes: {
-      token: { type: 'http', scheme: 'bearer', description: 'of a login, or of POST /api/v1/auth/tokens' },
+      token: { type: 'http', scheme: 'bearer', description: 'a token from a login, or from POST /api/v1/auth/tokens' },
     },
     schemas: {
       Revision: {
         type: 'integer',
         minimum: 1,
         maximum: Number.MAX_SAFE_INTEGER,
-        description: 'number of a write; the ETag is the same in double quotes',
+        description: 'the revision of a write; the ETag is this number in double quotes',
       },
       Problem: {
         type: 'object',
@@ -49,7 +50,7 @@ export const OPENAPI: Schema = {
           code: string,
           requestId: {
             ...string,
-            description: 'as in X-Request-Id; not in the problem of a single key of a batch',
+            description: 'the same as X-Request-Id; absent from the errors of single keys in a batch',
           },
         },
         required: ['type', 'title', 'status', 'detail', 'code'],

@@ -37,7 +37,7 @@ export interface Route<Calls> extends Demand {
   readonly operationId: string;
   /** Tags in addition to the tag of the route's port. */
   readonly tags?: readonly string[];
-  readonly summary?: string;
+  readonly summary: string;
   readonly description?: string;
   readonly parameters?: readonly Parameter[];
   /** A route without it ignores a body. */
@@ -46,7 +46,7 @@ export interface Route<Calls> extends Demand {
   /** Describes the variable of the path for all its methods. */
   readonly pathParameter?: Parameter;
   /** Describes HEAD apart from GET. */
-  readonly head?: { readonly operationId: string; readonly responses: Schema };
+  readonly head?: { readonly operationId: string; readonly summary: string; readonly responses: Schema };
 
   /** Exempt from rate limits: the node must respond even to a client that has exceeded its limit. */
   readonly isUnlimited?: true;

@@ -45,10 +45,11 @@ export const PATCH: Operation<'patch'> = {
       path: KEY_PATH,
       right: 'keys',
       operationId: 'patch',
+      summary: 'Patch a JSON value',
       parameters: [
         parameter(
           'ttl',
-          'seconds until the key expires, or a duration such as 10m; 0: never; missing: its expiry stays',
+          'seconds until the key expires, or a duration such as 10m; 0 for never; by default the expiry is unchanged',
           {
             ...duration,
             minimum: 0,
@@ -71,7 +72,7 @@ export const PATCH: Operation<'patch'> = {
       },
       responses: {
         200: ok('changed', written),
-        404: problem('key_not_found: a JSON patch needs a value, as does an empty patch with a ttl'),
+        404: problem('key_not_found: a JSON patch, or an empty patch with a ttl, requires an existing key'),
         415: problem('unsupported_media_type'),
         422: problem(`patch_failed, with the path; schema_violation; ${REUSED}`),
         ...WRITE_PROBLEMS,

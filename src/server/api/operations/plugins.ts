@@ -63,8 +63,8 @@ const RESPONSES: Schema = {
   404: problem('route_not_found: this node has no such plugin, or the plugin no such route'),
   405: problem('method_not_allowed'),
   413: problem('too_large: the body or the answer has more than 16 MiB'),
-  '4XX': problem('a problem with a code of the plugin'),
-  500: problem('plugin_failed: the handler has thrown'),
+  '4XX': problem('an error with a code that the plugin defines'),
+  500: problem('plugin_failed: the handler threw an exception'),
   503: problem('plugin_unavailable, overloaded: nothing was executed; see Retry-After'),
   504: problem('deadline_exceeded: the outcome is unknown'),
 };
@@ -82,8 +82,8 @@ export const PLUGIN_LIST: HttpOperation = {
       path: '/api/v1/plugins',
       right: 'admin',
       operationId: 'listPlugins',
-      summary: 'the plugins of the node that answers',
-      responses: { 200: described('in the order of the configuration', object({ items: array(PLUGIN) })) },
+      summary: 'List the plugins of this node',
+      responses: { 200: described('the plugins, in the order of the configuration', object({ items: array(PLUGIN) })) },
       handle(target, _request, _query, { plugins }) {
         writeJson(target, { items: plugins?.status() ?? [] } satisfies PluginsJson);
       },
@@ -106,8 +106,11 @@ function route(method: Route<DataCalls>['method'], requestBody?: Schema): Route<
     pathParameter: inPath('path', string, 'the name of a plugin and one of its routes, such as bank/transfer'),
     right: 'keys',
     operationId: `${method}PluginRoute`,
+    summary: `Call a ${method.toUpperCase()} route of a plugin`,
     tags: ['plugin-routes'],
-    description: `Calls a route of a plugin, which gets the query. It needs ${method === 'get' ? 'read' : 'write'} on the key plugins/{path}.`,
+    description:
+      'Passes the request and its query string to the plugin. ' +
+      `Requires ${method === 'get' ? 'read' : 'write'} on the key plugins/{path}.`,
     ...(takesBody && { requestBody }),
     responses: RESPONSES,
     passesQuery: true,
@@ -159,7 +162,7 @@ function checkRight({ identity }: AnswerTarget, method: string, key: string): vo
 }
 
 function noPlugin(name: string): CairnError {
-  const message = `expected the name of a plugin of this node, found ${JSON.stringify(clip(name))}; --plugin adds one`;
+  const message = `this node has no plugin named ${JSON.stringify(clip(name))}; --plugin adds one`;
   return new CairnError('route_not_found', message);
 }
 
@@ -209,13 +212,12 @@ function pluginPath(url: string): PluginPath {
   const decoded = segments.join('/');
   const bytes = Buffer.byteLength(decoded);
   if (bytes <= MAX_USER_KEY_BYTES) return { name: segments[1] ?? '', path, key: decoded };
-  throw invalidRequest(`the path: expected at most ${MAX_USER_KEY_BYTES} bytes behind ${API}, found ${bytes}`);
+  throw invalidRequest(`the path: expected at most ${MAX_USER_KEY_BYTES} bytes after ${API}, found ${bytes}`);
 }
 
 function segmentOfKey(encoded: string): string {
   const segment = decodePercent(encoded, 'the path', 'invalid_request');
-  if (segment === '.' || segment === '..')
-    throw invalidRequest(`the path: expected no segment "${segment}", found one`);
+  if (segment === '.' || segment === '..') throw invalidRequest(`the path must not contain the segment "${segment}"`);
   return segment.replaceAll('%', '%25').replaceAll('/', '%2F');
 }
 

@@ -24,10 +24,10 @@ export const PORTS: HttpOperation = {
       path: '/api/v1/ports',
       right: 'anybody',
       operationId: 'ports',
-      summary: 'the ports on which this node listens; needs no token',
+      summary: 'List the ports of this node (needs no token)',
       responses: {
         200: described(
-          '`port` is the one that answers. A starting node lists those that are open',
+          '`port` is the port that received this request. A starting node lists only its open ports',
           object({
             nodeId: string,
             ready: boolean,

@@ -60,6 +60,7 @@ export const PUT: Operation<'put'> = {
       path: KEY_PATH,
       right: 'keys',
       operationId: 'put',
+      summary: 'Write a key',
       parameters: [IF_MATCH, IF_NONE_MATCH, IDEMPOTENCY_KEY, PREFER],
       requestBody: {
         required: true,
@@ -190,7 +191,7 @@ function nameIs(scanner: JsonScanner, body: Uint8Array, name: Uint8Array): boole
 }
 
 function repeated(name: string): CairnError {
-  return invalidRequest(`the body: expected "${name}" once, found it twice`);
+  return invalidRequest(`the body: "${name}" appears twice`);
 }
 
 export function putProblem(

@@ -14,9 +14,9 @@ import { array, boolean, integer, item, object, revision, string, type Schema } 
 
 const path: Schema = {
   ...string,
-  description: 'names with dots between them, a JSON pointer, or a path such as $.loc[0]',
+  description: 'a dotted path, a JSON pointer, or a path such as $.loc[0]',
 };
-const prefix: Schema = { ...string, description: 'the keys that begin with this; "" for all' };
+const prefix: Schema = { ...string, description: 'the key prefix to search; "" for all keys' };
 
 export const SELECTION: Readonly<Record<'prefix' | 'filter' | 'at' | 'index' | 'explain' | 'timeout', Schema>> = {
   prefix,
@@ -29,10 +29,10 @@ export const SELECTION: Readonly<Record<'prefix' | 'filter' | 'at' | 'index' | '
   at: revision,
   index: {
     type: ['string', 'boolean'],
-    description: 'a name demands that index, true any index, and false a scan',
+    description: 'an index name requires that index, true requires any index, and false forces a scan',
     examples: [false],
   },
-  explain: { ...boolean, description: 'answers with the plan, and runs nothing', examples: [false] },
+  explain: { ...boolean, description: 'returns the query plan without running the query', examples: [false] },
   timeout: {
     type: 'number',
     description: 'seconds',
@@ -55,7 +55,7 @@ export const QUERY_BODY = object(
       examples: [['status', 'address.city']],
     },
     keysOnly: { ...boolean, examples: [false] },
-    cursor: { type: ['string', 'null'], description: 'of the page before', examples: [null] },
+    cursor: { type: ['string', 'null'], description: 'the cursor of the previous page', examples: [null] },
   },
   ['prefix'],
 );
@@ -81,17 +81,22 @@ export const AGGREGATE_BODY = object(
     sort: {
       ...array(string),
       maxItems: MAX_SORT_PATHS,
-      description: 'names of compute, "count", or paths of groupBy; a leading - means descending',
+      description: 'sorts by names from compute, by "count", or by paths from groupBy; a leading - means descending',
       examples: [['-count']],
     },
-    limit: { type: 'integer', minimum: 1, maximum: MAX_LIMIT, description: 'returns only the first groups' },
+    limit: { type: 'integer', minimum: 1, maximum: MAX_LIMIT, description: 'the maximum number of groups to return' },
   },
   ['prefix'],
 );
 
 export const INDEX_DEFINITION = object({
   prefix,
-  fields: { ...array(path), minItems: 1, maxItems: 4, description: 'one of them may end in []' },
+  fields: {
+    ...array(path),
+    minItems: 1,
+    maxItems: 4,
+    description: 'the indexed paths; one path may end in [] to index each element of an array',
+  },
 });
 
 export const INDEX = object({
@@ -104,7 +109,7 @@ export const INDEX = object({
 
 const plan = object(
   {
-    index: { type: ['string', 'null'], description: 'null: a scan' },
+    index: { type: ['string', 'null'], description: 'the index used, or null for a scan' },
     indexes: { ...array(string), description: 'the index of each branch of an $or' },
     sortsInMemory: boolean,
     examined: integer,

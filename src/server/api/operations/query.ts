@@ -34,12 +34,12 @@ const PARSERS: Readonly<Record<number, Parse>> = {
 export const QUERY_PROBLEMS: Schema = {
   400: problem('invalid_query, with the path of the mistake in the request; invalid_json, invalid_cursor'),
   404: problem('index_not_found'),
-  409: problem('index_refused: the demanded index is not ready or does not fit'),
-  410: problem('history_gone, with minRevision'),
+  409: problem('index_refused: the requested index is not ready, or cannot serve this query'),
+  410: problem('history_gone: the revision is no longer retained; `minRevision` is the oldest available revision'),
   413: problem('too_large'),
   421: NOT_MIRRORED,
   422: problem('query_too_slow, with suggestedIndex if one would help'),
-  501: problem('not_implemented: the cluster has an earlier version'),
+  501: problem('not_implemented: the cluster version is too low'),
   503: problem('overloaded, unavailable; see Retry-After'),
 };
 
@@ -52,6 +52,7 @@ export const QUERY: Operation<'query'> = {
       ...readRoute(parseQuery),
       path: '/api/v1/query',
       operationId: 'query',
+      summary: 'Find JSON values that match a filter',
       description: 'The JSON values under a prefix that match a filter. All pages show one snapshot.',
       requestBody: jsonBody(QUERY_BODY),
       responses: {
@@ -87,6 +88,7 @@ export const AGGREGATE: HttpOperation = {
       ...readRoute(parseAggregate),
       path: '/api/v1/aggregate',
       operationId: 'aggregate',
+      summary: 'Count, sum and group JSON values',
       description: 'Counts, sums and groups the JSON values under a prefix that match a filter, at one read timestamp.',
       requestBody: jsonBody(AGGREGATE_BODY),
       responses: { 200: ok('the sorted groups', { oneOf: [GROUPS, EXPLANATION] }, LIST_HEADERS), ...QUERY_PROBLEMS },
@@ -123,7 +125,7 @@ async function answer(exchange: Exchange, request: AnyRequest, consistency: Cons
 function parseMessage({ kind, json }: FieldsOf<'query'>): AnyRequest {
   const parse = PARSERS[kind ?? wire.QueryKind.FIND];
   if (parse !== undefined) return parse(json ?? new Uint8Array(0));
-  throw new CairnError('not_implemented', `expected a kind of query that this version knows, found ${kind}`);
+  throw new CairnError('not_implemented', `this node does not support query kind ${kind}; upgrade the node`);
 }
 
 /** The audit log gets no filter, as its operands are values. */

@@ -32,12 +32,15 @@ const RANGE_MEMBERS = ['prefix', 'startKey', 'endKey'];
 const rangeDeletion: ObjectSchema = {
   ...object(
     {
-      prefix: { ...string, description: 'or startKey and endKey; "" for all keys' },
+      prefix: { ...string, description: 'the key prefix, or "" for all keys; alternatively pass startKey and endKey' },
       startKey: string,
       endKey: { ...string, description: 'first key after the range; "" for the end' },
-      revision: { ...revision, description: 'delete what has not changed since; without it: now' },
+      revision: {
+        ...revision,
+        description: 'delete only keys that have not changed since this revision; the current revision by default',
+      },
       dryRun: { ...boolean, description: 'only count', default: false },
-      cursor: { ...string, description: 'of the answer before; the other members must be the same' },
+      cursor: { ...string, description: 'the cursor of the previous response; the other members must be the same' },
     },
     [],
   ),
@@ -46,7 +49,7 @@ const rangeDeletion: ObjectSchema = {
 const rangeDeleted = object(
   {
     deleted: { ...integer, description: 'keys that this call has deleted' },
-    revision: { ...revision, description: 'keys that have changed since are still there' },
+    revision: { ...revision, description: 'keys that changed after this revision were not deleted' },
     cursor: string,
   },
   ['deleted', 'revision'],
@@ -70,11 +73,17 @@ export const RANGE_DELETE: HttpOperation = {
       path: '/api/v1/kv/range/delete',
       right: 'keys',
       operationId: 'rangeDelete',
+      summary: 'Delete a range of keys',
       description:
-        'Deletes the keys with a prefix, or in [startKey, endKey), that have not changed since a revision. At most some 10,000 in a call: go on with the cursor.',
+        'Deletes the keys with a prefix, or in [startKey, endKey), that have not changed since a revision. ' +
+        'One call deletes up to about 10,000 keys; continue with the cursor.',
       requestBody: jsonBody(rangeDeletion),
       responses: {
-        200: ok('deleted; with a cursor there are more', rangeDeleted, LIST_HEADERS),
+        200: ok(
+          'the number of deleted keys; if there is a cursor, send the request again with it',
+          rangeDeleted,
+          LIST_HEADERS,
+        ),
         400: problem('invalid_request, invalid_json, invalid_cursor'),
         503: problem('overloaded, unavailable, shutting_down; see Retry-After'),
         504: problem('deadline_exceeded: some keys may be deleted'),
@@ -149,7 +158,7 @@ function boundsOf(members: JsonMembers): [Uint8Array, Uint8Array | null] {
   }
   const [startKey, endKey] = [boundOf(members, 'startKey'), boundOf(members, 'endKey')];
   if (endKey.length === 0) return [startKey, null];
-  if (compareBytes(startKey, endKey) > 0) throw members.wrong('endKey', 'a key behind "startKey"');
+  if (compareBytes(startKey, endKey) > 0) throw members.wrong('endKey', 'a key after "startKey"');
   return [startKey, endKey];
 }
 

@@ -45,7 +45,7 @@ const RANGE_PATH = '/api/v1/kv/range';
 
 const groupPrefixes: Schema = {
   ...array({ oneOf: [string, object({ prefixBase64: string })] }),
-  description: 'with delimiter: what the keys of each group begin with; an object if it is not UTF-8',
+  description: 'with delimiter, the common prefix of each group of keys; an object if the prefix is not UTF-8',
 };
 
 /** Reads keys in order at one read timestamp: as pages, as a stream, or as a count. */
@@ -58,12 +58,14 @@ export const RANGE: Operation<'range'> = {
       path: RANGE_PATH,
       right: 'keys',
       operationId: 'range',
+      summary: 'Read or count a range of keys',
       description:
-        '[startKey, endKey) in byte order at one read timestamp. Without a parameter, or with "at", "consistency" and "minRevision" alone, this is the key "range".',
+        'Reads [startKey, endKey) in byte order from one snapshot. Without parameters, or with only "at", ' +
+        '"consistency" and "minRevision", this path reads the key named "range".',
       parameters: [
         parameter('startKey', 'first key', string),
         parameter('endKey', 'first key after the range', string),
-        parameter('prefix', 'only keys that begin with this', string),
+        parameter('prefix', 'only keys with this prefix', string),
         LIMIT,
         CURSOR,
         parameter('reverse', 'from the last key to the first', boolean),
@@ -71,15 +73,19 @@ export const RANGE: Operation<'range'> = {
         AT,
         CONSISTENCY,
         MIN_REVISION,
-        parameter('download', 'as Accept: application/x-ndjson, and a browser saves it as a file', boolean),
+        parameter('download', 'stream NDJSON as an attachment, which a browser saves as a file', boolean),
         parameter('count', 'only count the keys; not with limit, cursor, reverse, keysOnly, delimiter and download', {
           ...boolean,
           default: false,
         }),
-        parameter('delimiter', 'list keys that are the same up to the first delimiter behind the prefix as one', {
-          ...string,
-          minLength: 1,
-        }),
+        parameter(
+          'delimiter',
+          'group the keys that are identical up to the first delimiter after the prefix, like folders',
+          {
+            ...string,
+            minLength: 1,
+          },
+        ),
       ],
       responses: {
         200: {
@@ -100,7 +106,9 @@ export const RANGE: Operation<'range'> = {
           },
         },
         400: problem('invalid_request, invalid_cursor'),
-        410: problem('history_gone, with minRevision'),
+        410: problem(
+          'history_gone: the revision is no longer retained; `minRevision` is the oldest available revision',
+        ),
         421: NOT_MIRRORED,
       },
       fallback: { operation: GET, applies: readsKey },

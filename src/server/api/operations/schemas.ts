@@ -71,6 +71,7 @@ export const SCHEMAS: HttpOperation = {
       path: PATH,
       right: 'user',
       operationId: 'listSchemas',
+      summary: 'List schemas',
       description: 'The schemas of all prefixes under which the caller may read or write a key. An admin gets all.',
       responses: { 200: ok('by prefix', object({ items: array(prefixSchema) }), LIST_HEADERS) },
       handle: (target, _request, _query, { schemas }) =>
@@ -84,11 +85,12 @@ export const SCHEMAS: HttpOperation = {
       path: `${PATH}/{prefix}`,
       right: 'user',
       operationId: 'getSchema',
+      summary: 'Get the schema of a prefix',
       responses: { 200: ok('found', prefixSchema, LIST_HEADERS), 404: problem('key_not_found') },
       pathParameter: inPath(
         'prefix',
         { ...string, minLength: 1 },
-        'the schema applies to all keys that begin with this and with no longer prefix that has one',
+        'the schema applies to all keys with this prefix, unless a longer prefix has its own schema',
       ),
       handle: (target, request, _query, { schemas }) =>
         answerLater(target, async (exchange) => {
@@ -105,7 +107,8 @@ export const SCHEMAS: HttpOperation = {
       path: `${PATH}/{prefix}`,
       right: 'admin',
       operationId: 'setSchema',
-      description: 'Answers when all partitions check their writes with it.',
+      summary: 'Set or test the schema of a prefix',
+      description: 'Returns when all partitions validate their writes against the schema.',
       parameters: [
         parameter('mode', 'enforce refuses values that do not fit, warn only counts them', {
           enum: ['enforce', 'warn'],
@@ -118,8 +121,12 @@ export const SCHEMAS: HttpOperation = {
         content: json({ type: ['object', 'boolean'], description: 'JSON Schema 2020-12' }),
       },
       responses: {
-        200: ok('in force; or the result of the dry run', { anyOf: [schemaChange, dryRun] }, LIST_HEADERS),
-        202: ok('stored, and some partitions do not answer: pending lists them', schemaChange, LIST_HEADERS),
+        200: ok(
+          'the schema is in effect; or the result of the dry run',
+          { anyOf: [schemaChange, dryRun] },
+          LIST_HEADERS,
+        ),
+        202: ok('stored, but the partitions in `pending` have not confirmed the change', schemaChange, LIST_HEADERS),
         400: problem('invalid_schema, with violations; invalid_request, invalid_json'),
         409: problem('read_only: the cluster is a mirror'),
         413: problem('too_large'),
@@ -132,9 +139,10 @@ export const SCHEMAS: HttpOperation = {
       path: `${PATH}/{prefix}`,
       right: 'admin',
       operationId: 'deleteSchema',
+      summary: 'Delete the schema of a prefix',
       responses: {
-        200: ok('deleted says whether there was one', schemaChange, LIST_HEADERS),
-        202: ok('deleted, and some partitions do not answer', schemaChange, LIST_HEADERS),
+        200: ok('`deleted` says whether the schema existed', schemaChange, LIST_HEADERS),
+        202: ok('deleted, but some partitions have not confirmed the change', schemaChange, LIST_HEADERS),
         409: problem('read_only: the cluster is a mirror'),
         503: problem('unavailable, overloaded; see Retry-After'),
       },
@@ -180,7 +188,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, { s
 function refuseWrapped(schema: Uint8Array): void {
   const text = new JsonText(schema);
   const isWrapped = text.isObject(0) && text.children(0).length === 1 && text.string(1) === 'value';
-  if (isWrapped) throw new CairnError('invalid_schema', 'expected a JSON Schema, found one within {"value": ...}');
+  if (isWrapped) throw new CairnError('invalid_schema', 'send the JSON Schema itself, not wrapped in {"value": ...}');
 }
 
 async function set(exchange: Exchange, schemas: SchemaCalls, wanted: Omit<PrefixSchema, 'version'>): Promise<void> {
@@ -257,7 +265,7 @@ function misfitText({ key, revision, violations }: Misfit): string {
 
 /** `above` is the schema of a shorter prefix, which applies instead. */
 function noSchema(prefix: string, above: PrefixSchema | undefined): CairnError {
-  const hint = above === undefined ? '' : `; that of ${JSON.stringify(above.prefix)} counts`;
+  const hint = above === undefined ? '' : `; the schema of ${JSON.stringify(above.prefix)} applies`;
   return new CairnError('key_not_found', `there is no schema for ${JSON.stringify(prefix)}${hint}`);
 }
 

@@ -68,7 +68,7 @@ const txnCompares: Schema = {
         {
           key: string,
           target: { enum: ['revision', 'value', 'exists', 'path'] },
-          path: { ...string, description: 'with the target path: a JSON pointer' },
+          path: { ...string, description: 'a JSON pointer; used when target is "path"' },
           op: operator,
           value: {},
         },
@@ -101,18 +101,20 @@ export const TXN: Operation<'txn'> = {
       path: '/api/v1/kv/txn',
       right: 'keys',
       operationId: 'txn',
+      summary: 'Run a transaction',
       description:
         'Compares keys, then carries out "success" if all comparisons hold, else "failure". All changes have one revision and take effect together, or none does.',
       parameters: [IDEMPOTENCY_KEY],
       requestBody: jsonBody(txnBody),
       responses: {
         200: ok(
-          'one of the lists was carried out; results has one member for each of its operations',
+          '"success" or "failure" was executed; results has one item for each of its operations',
           object({ succeeded: boolean, revision, results: array({ oneOf: [txnResult, { type: 'null' }] }) }),
         ),
         404: problem('key_not_found: a JSON patch or a touch of an absent key'),
         422: problem(
-          `patch_failed, with the path; also for an increment of what is no whole number; schema_violation; ${REUSED}`,
+          'patch_failed, with the path; also for an increment of a value that is not an integer; ' +
+            `schema_violation; ${REUSED}`,
         ),
         ...WRITE_PROBLEMS,
       },

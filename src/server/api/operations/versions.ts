@@ -60,7 +60,7 @@ export function isVersionsQuery(query: Query): boolean {
   if (booleanParameter(query, 'versions')) return true;
   const extra = ['limit', 'cursor'].find((name) => query.has(name));
   if (extra === undefined) return false;
-  throw invalidRequest(`${extra}: expected versions=true with it, found none`);
+  throw invalidRequest(`${extra} requires versions=true`);
 }
 
 /** Lists the versions of the key in the context's decoder. */
@@ -75,10 +75,10 @@ export function answerVersions(target: AnswerTarget, query: Query): void {
 
 function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest {
   if (query.has('at')) {
-    throw invalidRequest('expected at or versions, found both; each version has its revision');
+    throw invalidRequest('at and versions cannot be combined; each version has its revision');
   }
   if (booleanParameter(query, 'raw')) {
-    throw invalidRequest('expected raw or versions, found both');
+    throw invalidRequest('raw and versions cannot be combined');
   }
   if (consistencyOf(query) !== LINEARIZABLE) {
     throw invalidRequest('consistency: expected linearizable with versions, found "stale"');
@@ -88,7 +88,7 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
   const cursor = query.get('cursor');
   const position = cursor === undefined ? null : decodeCursor(cursor, parameters);
   if (position !== null && compareBytes(position.lastKey, key.bytes) !== 0) {
-    throw new CairnError('invalid_cursor', 'cursor: expected one of this key, found one of another');
+    throw new CairnError('invalid_cursor', 'cursor: this cursor belongs to another key');
   }
   return {
     key,

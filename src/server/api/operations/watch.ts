@@ -35,33 +35,38 @@ export const WATCH: Operation<'watch'> = {
       path: '/api/v1/watch',
       right: 'keys',
       operationId: 'watch',
+      summary: 'Watch keys for changes',
       description:
         'Changes of all partitions in one order, as server-sent events. One of key, prefix, or startKey and endKey is needed.',
       parameters: [
         parameter('key', 'this key', string),
-        parameter('prefix', 'keys that begin with this; may come several times, and empty for all keys', string),
-        parameter('startKey', 'keys from this one on', string),
-        parameter('endKey', 'keys before this one', string),
+        parameter('prefix', 'watch the keys with this prefix, or all keys if it is empty; may be repeated', string),
+        parameter('startKey', 'the first key of the range', string),
+        parameter('endKey', 'the first key after the range', string),
         parameter(
           'filter',
-          'JSON, as in a query: only values that match it, and the event leave for those that no longer do',
+          'a JSON query filter: sends only matching values, and a leave event when a value stops matching',
           string,
         ),
-        parameter('since', 'begin behind a revision (digits) or an RFC 3339 time; without it: now', string),
-        parameter('initial', 'begin with the state of the keys', boolean),
-        parameter('prev', 'with what each key had before', boolean),
+        parameter('since', 'start after this revision (digits) or RFC 3339 time; now by default', string),
+        parameter('initial', 'send the current values of the keys before their changes', boolean),
+        parameter('prev', 'include the previous value of each key', boolean),
         parameter('keysOnly', 'without values', boolean),
-        header('Last-Event-ID', 'the last id that came; overrides since and initial'),
+        header('Last-Event-ID', 'the id of the last event received; overrides since and initial'),
       ],
       responses: {
         200: {
           description:
-            'events put, delete and expire; leave with filter; state and one live with initial; progress once a second; stalled, lagging',
+            'A stream of put, delete and expire events. A filter adds leave events. With initial, ' +
+            'state events and one live event come first. A progress event is sent every second; ' +
+            'stalled and lagging report delays.',
           content: { 'text/event-stream': {} },
         },
         400: problem('invalid_request, also for a revision in the future; invalid_query, with path'),
-        410: problem('history_gone, with minRevision'),
-        413: problem('too_large: the filter passes a limit'),
+        410: problem(
+          'history_gone: the revision is no longer retained; `minRevision` is the oldest available revision',
+        ),
+        413: problem('too_large: the filter exceeds a limit'),
         422: problem('query_too_slow: the filter needs too many steps for a value'),
         503: problem('overloaded, unavailable; see Retry-After'),
       },

@@ -168,7 +168,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   await ann.fails('user password', 2, /--current-password-file/, PASSWORD);
   const mistyped = await ann.run(['user', 'password', '--current-password-file', file], `${ANNS_PASSWORD}!`);
   assert.equal(mistyped.code, 5);
-  assert.match(mistyped.err, /currentPassword: expected the password that counts until now/);
+  assert.match(mistyped.err, /currentPassword: the current password is wrong/);
   assert.doesNotMatch(mistyped.err, /Log in/);
   await ann.done(`user password --current-password-file ${current}`, `${ANNS_PASSWORD}!`);
   await ann.fails('get orders/1', 5, /the password has changed/);

@@ -76,7 +76,7 @@ test('key status has a row for each node', async (t) => {
       ['n4', 'no answer', '-', '-'],
     ],
   );
-  assert.deepEqual([code, err], [0, 'No answer from n4. Keep all keys: a silent node may need any of them.\n']);
+  assert.deepEqual([code, err], [0, 'No answer from n4. Keep all keys: an unreachable node may need any of them.\n']);
 });
 
 test('key status and doctor call the work finished only when every node has said so', async (t) => {

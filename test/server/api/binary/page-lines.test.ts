@@ -55,5 +55,6 @@ test('lines are refused with a count or a delimiter', async (t) => {
     { id: 2, range: { lines: true, countOnly: true } },
     { id: 3, range: { lines: true, delimiter: bytes('/') } },
   );
-  for (const { error } of await client.take(2)) assert.match(error!.message!, /expected no count_only or delimiter/);
+  for (const { error } of await client.take(2))
+    assert.match(error!.message!, /cannot combine lines with count_only or delimiter/);
 });

@@ -107,7 +107,7 @@ test('batch/get with "keys" twice says so', async (t) => {
   const { fetch } = await startFixture(t);
   const init = { method: 'POST', headers: JSON_TYPE, body: '{"keys":["a"],"keys":["b"]}' };
   const problem = await problemOf(await fetch('/api/v1/kv/batch/get', init));
-  assert.deepEqual([problem['status'], problem['detail']], [400, 'the body: expected "keys" once, found it twice']);
+  assert.deepEqual([problem['status'], problem['detail']], [400, 'the body: "keys" appears twice']);
 });
 
 test('batch/get gives values at one instant and null where there is none', async (t) => {

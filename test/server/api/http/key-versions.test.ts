@@ -128,17 +128,20 @@ test('parameters that are unknown, contradict each other or belong to another ke
   const { cursor } = await versions(fixture, 'a', '&limit=1');
   for (const [query, found] of [
     ['versions=maybe', /versions: expected true or false, found "maybe"/],
-    ['versions=true&at=5', /expected at or versions, found both/],
+    ['versions=true&at=5', /at and versions cannot be combined/],
     ['versions=true&consistency=stale', /consistency: expected linearizable with versions, found "stale"/],
     ['versions=true&limit=0', /limit: expected an integer from 1 to 10000, found "0"/],
     ['versions=true&limit=10001', /limit: /],
     ['versions=true&limit=-1', /limit: /],
-    ['versions=true&versions=true', /once, found it twice/],
+    ['versions=true&versions=true', /appears twice/],
     ['versions=true&prefix=a', /found "prefix"/],
-    ['limit=5', /limit: expected versions=true with it/],
-    ['versions=false&cursor=x', /cursor: expected versions=true with it/],
+    ['limit=5', /limit requires versions=true/],
+    ['versions=false&cursor=x', /cursor requires versions=true/],
     ['versions=true&limit=2&cursor=x', /^invalid_cursor: /],
-    [`versions=true&limit=2&cursor=${cursor!}`, /^invalid_cursor: cursor: expected the parameters of the page before/],
+    [
+      `versions=true&limit=2&cursor=${cursor!}`,
+      /^invalid_cursor: cursor: the other parameters must be the same as for the previous page/,
+    ],
   ] as const) {
     assert.match(await problem(fixture, `a?${query}`), found, query);
   }

@@ -12,7 +12,7 @@ const REQUESTS: readonly (readonly [string, string, string, number, RegExp?])[] 
   ['PUT', 'If-Modified-Since: Thu, 01 Jan 1970 00:00:00 GMT', VALUE, 200],
   ['PUT', 'If-Match: "0"', VALUE, 412, /send If-None-Match: \*/],
   ['PUT', 'If-Match:', VALUE, 200, /an empty If-\* header/],
-  ['PUT', 'Content-Type: text/plain\r\nContent-Type: application/json', VALUE, 200, /the last one counts/],
+  ['PUT', 'Content-Type: text/plain\r\nContent-Type: application/json', VALUE, 200, /the last one is used/],
   ['PUT', 'Content-Encoding: utf-8', VALUE, 200, /has a Content-Encoding/],
   ['PUT', 'Content-Encoding: gzip', 'packed', 415],
   ['GET', 'If-Match: "1"', '', 200],

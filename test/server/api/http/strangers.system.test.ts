@@ -188,7 +188,7 @@ test('the first administrator is told where a backup goes that a stranger may ha
     ...bearing('first-token'),
   });
   const { warning } = (await response.json()) as { readonly warning: string };
-  assert.equal(warning, 'a backup goes to /elsewhere; if you did not start it, run `cairn backup stop`');
+  assert.equal(warning, 'a backup is being written to /elsewhere; if you did not start it, run `cairn backup stop`');
 });
 
 test('an administrator is made though a node is away, and told that authentication is not on yet', async (t) => {

@@ -109,5 +109,5 @@ function requireEachOnce(valid: readonly { readonly key: Key }[], refused: reado
 }
 
 function foundTwice(key: string): CairnError {
-  return invalidRequest(`expected each key once, found ${JSON.stringify(key)} twice`);
+  return invalidRequest(`the key ${JSON.stringify(key)} appears twice in the batch`);
 }

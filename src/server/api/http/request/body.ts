@@ -148,7 +148,7 @@ function withoutMark(body: Uint8Array): Uint8Array {
 }
 
 function compressed(contentEncoding: string): CairnError {
-  const message = `Content-Encoding: expected none, found "${contentEncoding}"; send JSON as it is`;
+  const message = `Content-Encoding "${contentEncoding}" is not supported; send uncompressed JSON`;
   return new CairnError('unsupported_media_type', message);
 }
 

@@ -15,7 +15,7 @@ export function writeCondition(target: AnswerTarget): Condition | null {
   const { ifMatch, ifNoneMatch } = context.headers;
   if (ifMatch === '' && ifNoneMatch === '') return null;
   if (ifMatch !== '' && ifNoneMatch !== '') {
-    throw invalidRequest('expected If-Match or If-None-Match, found both');
+    throw invalidRequest('If-Match and If-None-Match cannot be combined');
   }
   if (ifNoneMatch !== '') {
     if (ifNoneMatch.trim() === '*') return { absent: true };

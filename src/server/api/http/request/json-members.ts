@@ -71,8 +71,7 @@ export class JsonMembers {
       const name = scanner.name();
       scanner.value();
       if (!known.has(name)) this.#unknown ??= name;
-      else if (this.has(name) && !this.#rules.mayRepeat)
-        throw invalidRequest(`expected "${name}" once, found it twice`);
+      else if (this.has(name) && !this.#rules.mayRepeat) throw invalidRequest(`the member "${name}" appears twice`);
       else this.#values.set(name, body.subarray(scanner.valueStart, scanner.valueEnd));
     }
     return this;

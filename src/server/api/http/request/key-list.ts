@@ -30,7 +30,7 @@ export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[]
   while (scanner.nextMember()) {
     const name = scanner.name();
     if (found && name === 'keys') {
-      throw invalidRequest('the body: expected "keys" once, found it twice');
+      throw invalidRequest('the body: "keys" appears twice');
     }
     if (name !== 'keys') {
       throw invalidRequest(`the body: expected {"keys": [...]}, found ${JSON.stringify(name)}`);

@@ -5,9 +5,9 @@ const WARNINGS = {
   body: 'a request has a body that its call does not take; the body is ignored',
   query: 'a request has query parameters that its call does not take; they are ignored',
   emptyHeader: 'a write has an empty If-* header or Idempotency-Key; it runs as without that header',
-  contentTypes: 'a request has several Content-Type headers; the last one counts',
-  contentEncoding: 'a request has a Content-Encoding; its body is taken as it is, and readers do not get that header',
-  revisionZero: 'If-Match: "0" never holds; to write only if there is no such key, send If-None-Match: *',
+  contentTypes: 'a request has several Content-Type headers; the last one is used',
+  contentEncoding: 'a request has a Content-Encoding; its body is not decoded, and readers do not get that header',
+  revisionZero: 'If-Match: "0" never matches; to write only if there is no such key, send If-None-Match: *',
 } as const;
 
 export type Mistake = keyof typeof WARNINGS;

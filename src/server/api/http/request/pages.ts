@@ -72,9 +72,13 @@ export function decodeCursor(text: string, parameters: string): CursorPosition {
     token.length <= HEADER_BYTES + MAX_USER_KEY_BYTES &&
     token[0] === VERSION &&
     token.toString('base64url') === text;
-  if (!isWhole) throw new CairnError('invalid_cursor', 'cursor: expected one of an earlier page, found other text');
+  if (!isWhole)
+    throw new CairnError(
+      'invalid_cursor',
+      'cursor: not a valid cursor; pass the cursor of the previous page unchanged',
+    );
   if (readUint32(token, 1) !== check(token, parameters)) {
-    throw new CairnError('invalid_cursor', 'cursor: expected the parameters of the page before, found others');
+    throw new CairnError('invalid_cursor', 'cursor: the other parameters must be the same as for the previous page');
   }
   const revision = readUint53(token, 5);
   return { revision, lastKey: new Uint8Array(token.subarray(HEADER_BYTES)) };

@@ -25,7 +25,7 @@ export function parseQuery(text: string | undefined, known: ReadonlySet<string>,
       throw invalidRequest(`expected ${expected}; found "${name}"`);
     }
     if (query.has(name) && name === repeatable) continue;
-    if (query.has(name)) throw invalidRequest(`expected parameter "${name}" once, found it twice`);
+    if (query.has(name)) throw invalidRequest(`the parameter "${name}" appears twice`);
     query.set(name, equals === -1 ? '' : decode(part.slice(equals + 1), `parameter "${name}"`));
   }
   return query;

@@ -85,7 +85,7 @@ function delimiterOf(query: Query): Uint8Array {
 function refuseWithCount(query: Query): void {
   const found = NOT_WITH_COUNT.find((name) => query.has(name));
   if (found === undefined) return;
-  throw invalidRequest(`expected no ${NOT_WITH_COUNT.join(', ')} with count=true, found ${found}`);
+  throw invalidRequest(`count=true cannot be combined with ${NOT_WITH_COUNT.join(', ')}; remove ${found}`);
 }
 
 export function boundary(query: Query, name: string): Uint8Array {

@@ -125,7 +125,7 @@ export class RequestHeaders {
    * value.
    */
   checkWrite(takesBody: boolean): void {
-    if (this.#isPart && takesBody) throw invalidRequest('Content-Range: expected a whole value, found a part of one');
+    if (this.#isPart && takesBody) throw invalidRequest('Content-Range is not supported; send the whole value');
     if (this.#problem !== null) throw this.#problem;
   }
 

@@ -38,7 +38,7 @@ export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount:
     if (name !== 'compare' && name !== 'success' && name !== 'failure') {
       throw invalidRequest(`${EXPECTED}, found a member ${quoted(name)}`);
     }
-    if (seen.has(name)) throw invalidRequest(`expected "${name}" once, found it twice`);
+    if (seen.has(name)) throw invalidRequest(`the member "${name}" appears twice`);
     seen.add(name);
     inEnvelope(() => scanner.enterArray());
     eachElement(scanner, name, () => {

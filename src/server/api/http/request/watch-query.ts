@@ -28,8 +28,8 @@ export function readWatchQuery(
   const withPrevious = booleanParameter(query, 'prev');
   const keysOnly = booleanParameter(query, 'keysOnly');
   const since = timestampParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
-  if (initial && query.has('since')) throw invalidRequest('expected since or initial, found both');
-  if (withPrevious && keysOnly) throw invalidRequest('expected prev or keysOnly, found both');
+  if (initial && query.has('since')) throw invalidRequest('since and initial cannot be combined');
+  if (withPrevious && keysOnly) throw invalidRequest('prev and keysOnly cannot be combined');
   const filter = query.get('filter');
   return {
     ranges,

@@ -17,7 +17,7 @@ export const AUTH_PATH = '/api/v1/auth';
 
 const pending: Schema = { ...array(string), description: 'with 202: nodes that have not confirmed the change' };
 const rights: Schema = { type: 'array', items: { enum: KEY_RIGHTS }, minItems: 1 };
-const bound: Schema = { ...string, description: 'a key in which %XX is a byte; the range excludes its end' };
+const bound: Schema = { ...string, description: 'a range bound, in which %XX encodes a byte; the end is exclusive' };
 export const rule: Schema = {
   oneOf: [
     object({ prefix: string, rights }),
@@ -30,9 +30,11 @@ export const rule: Schema = {
 const REFUSED: Schema = {
   400: problem('invalid_request, invalid_json'),
   401: problem('unauthenticated'),
-  403: problem('forbidden, with right'),
-  409: problem('access_refused: for example the last administrator can not be removed; read_only: on a mirror'),
-  503: problem('unavailable: the cluster map has no leader'),
+  403: problem('forbidden: `right` names the missing right'),
+  409: problem(
+    'access_refused: for example, the last administrator cannot be removed; read_only: the cluster is a mirror',
+  ),
+  503: problem('unavailable: the meta group has no leader'),
 };
 export const NOT_FOUND: Schema = { 404: problem('name_not_found') };
 
@@ -44,7 +46,7 @@ export function answers(schema: Schema): Schema {
 export function changes(properties: Record<string, Schema>, required: string[] = Object.keys(properties)): Schema {
   const content = json(object({ ...properties, pending }, required));
   return {
-    200: { description: 'all nodes know it', content },
+    200: { description: 'all nodes have confirmed the change', content },
     202: { description: 'stored, but some nodes have not confirmed it', content },
     ...REFUSED,
   };

@@ -20,7 +20,8 @@ export const AUTH = managementOperation(
     method: 'post',
     path: `${AUTH_PATH}/init`,
     operationId: 'initAccess',
-    description: 'Makes the first administrator. The token is in the file admin-token of a data directory.',
+    summary: 'Create the first administrator',
+    description: 'Creates the first administrator. The token is in the file admin-token of a data directory.',
     responses: changes({ name: string, warning: string }, ['name']),
     body: accessBody({ user: string, password: string }),
     argument(request, { context }, { accessCalls }) {
@@ -38,12 +39,13 @@ export const AUTH = managementOperation(
     method: 'get',
     path: AUTH_PATH,
     operationId: 'accessStatus',
+    summary: 'Get the authentication status and the current user',
     responses: answers(
       object(
         {
-          enabled: { ...boolean, description: 'the cluster wants tokens' },
-          required: { ...boolean, description: 'this node wants tokens' },
-          initialized: { ...boolean, description: 'there is an administrator' },
+          enabled: { ...boolean, description: 'whether authentication is enabled for the cluster' },
+          required: { ...boolean, description: 'whether this node requires authentication' },
+          initialized: { ...boolean, description: 'whether an administrator exists' },
           epoch: integer,
           user: { type: ['string', 'null'] },
           allow: { ...array(rule), description: 'what the roles of the user allow' },
@@ -62,6 +64,7 @@ export const AUTH = managementOperation(
     method: 'put',
     path: AUTH_PATH,
     operationId: 'enableAccess',
+    summary: 'Enable or disable authentication',
     responses: changes({ enabled: boolean }),
     body: accessBody({ enabled: { ...boolean, examples: [true] } }),
     async answer({ exchange, members }, { accessCalls }) {
@@ -74,7 +77,9 @@ export const AUTH = managementOperation(
     method: 'post',
     path: `${AUTH_PATH}/keys`,
     operationId: 'replaceKeys',
-    description: 'All tokens end, and new ones are signed with a new key. For a key that was stolen.',
+    summary: 'Replace the key that signs tokens',
+    description:
+      'Revokes all tokens, and signs new tokens with a new key. Use this call if the signing key was stolen.',
     responses: changes({ key: string }),
     async answer({ exchange }, { accessCalls }) {
       const key = accessCalls.access.newKey();
@@ -86,11 +91,16 @@ export const AUTH = managementOperation(
     method: 'get',
     path: `${AUTH_PATH}/can-i`,
     operationId: 'canI',
+    summary: 'Check whether a user has a right',
     parameters: [
-      parameter('user', 'without it: who asks', string),
-      parameter('right', 'read or write, with key or prefix; admin, backup, feeds, metrics, mirror or standby', string),
+      parameter('user', 'the user to check; the caller by default', string),
+      parameter(
+        'right',
+        'the right to check: read or write (with key or prefix), admin, backup, feeds, metrics, mirror or standby',
+        string,
+      ),
       parameter('key', 'one key', string),
-      parameter('prefix', 'all keys that begin with this', string),
+      parameter('prefix', 'check all keys with this prefix', string),
     ],
     responses: answers(object({ user: string, allowed: boolean, reason: string }, ['user', 'allowed'])),
     answer: canI,
@@ -104,6 +114,7 @@ export const AUTH = managementOperation(
     right: 'user',
     isAboutAccess: true,
     operationId: 'setCookie',
+    summary: 'Store a token in a browser cookie',
     description: 'Sets the token of this request as the cookie of a login, for at most 12 hours.',
     responses: { 200: described('the cookie is set', object({ user: string })) },
     handle(target, request) {
@@ -144,10 +155,10 @@ async function backupWarning(backups: BackupCalls | null): Promise<string | null
     const address = (await backups?.status())?.address;
     return address === undefined
       ? null
-      : `a backup goes to ${address}; if you did not start it, run \`cairn backup stop\``;
+      : `a backup is being written to ${address}; if you did not start it, run \`cairn backup stop\``;
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
-    return `a backup may be running: ${error.message}; look with \`cairn backup status\``;
+    return `a backup may be running: ${error.message}; check with \`cairn backup status\``;
   }
 }
 
@@ -166,7 +177,7 @@ async function enable(calls: AccessCalls, target: AnswerTarget): Promise<string 
 function kindOf({ directoryToken }: AccessCalls, token: string): 'first' | 'reset' {
   const kind = directoryToken.kindOf(token);
   if (kind !== null) return kind;
-  const text = 'expected the token in the file admin-token of the data directory, found another one or none';
+  const text = "the token is missing or wrong; use the token in the file admin-token of this node's data directory";
   throw new CairnError('unauthenticated', text);
 }
 

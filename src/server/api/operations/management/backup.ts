@@ -25,29 +25,33 @@ export const SSE_MEMBERS: Readonly<Record<string, Schema>> = {
 
 const statusSchema: Schema = object(
   {
-    address: { type: ['string', 'null'], description: 'null: there is no backup' },
+    address: { type: ['string', 'null'], description: 'null if no backup is configured' },
     endpoint: { ...string, description: 'for S3: the store that the node writes to' },
     ...SSE_MEMBERS,
     keep: string,
     baseEverySeconds: integer,
-    key: { ...string, description: 'the id of the key that encrypts the files, or plain; absent: plain by default' },
-    node: { type: ['string', 'null'], description: 'the node that keeps the backup now' },
+    key: { ...string, description: 'the id of the key that encrypts the files, or plain; absent if no key was chosen' },
+    node: { type: ['string', 'null'], description: 'the node that currently writes the backup' },
     state: { enum: ['starting', 'copying', 'following', 'trouble'] },
     restorableUntil: { type: ['string', 'null'], format: 'date-time' },
-    copiedKeys: { ...integer, description: 'of the base that is being copied' },
+    copiedKeys: { ...integer, description: 'the progress of the base (full copy) that is being written' },
     trouble: { type: ['string', 'null'] },
-    warning: { ...string, description: 'nodes lack the key, or the backup is plain although this node is encrypted' },
+    warning: {
+      ...string,
+      description: 'set if nodes lack the key, or if the backup is unencrypted although this node is encrypted',
+    },
   },
   ['address'],
 );
 const responses: Schema = {
-  200: described('the backup now', statusSchema),
+  200: described('the current status of the backup', statusSchema),
   400: problem('invalid_request, invalid_json'),
   409: problem(
-    'backup_refused: the target can not be used, or has the backup of another cluster or key; a node lacks the key; an encrypted node got no key. read_only: the cluster is a mirror',
+    'backup_refused: the target cannot be used, or has the backup of another cluster or key; ' +
+      'a node lacks the key; or `key` is missing on an encrypted node. read_only: the cluster is a mirror',
   ),
   501: problem('not_implemented: the cluster version is too low for a key, an addressing style or sse'),
-  503: problem('unavailable: the cluster map has no leader'),
+  503: problem('unavailable: the meta group has no leader'),
 };
 
 const plan = object(
@@ -59,10 +63,10 @@ const plan = object(
     },
     keep: {
       ...string,
-      description: 'every second of 7 days, then a state a week and a month',
+      description: 'the retention policy; by default every second of 7 days, then weekly and monthly snapshots',
       examples: [DEFAULT_KEEP],
     },
-    baseEvery: { ...duration, description: 'time between two whole copies', examples: [DEFAULT_FULL_EVERY] },
+    baseEvery: { ...duration, description: 'the time between two full copies', examples: [DEFAULT_FULL_EVERY] },
     key: {
       ...string,
       description: 'the id of a key that all nodes have, or plain; required on an encrypted node',
@@ -70,10 +74,13 @@ const plan = object(
     },
     endpoint: {
       ...string,
-      description: 'this and the next: for S3; without them the environment of the nodes applies',
+      description: 'the S3 endpoint; endpoint and region default to the environment of the nodes',
     },
     region: string,
-    addressing: { enum: ['path', 'virtual'], description: 'whether path or host name has the bucket' },
+    addressing: {
+      enum: ['path', 'virtual'],
+      description: 'whether the bucket name goes into the path or the host name of S3 requests',
+    },
     ...SSE_MEMBERS,
     accessKeyId: string,
     secretAccessKey: string,
@@ -92,13 +99,15 @@ export const BACKUP = managementOperation(
     ...COMMON,
     method: 'get',
     operationId: 'backup',
+    summary: 'Get the backup status',
     answer: async (_, calls) => statusOf(backupsOf(calls)),
   }),
   jsonRoute({
     ...CHANGE,
     method: 'put',
     operationId: 'startBackup',
-    description: 'From now on the cluster copies all that is written to this target.',
+    summary: 'Start a continuous backup',
+    description: 'The cluster continuously copies all writes to this target.',
     body: { schema: plan, maxBytes: 16 << 10 },
     answer: async ({ exchange, members }, calls) => set(backupsOf(calls), exchange, optionsOf(members)),
   }),
@@ -106,7 +115,8 @@ export const BACKUP = managementOperation(
     ...CHANGE,
     method: 'delete',
     operationId: 'stopBackup',
-    description: 'The files stay.',
+    summary: 'Stop the backup',
+    description: 'The files in the target are kept.',
     answer: async ({ exchange }, calls) =>
       set(backupsOf(calls), exchange, {
         address: '',
@@ -118,7 +128,7 @@ export const BACKUP = managementOperation(
 );
 
 function backupsOf({ backups }: ManagementCalls): BackupCalls {
-  if (backups === null) throw new CairnError('route_not_found', 'this node was opened without backups');
+  if (backups === null) throw new CairnError('route_not_found', 'backups are not available on this node');
   return backups;
 }
 

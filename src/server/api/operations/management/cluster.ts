@@ -23,13 +23,17 @@ import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } f
 const PATH = '/api/v1/cluster';
 const MAX_BODY_BYTES = 4096;
 
-const zone = { ...string, description: 'absent if the node has none' };
-const zoneOrNull = { type: ['string', 'null'], description: 'null: any node may lead', examples: ['eu'] };
+const zone = { ...string, description: 'absent if the node has no zone' };
+const zoneOrNull = {
+  type: ['string', 'null'],
+  description: 'the preferred zone for leaders; null if any node may lead',
+  examples: ['eu'],
+};
 const encryption = {
   ...object({
     key: { ...string, description: 'the id of the key that the node writes with, or plain' },
-    neededKeys: { ...array(string), description: 'ids of the keys that it needs' },
-    bytesLeft: { ...integer, description: 'bytes of files that it still has to rewrite under `key`' },
+    neededKeys: { ...array(string), description: 'the ids of the encryption keys that the node needs' },
+    bytesLeft: { ...integer, description: 'bytes of files that the node still has to rewrite under `key`' },
   }),
   description: 'absent if the node does not answer within a second, or runs a release without encryption',
 };
@@ -39,13 +43,16 @@ const clusterNode = object(
     zone,
     state: { enum: ['serving', 'not_ready', 'connected', 'not_reached'] },
     partitionsLed: integer,
-    highestVersion: { ...integer, description: 'the highest cluster version that it can run; absent if not reached' },
+    highestVersion: {
+      ...integer,
+      description: 'the highest cluster version that the node supports; absent if the node is unreachable',
+    },
     encryption,
     roundTripMs: {
       type: 'number',
-      description: 'between this node and the node that answers; the median of the last pings',
+      description: 'the round-trip time between this node and the responding node, as the median of recent pings',
     },
-    version: { ...string, description: 'this and the next fields: only for the node that answers' },
+    version: { ...string, description: 'this field and the following fields are present only for the responding node' },
     startedAt: time,
     sizeBytes: integer,
     storage: { type: 'object' },
@@ -55,12 +62,13 @@ const clusterNode = object(
 const clusterPartition = object(
   {
     partition: integer,
-    leader: { type: ['string', 'null'], description: 'null: the node that answers knows no leader' },
+    leader: { type: ['string', 'null'], description: 'null if the responding node knows no leader' },
     replicas: array(string),
     voters: { ...array(string), description: 'replicas that vote; empty while the members change' },
     role: {
       ...string,
-      description: 'this and the next fields: of the replica on the node that answers; none: it has no replica',
+      description:
+        'this field and the following fields describe the responding node\'s replica; "none" if it has no replica',
     },
     term: integer,
     commitIndex: integer,
@@ -81,7 +89,7 @@ const memberProperties = {
   id: string,
   state: { enum: ['active', 'draining', 'leaving', 'lost'] },
   weight: { type: 'integer', minimum: 1, description: 'share of the data, relative to the other nodes' },
-  address: { ...string, description: 'address at which the other nodes reach it' },
+  address: { ...string, description: 'the address at which other nodes reach this node' },
 };
 /** Only the zone may be absent. */
 const member = (properties: Readonly<Record<string, Schema>>): Schema =>
@@ -89,7 +97,7 @@ const member = (properties: Readonly<Record<string, Schema>>): Schema =>
 const memberList = object({ epoch: integer, nodes: array(member(memberProperties)) });
 const memberStatus = member({
   ...memberProperties,
-  toCome: { ...integer, description: 'replicas that still have to come to the node' },
+  toCome: { ...integer, description: 'replicas that still have to move to the node' },
   toGo: { ...integer, description: 'replicas that still have to leave the node' },
 });
 
@@ -98,11 +106,17 @@ const loss = object({ partitions: integer, meta: { ...boolean, description: 'the
 const zoneEntry = object({
   name: string,
   nodes: array(string),
-  down: { ...array(string), description: 'its nodes that the answering node does not reach' },
-  weight: { ...integer, description: 'sum of the weights of its nodes, without those that drain or leave' },
+  down: { ...array(string), description: 'the nodes of this zone that the responding node cannot reach' },
+  weight: {
+    ...integer,
+    description: "the total weight of the zone's nodes, excluding nodes that are draining or leaving",
+  },
   partitionsLed: integer,
-  mayFail: { ...boolean, description: 'every group keeps a majority without this zone and the nodes that are down' },
-  stops: { ...loss, description: 'the groups that would have none' },
+  mayFail: {
+    ...boolean,
+    description: 'whether every group keeps a majority if this zone fails, in addition to the nodes that are down',
+  },
+  stops: { ...loss, description: 'the groups that would lose their majority if this zone failed' },
 });
 
 /** The schema of `ZoneStatus`. */
@@ -115,10 +129,13 @@ const zonesSchema: Schema = {
     leaderZone: { type: ['string', 'null'] },
     nodesWithoutZone: array(string),
     items: array(zoneEntry),
-    stopped: { ...loss, description: 'the groups that have no majority already' },
-    unknownGroups: { ...integer, description: 'groups whose voters are not known; no zone may fail meanwhile' },
+    stopped: { ...loss, description: 'the groups that have already lost their majority' },
+    unknownGroups: {
+      ...integer,
+      description: 'groups whose voters are unknown; while there are any, no zone is reported as safe to lose',
+    },
     roundTrips: array(object({ from: string, to: string, ms: { type: 'number' } })),
-    summary: { ...string, description: 'says for people which zones may fail' },
+    summary: { ...string, description: 'a human-readable summary of which zones may fail' },
     warnings: array(object({ code: { enum: ZONE_WARNING_CODES }, message: string })),
   }),
   description: 'absent while no node has a zone',
@@ -126,11 +143,12 @@ const zonesSchema: Schema = {
 
 const statusSchema = object(
   {
-    nodeId: { ...string, description: 'the node that answers' },
+    nodeId: { ...string, description: 'the responding node' },
     clusterId: string,
     clusterVersion: {
       ...integer,
-      description: 'what nodes may write and send; absent from a node that can only run 5',
+      description:
+        'the cluster version, which decides the formats that nodes may use; absent if the node supports only version 5',
     },
     revision,
     nodes: array(clusterNode),
@@ -143,7 +161,7 @@ const statusSchema = object(
         nodes: array(memberStatus),
       }),
       type: ['object', 'null'],
-      description: 'null: the first nodes of a new cluster have not all met yet',
+      description: 'null until all initial nodes of a new cluster have reached each other',
     },
     zones: zonesSchema,
   },
@@ -153,7 +171,7 @@ const MEMBER_PROBLEMS: Schema = {
   400: problem('invalid_request, invalid_json'),
   404: problem('node_not_found'),
   409: problem('membership_refused'),
-  503: problem('unavailable: the cluster map has no leader'),
+  503: problem('unavailable: the meta group has no leader'),
 };
 export const unreachable = array(object({ id: string, reason: string }));
 
@@ -164,6 +182,7 @@ export const CLUSTER = managementOperation(
     path: PATH,
     right: 'metrics',
     operationId: 'cluster',
+    summary: 'Get the cluster status from this node',
     responses: { 200: described('nodes, partitions, leaders, lag, sizes', statusSchema) },
     ignoresQuery: true,
     answer: (_, calls) => withEncryptionOfAll(ownStatus(calls), calls.askStatus),
@@ -173,21 +192,28 @@ export const CLUSTER = managementOperation(
     method: 'get',
     path: `${PATH}/nodes`,
     operationId: 'nodes',
+    summary: 'Get the cluster status from every node',
     responses: {
       200: described(
         'the cluster as each of its nodes knows it',
         object(
           {
-            items: { ...array(statusSchema), description: 'the node that answers comes first' },
+            items: {
+              ...array(statusSchema),
+              description: 'one item for each node, beginning with the responding node',
+            },
             unreachable,
-            zones: { ...zonesSchema, description: 'as in the first item, with the round trips from all nodes' },
+            zones: {
+              ...zonesSchema,
+              description: 'the zones as the responding node reports them, with the round-trip times from all nodes',
+            },
             encryption: {
               ...object({
                 state: { enum: ['unknown', 'rewriting', 'partial', 'encrypted', 'plain'] },
                 isFinished: { type: 'boolean' },
-                message: { ...string, description: 'says for people what they may do next' },
+                message: { ...string, description: 'human-readable advice on the next step' },
               }),
-              description: 'absent while no node that answers needs a key',
+              description: 'absent if no reachable node needs an encryption key',
             },
           },
           ['items', 'unreachable'],
@@ -204,6 +230,7 @@ export const CLUSTER = managementOperation(
     method: 'post',
     path: `${PATH}/nodes`,
     operationId: 'changeNode',
+    summary: 'Change the weight or state of a node',
     responses: {
       200: described('changed', memberList),
       ...MEMBER_PROBLEMS,
@@ -221,9 +248,10 @@ export const CLUSTER = managementOperation(
     method: 'delete',
     path: `${PATH}/nodes/{id}`,
     operationId: 'removeNode',
+    summary: 'Remove a node from the cluster',
     parameters: [inPath('id')],
     responses: {
-      202: described('the node gives its replicas away, then leaves the cluster', memberList),
+      202: described('the node moves its replicas to other nodes, then leaves the cluster', memberList),
       ...MEMBER_PROBLEMS,
     },
     answer: async ({ argument: nodeId }, { members }) =>
@@ -234,17 +262,23 @@ export const CLUSTER = managementOperation(
     method: 'post',
     path: `${PATH}/partitions/{partition}/leader`,
     operationId: 'changeLeader',
+    summary: 'Transfer the leadership of a partition',
     description:
       'The node stays leader for 10 minutes. It loses the partition earlier when it stops, when its disk is full or when another node is elected.',
     parameters: [inPath('partition', integer)],
     responses: {
-      200: described('the node leads now', object({ partition: integer, leader: string })),
+      200: described('the node is now the leader', object({ partition: integer, leader: string })),
       400: problem('invalid_request, invalid_json'),
       404: problem('node_not_found'),
-      409: problem('leadership_refused: the node has no vote there, is not connected or has not caught up'),
-      503: problem('unavailable, not_leader, not_ready: the partition has no leader, or the node did not take it'),
+      409: problem(
+        'leadership_refused: the node is not a voter of this partition, is not connected or has not caught up',
+      ),
+      503: problem('unavailable, not_leader, not_ready: the partition has no leader, or the node did not take over'),
     },
-    body: { schema: object({ node: { ...string, description: 'one of the voters' } }), maxBytes: MAX_BODY_BYTES },
+    body: {
+      schema: object({ node: { ...string, description: 'the new leader, which must be a voter of the partition' } }),
+      maxBytes: MAX_BODY_BYTES,
+    },
     answer: changeLeader,
   }),
   jsonRoute({
@@ -252,15 +286,16 @@ export const CLUSTER = managementOperation(
     method: 'post',
     path: `${PATH}/upgrade`,
     operationId: 'upgradeCluster',
+    summary: 'Raise the cluster version',
     description:
       'Raises the cluster version to the highest one that every node can run. After that no node can go back to a release that lacks this version. It is safe to repeat.',
     responses: {
       200: described(
-        'the cluster version; the same as before if a node can run no higher one',
+        'the cluster version; unchanged if a node supports no higher version',
         object({ version: integer }),
       ),
-      409: problem('upgrade_refused: `nodes` names the nodes that are silent, or whose disk is full'),
-      503: problem('unavailable, not_leader, not_ready: the cluster map has no leader, or its members change'),
+      409: problem('upgrade_refused: `nodes` names the nodes that are unreachable, or whose disk is full'),
+      503: problem('unavailable, not_leader, not_ready: the meta group has no leader, or its members are changing'),
     },
     answer: async (_, { upgrade }) => ({ version: await upgrade() }),
   }),
@@ -269,6 +304,7 @@ export const CLUSTER = managementOperation(
     method: 'put',
     path: `${PATH}/leader-zone`,
     operationId: 'setLeaderZone',
+    summary: 'Set or clear the leader zone',
     description:
       'The nodes of this zone lead all partitions and the meta group while the zone is up. Each partition gets a replica there. The setting ends when the last node of the zone is removed.',
     responses: {
@@ -276,7 +312,7 @@ export const CLUSTER = managementOperation(
       400: problem('invalid_request, invalid_json'),
       409: problem('membership_refused: no node is in this zone, or a node has no zone'),
       501: problem('not_implemented: the cluster version is below 9'),
-      503: problem('unavailable: the cluster map has no leader'),
+      503: problem('unavailable: the meta group has no leader'),
     },
     body: { schema: object({ zone: zoneOrNull }), maxBytes: MAX_BODY_BYTES },
     answer: setLeaderZone,
@@ -295,7 +331,7 @@ async function changeNode({ members: body }: JsonCall, { members }: ManagementCa
   let answer: ClusterResponse | undefined;
   if (weight !== undefined) answer = await members.request({ kind: 'weight', nodeId, weight });
   if (state !== undefined) answer = await members.request({ kind: 'state', nodeId, state });
-  if (answer === undefined) throw invalidRequest('expected "weight" or "state" beside "id", found neither');
+  if (answer === undefined) throw invalidRequest('the request needs "weight" or "state" in addition to "id"');
   return memberListOf(answer);
 }
 

@@ -9,9 +9,10 @@ export const COMPACT = managementOperation(
     method: 'post',
     path: '/api/v1/compact',
     operationId: 'compact',
+    summary: 'Compact the tables of this node',
     responses: {
       200: described('done', object({ compacted: { const: true }, durationMs: { type: 'integer' } })),
-      507: problem('disk_full: too little space to write all tables again'),
+      507: problem('disk_full: not enough space to rewrite all tables'),
     },
     async answer({ exchange }, { compact }) {
       const { clock } = exchange.context;

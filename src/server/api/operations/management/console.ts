@@ -37,6 +37,7 @@ export const CONSOLE = managementOperation(
     path: '/',
     right: 'anybody',
     operationId: 'console',
+    summary: 'Open the web console',
     description: 'The console, a page for browsers. On the data port, this path leads to the console.',
     responses: { 200: { description: 'the page', content: { 'text/html': {} } } },
     handle: (target, request, _query, { consoleFiles }) => answerFile(target, request, PAGE, consoleFiles),
@@ -46,6 +47,7 @@ export const CONSOLE = managementOperation(
     path: `${FOLDER}{file}`,
     right: 'anybody',
     operationId: 'consoleFile',
+    summary: 'Get a file of the web console',
     parameters: [inPath('file')],
     responses: {
       200: { description: 'a script or a style sheet of the page', content: { '*/*': {} } },

@@ -12,6 +12,7 @@ export const DESCRIPTION: HttpOperation = {
       path: '/openapi.json',
       right: 'anybody',
       operationId: 'openapi',
+      summary: 'Get this OpenAPI description',
       responses: { 200: described('this document', { type: 'object' }) },
       ignoresQuery: true,
       handle: (target, _request, _query, { openapi }) => writeJson(target, openapi),

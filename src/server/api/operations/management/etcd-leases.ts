@@ -28,6 +28,7 @@ export const ETCD_LEASE_LISTS = managementOperation(
     ...READ,
     path: '/api/v1/etcd/leases',
     operationId: 'listEtcdLeases',
+    summary: 'List etcd leases',
     parameters: [CURSOR],
     responses: {
       200: described(
@@ -45,6 +46,7 @@ export const ETCD_LEASE_LISTS = managementOperation(
     ...READ,
     path: '/api/v1/etcd/leases/{id}/keys',
     operationId: 'listEtcdLeaseKeys',
+    summary: 'List the keys of an etcd lease',
     parameters: [inPath('id', ID)],
     responses: {
       200: described(

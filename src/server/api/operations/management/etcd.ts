@@ -10,7 +10,7 @@ import { callerOf, jsonRoute, managementOperation } from './json-route.js';
 const STATUS = object(
   {
     enabled: { ...boolean, description: 'whether this cluster serves the etcd API' },
-    reason: { ...string, description: 'why it does not' },
+    reason: { ...string, description: 'why the etcd API is not available' },
     revision,
     compactRevision: { ...revision, description: 'reads and watches below this revision are rejected' },
     endpoints: { ...array(string), description: 'the URLs of the etcd ports; empty if this node has no etcd port' },
@@ -28,6 +28,7 @@ export const ETCD_KEYSPACE = managementOperation(
     method: 'get',
     path: '/api/v1/etcd',
     operationId: 'etcdStatus',
+    summary: 'Get the status of the etcd keyspace',
     responses: { 200: described('the state of the etcd keyspace', STATUS), 503: NO_LEADER },
     argument: authorityOf,
     async answer({ argument }, calls) {
@@ -43,6 +44,7 @@ export const ETCD_KEYSPACE = managementOperation(
     method: 'post',
     path: '/api/v1/etcd/enable',
     operationId: 'enableEtcd',
+    summary: 'Enable the etcd keyspace',
     description: 'Reserves the keys of the etcd keyspace. The call is safe to repeat, and cannot be undone.',
     responses: {
       200: described('the keyspace is enabled', STATUS),

@@ -8,10 +8,14 @@ import { SSE_MEMBERS } from './backup.js';
 export const FEED_NAME_PARAMETER = inPath('name', { ...string, pattern: FEED_NAME.source });
 
 const secret: Schema = { type: ['string', 'null'], writeOnly: true };
-const headers: Schema = { type: ['object', 'null'], additionalProperties: string, description: 'answers hide values' };
+const headers: Schema = {
+  type: ['object', 'null'],
+  additionalProperties: string,
+  description: 'header values are hidden in responses',
+};
 
 const SINK: Schema = {
-  description: 'answers have no secret, and neither the credentials nor the query of a URL',
+  description: 'responses omit the secret, and the credentials and query string of a URL',
   examples: [{ type: 'webhook', url: 'https://hooks.example/cairn' }],
   oneOf: [
     object({ type: { const: 'webhook' }, url: string, secret: { ...string, writeOnly: true }, headers }, [
@@ -42,20 +46,30 @@ const START = {
     description: 'begin after this revision or RFC 3339 time',
     examples: ['2026-12-26T04:00:00Z'],
   },
-  initial: { ...boolean, description: 'begin with the state of the keys', examples: [false] },
+  initial: {
+    ...boolean,
+    description: 'deliver the current values of the keys before their changes',
+    examples: [false],
+  },
 };
 
 const DEFINITION = {
-  prefix: { ...string, description: 'empty for all keys' },
-  filter: { type: 'object', description: 'as in a query', examples: [{ status: 'paid' }] },
+  prefix: { ...string, description: 'the key prefix; empty for all keys' },
+  filter: {
+    type: 'object',
+    description: 'deliver only matching values; the syntax is that of a query filter',
+    examples: [{ status: 'paid' }],
+  },
   sink: SINK,
-  prev: { ...boolean, description: 'with what each key had before', examples: [false] },
+  prev: { ...boolean, description: 'include the previous value of each key', examples: [false] },
   keysOnly: { ...boolean, description: 'without values', examples: [false] },
   maxBytes: {
     ...integer,
     minimum: 1,
     maximum: MAX_BATCH_BYTES,
-    description: `a batch ends at this size, but splits no transaction; ${DEFAULT_BATCH_BYTES} by default, and the most for files`,
+    description:
+      `the batch size limit, which never splits a transaction; ${DEFAULT_BATCH_BYTES} is the default, ` +
+      'and the maximum for files',
   },
 };
 
@@ -64,7 +78,7 @@ const STATUS = {
   state: { enum: FEED_STATES },
   revision: {
     ...revision,
-    description: 'the checkpoint: the sink has confirmed all changes up to it; 0 in the first state',
+    description: 'the checkpoint: the sink has confirmed all changes up to it; 0 during the initial snapshot',
   },
   lagSeconds: {
     type: 'number',
@@ -83,10 +97,10 @@ const STATUS = {
     }),
     description: 'the batch that the feed retries, with its first 10 keys if the caller may read the prefix',
   },
-  run: { ...integer, description: '1 at first; each replay raises it' },
+  run: { ...integer, description: 'the run number, which starts at 1 and increases with each replay' },
   ...DEFINITION,
   user: { type: ['string', 'null'], description: 'the feed reads with the rights of this user' },
-  node: { type: ['string', 'null'], description: 'the node that delivers' },
+  node: { type: ['string', 'null'], description: 'the node that delivers the feed' },
 };
 const ALWAYS = Object.keys(STATUS).filter((name) => !['error', 'failedBatch', 'filter'].includes(name));
 
@@ -94,18 +108,18 @@ export const FEED_START = object(START, []);
 export const FEED_SKIP = object({ batch: { ...string, description: 'the id of failedBatch' } });
 export const FEED_DEFINITION = {
   ...object({ ...DEFINITION, ...START }, []),
-  description: 'a new feed needs prefix and sink; later, a missing member stays as it is',
+  description: 'a new feed needs prefix and sink; in an update, omitted members are unchanged',
 };
 export const FEED = object(STATUS, ALWAYS);
 export const STORED_FEED = object(
-  { ...STATUS, secret: { ...string, description: 'the webhook secret that this call has made; it is shown once' } },
+  { ...STATUS, secret: { ...string, description: 'the webhook secret that this call generated; it is shown once' } },
   ALWAYS,
 );
 export const FEED_LIST = object(
   {
     items: array(FEED),
-    allowed: { ...array(string), description: 'the --feed-allow of this node' },
-    needsUpgrade: { ...boolean, description: 'the cluster version allows no feeds yet' },
+    allowed: { ...array(string), description: "the sinks that this node's --feed-allow permits" },
+    needsUpgrade: { ...boolean, description: 'true if the cluster version is too low for feeds' },
   },
   ['items', 'allowed'],
 );

@@ -26,10 +26,12 @@ const PATH = '/api/v1/feeds';
 const MAX_DEFINITION_BYTES = MAX_QUERY_BYTES + (32 << 10);
 const MAX_START_BYTES = 1 << 10;
 
-const UNAVAILABLE: Schema = { 503: problem('unavailable: the cluster map has no leader') };
-const PROBLEMS: Schema = { 501: problem('not_implemented: the cluster has an earlier version'), ...UNAVAILABLE };
+const UNAVAILABLE: Schema = { 503: problem('unavailable: the meta group has no leader') };
+const PROBLEMS: Schema = { 501: problem('not_implemented: the cluster version is too low'), ...UNAVAILABLE };
 const NOT_FOUND: Schema = { 404: problem('name_not_found') };
-const GONE: Schema = { 410: problem('history_gone, with minRevision') };
+const GONE: Schema = {
+  410: problem('history_gone: the revision is no longer retained; `minRevision` is the oldest available revision'),
+};
 
 const ONE = {
   path: `${PATH}/{name}`,
@@ -47,13 +49,15 @@ export const FEEDS = managementOperation(
     path: PATH,
     right: 'feeds',
     operationId: 'listFeeds',
-    responses: { 200: described('all feeds, by name', FEED_LIST), ...UNAVAILABLE },
+    summary: 'List feeds',
+    responses: { 200: described('all feeds, sorted by name', FEED_LIST), ...UNAVAILABLE },
     answer: (call, calls) => listText(call, feedsOf(calls)),
   }),
   jsonRoute({
     ...ONE,
     method: 'get',
     operationId: 'getFeed',
+    summary: 'Get a feed',
     responses: { 200: described('the feed', FEED), ...NOT_FOUND, ...PROBLEMS },
     answer: async (call, calls) => feedText(call, await feedsOf(calls).get(call.argument)),
   }),
@@ -61,6 +65,7 @@ export const FEEDS = managementOperation(
     ...CHANGE,
     method: 'put',
     operationId: 'putFeed',
+    summary: 'Create or update a feed',
     description: 'Creates a feed. A later PUT may change only sink and maxBytes, and keeps the checkpoint.',
     body: { schema: FEED_DEFINITION, maxBytes: MAX_DEFINITION_BYTES },
     isPrivate: true,
@@ -68,7 +73,8 @@ export const FEEDS = managementOperation(
       200: described('the feed is stored', STORED_FEED),
       400: problem('invalid_request, invalid_json; invalid_query, with the path of the mistake in the filter'),
       409: problem(
-        'feed_refused: --feed-allow lacks the sink, another member differs, or there are too many feeds; read_only',
+        'feed_refused: --feed-allow does not permit the sink, an immutable member was changed, ' +
+          'or there are too many feeds; read_only',
       ),
       ...GONE,
       ...PROBLEMS,
@@ -79,7 +85,8 @@ export const FEEDS = managementOperation(
     ...CHANGE,
     method: 'delete',
     operationId: 'deleteFeed',
-    description: 'What the sink has stays there.',
+    summary: 'Delete a feed',
+    description: 'Data that was already delivered stays in the sink.',
     responses: { 200: described('the feed is deleted', object({ name: string })), ...NOT_FOUND, ...PROBLEMS },
     async answer(call, calls) {
       await feedsOf(calls).delete(call.exchange.identity, call.argument);
@@ -92,7 +99,8 @@ export const FEEDS = managementOperation(
     method: 'post',
     path: `${ONE.path}/pause`,
     operationId: 'pauseFeed',
-    description: 'The nodes keep the history from its checkpoint on, for at most 24 hours.',
+    summary: 'Pause a feed',
+    description: "The nodes retain the changes after the feed's checkpoint for at most 24 hours.",
     responses: { 200: described('the feed', FEED), ...NOT_FOUND, ...PROBLEMS },
     async answer(call, calls) {
       const status = await feedsOf(calls).pause(call.exchange.identity, call.argument);
@@ -105,13 +113,15 @@ export const FEEDS = managementOperation(
     method: 'post',
     path: `${ONE.path}/resume`,
     operationId: 'resumeFeed',
-    description: 'Goes on at the checkpoint. With since or initial it replays or skips, and raises run by one.',
+    summary: 'Resume or replay a feed',
+    description:
+      'Continues from the checkpoint. With since or initial, the feed replays or skips changes, and increments `run`.',
     body: { schema: FEED_START, maxBytes: MAX_START_BYTES, isOptional: true },
     responses: {
       200: described('the feed', FEED),
       400: problem('invalid_request, invalid_json'),
       ...NOT_FOUND,
-      409: problem('feed_refused: its user may not read its keys; read_only: the cluster is a mirror'),
+      409: problem("feed_refused: the feed's user may not read its keys; read_only: the cluster is a mirror"),
       ...GONE,
       ...PROBLEMS,
     },
@@ -127,7 +137,8 @@ export const FEEDS = managementOperation(
     method: 'post',
     path: `${ONE.path}/skip`,
     operationId: 'skipFeedBatch',
-    description: 'Gives up the batch that the feed retries. The run goes on with the next change.',
+    summary: 'Skip the failing batch of a feed',
+    description: 'Discards the batch that the feed is retrying. The feed continues with the next change.',
     body: { schema: FEED_SKIP, maxBytes: MAX_START_BYTES },
     responses: {
       200: described('the feed', FEED),
@@ -146,7 +157,7 @@ export const FEEDS = managementOperation(
 );
 
 function feedsOf({ feeds }: ManagementCalls): FeedCalls {
-  if (feeds === null) throw new CairnError('route_not_found', 'this node was opened without feeds');
+  if (feeds === null) throw new CairnError('route_not_found', 'feeds are not available on this node');
   return feeds;
 }
 

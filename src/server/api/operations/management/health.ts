@@ -15,6 +15,7 @@ export const HEALTH = managementOperation(
     path: '/livez',
     right: 'anybody',
     operationId: 'livez',
+    summary: 'Check whether the process is alive',
     responses: { 200: described('the process is alive', status('live')) },
     isUnlimited: true,
     ignoresQuery: true,
@@ -25,6 +26,7 @@ export const HEALTH = managementOperation(
     path: '/readyz',
     right: 'anybody',
     operationId: 'readyz',
+    summary: 'Check whether the node is ready to serve',
     parameters: [
       { ...parameter('verbose', 'list every check', string), allowEmptyValue: true },
       {
@@ -49,6 +51,7 @@ export const HEALTH = managementOperation(
     path: '/metrics',
     right: 'metrics',
     operationId: 'metrics',
+    summary: 'Get Prometheus metrics',
     responses: { 200: { description: 'Prometheus text format', content: { 'text/plain': {} } } },
     isUnlimited: true,
     ignoresQuery: true,
@@ -62,6 +65,6 @@ export const HEALTH = managementOperation(
 /** A node that only forwards requests is ready, but a rolling restart must not stop the next node yet. */
 function withReplicaCheck({ ready, checks, laggingReplicas = 0 }: Readiness): Readiness {
   const ok = laggingReplicas === 0;
-  const detail = ok ? 'caught up' : `${laggingReplicas} replicas hear no leader, or are catching up`;
+  const detail = ok ? 'caught up' : `${laggingReplicas} replicas have no contact with a leader, or are catching up`;
   return { ready: ready && ok, checks: [...checks, { name: 'replicas', ok, detail }] };
 }

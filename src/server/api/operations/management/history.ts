@@ -6,37 +6,49 @@ import { ownStatus, unreachable } from './cluster.js';
 import { jsonRoute, managementOperation } from './json-route.js';
 
 const measured: Schema = { type: ['number', 'null'], description: 'null: there was nothing to measure' };
-const rate: Schema = { type: 'number', minimum: 0, description: 'in a second' };
+const rate: Schema = { type: 'number', minimum: 0, description: 'per second' };
 const samples = array(
   object({
-    at: { ...time, description: 'the end of the step' },
+    at: { ...time, description: 'the end of the sampling interval' },
     requests: object({ reads: rate, writes: rate }),
     latencyMs: object({ readP50: measured, readP99: measured, writeP50: measured, writeP99: measured }),
-    errors: { ...rate, description: 'in a second: requests that the node could not carry out' },
+    errors: { ...rate, description: 'requests per second that the node failed to execute' },
     logBytes: integer,
     tableBytes: integer,
-    freeBytes: { type: ['integer', 'null'], description: 'of the disk with the data; null: it did not answer' },
+    freeBytes: {
+      type: ['integer', 'null'],
+      description: 'free space on the data disk; null if it could not be measured',
+    },
     memoryBytes: integer,
     loopDelayP99Ms: measured,
-    compactedBytes: { ...rate, description: 'in a second: what compactions have written' },
+    compactedBytes: { ...rate, description: 'bytes per second written by compactions' },
   }),
 );
 const nodeHistory = object({ stepSeconds: integer, samples });
 const clusterHistory = object({
   stepSeconds: integer,
-  items: { ...array(object({ nodeId: string, samples })), description: 'the node that answers comes first' },
+  items: {
+    ...array(object({ nodeId: string, samples })),
+    description: 'one item for each node, beginning with the responding node',
+  },
   unreachable,
 });
 const slowRequests = object({
-  thresholdMs: { type: ['number', 'null'], description: 'from here on a request is slow; null: none is' },
+  thresholdMs: {
+    type: ['number', 'null'],
+    description: 'the duration at which a request counts as slow; null if slow requests are not recorded',
+  },
   items: array(
     object({
-      at: { ...time, description: 'when it was answered' },
+      at: { ...time, description: 'when the response was sent' },
       protocol: { enum: ['http', 'tcp', 'etcd'] },
-      kind: { ...string, description: 'as the metrics name it' },
+      kind: { ...string, description: 'the name of the operation, as in the metrics' },
       durationMs: integer,
-      status: { type: ['integer', 'string'], description: 'of HTTP the status; else ok, an error code or aborted' },
-      partition: { type: ['integer', 'null'], description: 'null: no key, or several' },
+      status: {
+        type: ['integer', 'string'],
+        description: 'the HTTP status; for other protocols ok, an error code or aborted',
+      },
+      partition: { type: ['integer', 'null'], description: 'null if the request has no key, or several keys' },
       requestId: string,
     }),
   ),
@@ -49,6 +61,7 @@ export const RECENT_HISTORY = managementOperation(
     method: 'get',
     path: '/api/v1/cluster/history',
     operationId: 'clusterHistory',
+    summary: 'Get the recent metrics of all nodes',
     description: 'What each node has measured in the last hour. The node that is called asks the others.',
     responses: { 200: described('the samples of each node', clusterHistory) },
     async answer(_, calls) {
@@ -61,9 +74,10 @@ export const RECENT_HISTORY = managementOperation(
     path: '/api/v1/history',
     right: 'metrics',
     operationId: 'nodeHistory',
-    description: 'What this node has measured in the last hour. Rates are in a second. The oldest sample comes first.',
+    summary: 'Get the recent metrics of this node',
+    description: 'What this node has measured in the last hour. Rates are per second. The oldest sample comes first.',
     responses: {
-      200: described('one sample for each step', nodeHistory),
+      200: described('one sample for each interval', nodeHistory),
     },
     handle: (target, _request, _query, { history }) =>
       writeJson(target, { stepSeconds: STEP_SECONDS, samples: history.samples }),
@@ -73,8 +87,9 @@ export const RECENT_HISTORY = managementOperation(
     path: '/api/v1/slow-requests',
     right: 'metrics',
     operationId: 'slowRequests',
+    summary: 'List recent slow requests',
     description: 'The last 100 slow requests of this node. The newest comes first.',
-    responses: { 200: described('without keys and values', slowRequests) },
+    responses: { 200: described('the slow requests, without their keys and values', slowRequests) },
     // A threshold of Infinity becomes null.
     handle: (target, _request, _query, { recentSlowRequests: { thresholdMs, items } }) =>
       writeJson(target, { thresholdMs, items }),

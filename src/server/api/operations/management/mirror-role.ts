@@ -21,14 +21,20 @@ const STANDBY = object({ name: string, revision, lagSeconds: { type: 'number', m
 const STATUS = object(
   {
     role: { enum: ['source', 'edge', 'standby'] },
-    state: { enum: ['copying', 'following', 'offline', 'diverged'], description: 'of a mirror' },
+    state: { enum: ['copying', 'following', 'offline', 'diverged'], description: 'only on a mirror' },
     revision,
-    stalenessMs: { ...integer, description: 'the most by which a stale read at this node is behind the source' },
-    prefixes: { ...array(string), description: 'of an edge' },
-    name: { ...string, description: 'of a standby' },
-    error: { ...string, description: 'why the mirror does not follow; needs the right metrics' },
-    warnings: { ...array(string), description: 'what needs the attention of an operator; needs the right metrics' },
-    standbys: { ...array(STANDBY), description: 'of a source; needs the right metrics' },
+    stalenessMs: {
+      ...integer,
+      description: 'an upper bound on how far a stale read on this node lags behind the source',
+    },
+    prefixes: { ...array(string), description: 'only on an edge' },
+    name: { ...string, description: 'only on a standby' },
+    error: { ...string, description: 'why the mirror is not replicating; requires the metrics right' },
+    warnings: {
+      ...array(string),
+      description: "problems that need an operator's attention; requires the metrics right",
+    },
+    standbys: { ...array(STANDBY), description: 'only on a source; requires the metrics right' },
     unfencedSource: {
       ...boolean,
       description: 'true after a forced promotion, while the old source may still take writes',
@@ -41,10 +47,13 @@ const PROMOTION_ANSWER = object(
   {
     role: { const: 'source' },
     forced: boolean,
-    revision: { ...revision, description: 'this cluster has all changes of the old source up to here' },
+    revision: { ...revision, description: 'this cluster has all changes of the old source up to this revision' },
     time,
-    firstRevision: { ...revision, description: 'all writes that this cluster takes have at least this revision' },
-    inexactPartitions: { ...array(integer), description: 'these may have later changes, as their history was lost' },
+    firstRevision: { ...revision, description: 'all writes that this cluster accepts have at least this revision' },
+    inexactPartitions: {
+      ...array(integer),
+      description: 'partitions that may also contain later changes, because their history was lost',
+    },
   },
   ['role', 'forced', 'revision', 'time', 'firstRevision'],
 );
@@ -59,14 +68,20 @@ export const MIRROR_ROLE = managementOperation(
     method: 'post',
     path: '/api/v1/mirror/promote',
     operationId: 'promoteStandby',
+    summary: 'Promote this standby to the source',
     description:
-      'Fences the source, takes its last changes, and makes this standby the source. With force it does not wait for the source: later changes of that are lost, and both clusters may take writes until it is fenced. A repeated call gets the same answer.',
+      'Fences the source, copies its last changes, and makes this standby the source. With force, ' +
+      'the standby does not wait for the source: changes that were not copied are lost, ' +
+      'and both clusters may accept writes until the old source is fenced. ' +
+      'A repeated call gets the same response.',
     body: { schema: object({ force: boolean }, []), maxBytes: MAX_BODY_BYTES, isOptional: true },
     responses: {
       200: described('this cluster is the source', PROMOTION_ANSWER),
       400: problem('invalid_request, invalid_json'),
-      409: problem('mirror_refused: this is no standby with a whole copy, or the source does not confirm'),
-      503: problem('unavailable: the promotion may have begun, and then goes on by itself; repeat the call'),
+      409: problem(
+        'mirror_refused: this cluster is not a standby with a complete copy, or the source does not confirm',
+      ),
+      503: problem('unavailable: the promotion may have begun, and then continues by itself; repeat the call'),
     },
     answer({ members, exchange }, { mirror }) {
       const force = members.has('force') && members.flag('force');
@@ -81,13 +96,16 @@ export const MIRROR_ROLE = managementOperation(
     method: 'delete',
     path: '/api/v1/mirror/standbys/{name}',
     operationId: 'forgetStandby',
-    description: 'The source keeps no more history for this standby. One that still runs is listed again at once.',
+    summary: 'Forget a standby',
+    description:
+      'The source stops retaining history for this standby. ' +
+      'A standby that is still running registers again immediately.',
     parameters: [inPath('name', string, 'the name that the standby has from --standby')],
     argument: decodedName,
     responses: {
       200: described('the standby is forgotten', object({ name: string })),
       404: problem('name_not_found'),
-      503: problem('unavailable: the cluster map has no leader'),
+      503: problem('unavailable: the meta group has no leader'),
     },
     async answer({ argument: name, exchange }, { mirror }) {
       await mirror.forgetStandby(name);
@@ -100,12 +118,14 @@ export const MIRROR_ROLE = managementOperation(
     method: 'delete',
     path: '/api/v1/mirror/former-source',
     operationId: 'forgetFormerSource',
+    summary: 'Stop fencing the former source',
     description:
-      'Ends the attempts to fence the source that a forced promotion has left behind. If that source runs again, nothing keeps it from taking writes.',
+      'Stops trying to fence the former source after a forced promotion. If that source runs again, ' +
+      'nothing prevents it from accepting writes.',
     responses: {
       200: described('the former source is forgotten', object({ unfencedSource: { const: false } })),
       404: problem('name_not_found: no former source is left to fence'),
-      503: problem('unavailable: the cluster map has no leader'),
+      503: problem('unavailable: the meta group has no leader'),
     },
     async answer({ exchange }, { mirror }) {
       await mirror.forgetFormerSource();
@@ -118,6 +138,7 @@ export const MIRROR_ROLE = managementOperation(
     path: '/api/v1/mirror',
     right: 'user',
     operationId: 'mirrorStatus',
+    summary: 'Get the mirror status',
     description: 'The node answers from what it knows, also while the source is unreachable.',
     responses: { 200: described('role, state and lag; `revision` is the watermark of a mirror', STATUS) },
     answer: async (call, calls) => statusFor(call, calls),

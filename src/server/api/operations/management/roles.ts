@@ -13,7 +13,7 @@ const rateLimit: Schema = {
   ...string,
   pattern: '^[1-9][0-9]{0,8}/[sm]$',
   examples: ['5000/s'],
-  description: 'requests that each node takes from each user with the role; overrides --rate-limit',
+  description: 'the request rate that each node accepts from each user with this role; overrides --rate-limit',
 };
 const roleSchema: Schema = object({ name: string, allow: array(rule), rateLimit }, ['name', 'allow']);
 
@@ -24,6 +24,7 @@ export const ROLES = managementOperation(
     method: 'get',
     path: `${AUTH_PATH}/roles`,
     operationId: 'listRoles',
+    summary: 'List roles',
     responses: answers(object({ items: array(roleSchema) })),
     answer: async (_, { accessCalls }) => ({ items: (await configOf(accessCalls)).roles }),
   }),
@@ -31,6 +32,7 @@ export const ROLES = managementOperation(
     ...ONE_ROLE,
     method: 'get',
     operationId: 'getRole',
+    summary: 'Get a role',
     responses: { ...answers(roleSchema), ...NOT_FOUND },
     pathParameter: inPath('name'),
     answer: async ({ argument }, { accessCalls }) => mustHave('role', (await configOf(accessCalls)).roles, argument),
@@ -39,6 +41,7 @@ export const ROLES = managementOperation(
     ...ONE_ROLE,
     method: 'put',
     operationId: 'setRole',
+    summary: 'Create or replace a role',
     responses: changes({ name: string, allow: array(rule), rateLimit }, ['name', 'allow']),
     body: accessBody(
       { allow: { ...array(rule), examples: [[{ prefix: 'orders/', rights: ['read', 'write'] }]] }, rateLimit },
@@ -54,6 +57,7 @@ export const ROLES = managementOperation(
     ...ONE_ROLE,
     method: 'delete',
     operationId: 'deleteRole',
+    summary: 'Delete a role',
     responses: changes({ name: string }),
     answer: async ({ exchange, argument: name }, { accessCalls }) =>
       stored(await change(accessCalls, exchange, { what: 'no-role', name }), { name }),

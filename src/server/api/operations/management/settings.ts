@@ -12,6 +12,7 @@ export const SETTINGS = managementOperation(
     parameters: [inPath('name')],
     argument: decodedName,
     operationId: 'restoreSetting',
+    summary: 'Restore a cluster setting from a backup',
     description: 'Replaces a cluster setting by its document from a backup. Schemas and users have their own calls.',
     body: { schema: object({ document: { type: 'object' } }), maxBytes: MAX_BODY_BYTES },
     responses: {

@@ -24,7 +24,7 @@ import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
 const MAX_HASH_KIB = 64 << 10;
 const MAX_HASH_PASSES = 4;
-const WRONG_CURRENT_PASSWORD = 'currentPassword: expected the password that counts until now, found another one';
+const WRONG_CURRENT_PASSWORD = 'currentPassword: the current password is wrong';
 
 const ONE_USER = { path: `${AUTH_PATH}/users/{name}`, argument: nameOf(USER_NAME, 'a user') };
 const user: Schema = object({ name: string, roles: array(string), hasPassword: boolean });
@@ -36,6 +36,7 @@ export const USERS = managementOperation(
     method: 'get',
     path: `${AUTH_PATH}/users`,
     operationId: 'listUsers',
+    summary: 'List users',
     responses: answers(object({ items: array(user) })),
     answer: async (_, { accessCalls }) => ({ items: (await configOf(accessCalls)).users.map(entryOf) }),
   }),
@@ -44,6 +45,7 @@ export const USERS = managementOperation(
     ...ONE_USER,
     method: 'get',
     operationId: 'getUser',
+    summary: 'Get a user',
     responses: { ...answers(user), ...NOT_FOUND },
     pathParameter: inPath('name'),
     answer: async ({ argument }, { accessCalls }) =>
@@ -54,17 +56,18 @@ export const USERS = managementOperation(
     ...ONE_USER,
     method: 'put',
     operationId: 'setUser',
-    description: 'Makes a user, or changes it. What is missing stays as it is. Users may change their own password.',
+    summary: 'Create or update a user',
+    description: 'Omitted members are unchanged. Users may change their own password.',
     responses: { ...changes({ name: string }), ...NOT_FOUND },
     body: accessBody(
       {
         password: {
           type: ['string', 'object'],
-          description: 'at least 8 characters; or {"hash"} with the hash of argon2id that a backup has',
+          description: 'at least 8 characters, or {"hash"} with an argon2id hash from a backup',
           examples: ['correct horse'],
         },
         roles: array(string),
-        currentPassword: { ...string, description: 'needed to change the own password' },
+        currentPassword: { ...string, description: 'required to change your own password' },
       },
       [],
     ),
@@ -75,6 +78,7 @@ export const USERS = managementOperation(
     ...ONE_USER,
     method: 'delete',
     operationId: 'deleteUser',
+    summary: 'Delete a user',
     responses: changes({ name: string }),
     async answer({ exchange, argument: name }, { accessCalls, feeds }) {
       const deleted = await change(accessCalls, exchange, { what: 'no-user', name });
@@ -101,13 +105,13 @@ async function setUser(
   const roles = members.value('roles');
   if (roles !== undefined && !areTexts(roles)) throw members.wrong('roles', 'a list of names');
   if (members.has('password') && name.includes('#'))
-    throw members.wrong('password', 'none for a user of another issuer');
+    throw members.wrong('password', 'no password for a user of an external issuer');
   // The current password is required, so that a stolen session is not enough to take over the account.
   let known = {};
   const isAdmin = identity.clusterRefusal('admin') === null;
   const isOwn = name === identity.user && logins.hasPassword(name);
   if (members.has('password') && (isOwn || !isAdmin)) {
-    if (current === undefined) throw members.wrong('currentPassword', 'the password that counts until now');
+    if (current === undefined) throw members.wrong('currentPassword', 'the current password');
     const { since } = await logins
       .check(identity.user, current, networkOf(exchange.address))
       .catch((error: unknown) => {
@@ -135,7 +139,7 @@ function hashOf(members: JsonMembers, identity: Identity): string | null {
   // An expensive hash would delay the logins of other users.
   const isCheap = Number(memory) <= MAX_HASH_KIB && Number(passes) <= MAX_HASH_PASSES;
   if (!isCheap || Object.keys(password).length > 1)
-    throw members.wrong('password', 'text, or {"hash": a hash of argon2id}');
+    throw members.wrong('password', 'text, or {"hash": an argon2id hash}');
   throwIf(identity.clusterRefusal('admin'));
   return hash as string;
 }
