@@ -83,6 +83,10 @@ export function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): Promi
   return answerOfSteps(engineJobSteps.buildSnapshotTable(disk, random, input));
 }
 
+export function verifyTable({ input }: Task<'verifyTable'>): Promise<JobAnswer> {
+  return answerOfSteps(engineJobSteps.verifyTable(disk, random, input));
+}
+
 const backupJobs = createBackupJobs(disk, gzipNow);
 
 /** No full collection: code that was just compiled would go with it, and each part would take twice as long. */

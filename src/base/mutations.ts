@@ -79,6 +79,7 @@ export const MUTATIONS = {
   'engine-slow-reader-waited-for': 'a snapshot waits without a limit for readers of the data that it replaces',
   'engine-pinned-block-evicted': 'the cache reuses the memory of a block in which a cursor stands',
   'engine-passed-record-not-copied': 'a reverse scan keeps a view of a block that its cursor has left',
+  'engine-compacts-over-holes': 'a compaction skips the damaged blocks of a replica that has not been replaced',
   'engine-spans-outlive-tables': 'scans go on reading cached rows of tables after a flush has added another table',
   'engine-spans-used-in-the-past': 'a scan of the past reads cached rows, which have only the newest version of a key',
   'engine-key-order-lacks-rows': 'a scan reads the order of a memtable before that has all rows',

@@ -32,6 +32,8 @@ import type { Version } from '../lsm/version/version.js';
 import { BlockLoader } from './block-reader/block-loader.js';
 import { BlockReader } from './block-reader/block-reader.js';
 import { BlockCache } from './cache/block-cache.js';
+import { newDamageNote, type DamageNote } from './damage/read-errors.js';
+import { TableDamage } from './damage/table-damage.js';
 import { EngineCursor, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
 import {
   CONCURRENT_BLOCK_READS,
@@ -106,6 +108,7 @@ export class Engine {
   readonly hit: Hit = new Hit();
   /** Re-encrypts files with the current key. Does nothing until `run` is called. */
   readonly keyRewrite: KeyRewrite;
+  readonly damage: TableDamage;
 
   readonly #options: EngineOptions;
   readonly #level0: Level0Limits;
@@ -155,7 +158,7 @@ export class Engine {
             options.clock.defer(callback),
           );
     const loader = new BlockLoader(cache, reader, options.clock, options.concurrentReads ?? CONCURRENT_BLOCK_READS);
-    const store = new TableStore(disk, tablesDirectory, keys, cache, loader, reader, log);
+    const store = new TableStore(disk, tablesDirectory, keys, cache, loader, reader);
     const tables = await openTables(store, version).catch(async (error: unknown) => {
       await store.closeAll();
       await reader?.close();
@@ -231,8 +234,12 @@ export class Engine {
       onError,
     };
     const logger = options.log ?? SILENT_LOGGER;
+    this.damage = new TableDamage({ ...tree, logger });
+    this.damage.onChange(() => this.#compactor.wake());
     const compacting = {
       ...tree,
+      damage: this.damage,
+      logger,
       urgentLevel0Tables: this.#level0.slowTables,
       flushSpaceBytes: this.#maxFrozenMemtables * options.memtableSizeBytes,
     };
@@ -241,13 +248,9 @@ export class Engine {
       flushesWaiting,
       threads: options.compactionThreads ?? 1,
       automatic: options.automaticCompaction ?? true,
-      onCorruption: (error) => {
-        const what = 'a table is damaged: compaction stops until it is repaired, and writes stop when level 0 is full';
-        logger.error({ error: error.message }, what);
-      },
     });
     const writingId = options.keys?.writingId ?? PLAIN;
-    this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor, logger });
+    this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor });
     this.#transfers = new ReplicaTransfers({
       ...tree,
       compactor: this.#compactor,
@@ -428,9 +431,9 @@ export class Engine {
     return this.#memtables.frozen.length < this.#maxFrozenMemtables || !this.#memtables.isNearlyFull(pendingBytes);
   }
 
-  /** True after compaction has hit a damaged table. Level 0 then grows until writes are rejected. */
+  /** True while damaged tables block the compaction of level 0, which then grows until writes are rejected. */
   get hasStoppedCompacting(): boolean {
-    return this.#compactor.failure !== null;
+    return this.#compactor.isBlocked;
   }
 
   /** How far the backlog of compactions is beyond the size at which writes slow down, in tables. */
@@ -548,12 +551,15 @@ export class Engine {
    */
   shareScan(wanted: ScanRange, maxTables = 256): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
+    const note = newDamageNote();
     const { range, levels } = nearTables(view.levels, wanted, maxTables);
     return {
-      scan: { range, memtables: [], tables: this.#shareTables(levels), keys: this.#store.keys },
+      scan: { range, memtables: [], tables: this.#shareTables(levels, note), keys: this.#store.keys },
       release: () => {
         // A worker may end after the engine.
-        if (!this.#isClosing) this.#versions.unpin(view);
+        if (this.#isClosing) return;
+        this.damage.takeNote(note);
+        this.#versions.unpin(view);
       },
     };
   }
@@ -564,6 +570,7 @@ export class Engine {
    */
   sharePiece(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
+    const note = newDamageNote();
     const all = [this.#memtables.active, ...this.#memtables.frozen.toReversed()];
     const held = bugPlanted('scan-piece-without-frozen') ? all.slice(0, 1) : all;
     for (const each of held) this.#memtables.pin(each);
@@ -574,17 +581,20 @@ export class Engine {
       maxBytes,
     );
     return {
-      scan: { range, memtables, tables: this.#shareTables(levels), keys: this.#store.keys },
+      scan: { range, memtables, tables: this.#shareTables(levels, note), keys: this.#store.keys },
       release: () => {
         if (this.#isClosing) return;
+        this.damage.takeNote(note);
         this.#versions.unpin(view);
         for (const each of held) this.#memtables.unpin(each);
       },
     };
   }
 
-  #shareTables(levels: readonly (readonly OpenTable[])[]): SharedScan['tables'] {
-    return levels.map((level) => level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber))));
+  #shareTables(levels: readonly (readonly OpenTable[])[], note: DamageNote): SharedScan['tables'] {
+    return levels.map((level) =>
+      level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber), note)),
+    );
   }
 
   // --- History.
@@ -671,6 +681,7 @@ export class Engine {
   /** Resolves when all flushes and compactions that are due have ended. */
   async settled(): Promise<void> {
     await this.#flushes.idle();
+    await this.damage.idle();
     await this.#compactor.idle();
     await this.#versions.idle();
   }

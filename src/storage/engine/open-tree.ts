@@ -35,9 +35,9 @@ export async function openManifest(
 
 /**
  * Removes table files that the manifest does not name: a crash may have left unfinished outputs or
- * old inputs. CorruptionError when a table of the version is missing, or when a file has a number
- * that this manifest never reserved. In that case the manifest is older than the tables, and the
- * file may be the only copy of its data (rule orphans-need-sound-manifest).
+ * old inputs. CorruptionError when a file has a number that this manifest never reserved. In that case the manifest is
+ * older than the tables, and the file may be the only copy of its data (rule orphans-need-sound-manifest). A missing
+ * table can have the same cause, so nothing is removed while a table is missing.
  */
 export async function collectOrphans(
   disk: Disk,
@@ -47,16 +47,7 @@ export async function collectOrphans(
 ): Promise<void> {
   const names = await disk.list(tablesDirectory);
   const present = new Set(names);
-  const named = new Set<number>();
-  for (const table of version.levels.flat()) {
-    named.add(table.fileNumber);
-    if (present.has(tableName(table.fileNumber))) continue;
-    throw new CorruptionError(
-      `${tablesDirectory}/${tableName(table.fileNumber)}`,
-      'a table that the manifest names',
-      'no such file',
-    );
-  }
+  const named = new Set(version.levels.flat().map(({ fileNumber }) => fileNumber));
   const orphans: string[] = [];
   for (const name of names) {
     const fileNumber = parseTableName(name);
@@ -71,6 +62,7 @@ export async function collectOrphans(
     }
     orphans.push(name);
   }
+  if ([...named].some((fileNumber) => !present.has(tableName(fileNumber)))) return;
   for (const name of orphans) await disk.remove(`${tablesDirectory}/${name}`);
   if (orphans.length === 0) return;
   await disk.syncDirectory(tablesDirectory);
@@ -83,7 +75,7 @@ export async function openTables(store: TableStore, version: Version): Promise<M
   const tables = new Map<number, OpenTable>();
   const openNext = async (): Promise<void> => {
     for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
-      tables.set(file.fileNumber, await store.open(file));
+      tables.set(file.fileNumber, await store.openOrMarkLost(file));
     }
   };
   await Promise.all(Array.from({ length: TABLES_OPENED_AT_ONCE }, openNext));

@@ -173,7 +173,7 @@ export class PointRead implements SearchWaiter, BlockReceiver {
 
   #load(): void {
     try {
-      this.#shared.store.load(this.#table, this.#block, 'point', this);
+      this.#table.source.load(this.#table, this.#block, 'point', this);
     } catch (error) {
       // The engine was closed meanwhile.
       this.loadFailed(error);

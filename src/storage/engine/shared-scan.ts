@@ -5,6 +5,7 @@ import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
 import { RowListCursor, type RowList } from '../lsm/memtable/row-list.js';
 import { readSpace, SPACE_BYTES } from '../lsm/row-key.js';
 import type { TableFile } from '../lsm/version/table-file.js';
+import type { DamageNote } from './damage/read-errors.js';
 import type { SyncBlockSource, SharedTable } from './jobs/sync-block-source.js';
 import { mergeSpaces, openTables, type ScanRange } from './range-cursors.js';
 import type { OpenTable } from './tree/table-store.js';
@@ -58,8 +59,8 @@ function firstKeyOf({ smallestRow, largestRow }: TableFile): Uint8Array | null {
   return readSpace(smallestRow, 0) === readSpace(largestRow, 0) ? smallestRow.subarray(SPACE_BYTES) : null;
 }
 
-export function shareTable({ file, reader: { meta, keyId } }: OpenTable, path: string): SharedTable {
-  return { file, path, keyId, properties: meta.properties, index: meta.index.arrays };
+export function shareTable({ file, reader: { meta, keyId } }: OpenTable, path: string, note: DamageNote): SharedTable {
+  return { file, path, keyId, properties: meta.properties, index: meta.index.arrays, note };
 }
 
 /**

@@ -221,7 +221,7 @@ test('a damaged table keeps its key listed, while the others are rewritten and c
   const node = await restart(old, keys(B, A), listening(lines));
   const before = tables();
   await node.machine.scheduler.runFor(20_000);
-  assert.ok(lines.some((line) => line.includes('a table is damaged and keeps its old key')));
+  assert.ok(lines.some((line) => line.includes('a table is damaged')));
   assert.deepEqual(node.node.encryption.status().neededKeys, [b, a]);
   assert.ok(tables().includes(damaged));
   assert.ok(before.filter((path) => !tables().includes(path)).length > 1);

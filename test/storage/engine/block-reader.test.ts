@@ -78,8 +78,12 @@ test('Rule checksum-before-decompressing: a block that is damaged is refused als
 
 test('Rule io-errors-are-errors: EIO in the reader is an error of the read when the disk keeps failing, and no error when it does not', async () => {
   const { engine, disk, replicaId } = await openWithTable();
-  disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: 2 });
-  await assert.rejects(readAt(engine, replicaId, bytesOf(KEYS[0]!), LATEST), { code: 'EIO' });
+  disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: Infinity });
+  await assert.rejects(readAt(engine, replicaId, bytesOf(KEYS[0]!), LATEST), {
+    code: 'corruption',
+    message: /I\/O error/,
+  });
+  disk.heal();
   disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: 1 });
   assert.notEqual(await readAt(engine, replicaId, bytesOf(KEYS[0]!), LATEST), null);
   await engine.close();

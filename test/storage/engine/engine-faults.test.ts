@@ -185,7 +185,7 @@ test('Rule checksum-before-decompressing: a read that meets a damaged block is r
   await engine.close();
 });
 
-test('Rule corruption-is-detected: a damaged table ends compaction and not the node: other keys are read, written and flushed', async () => {
+test('Rule corruption-is-detected: a damaged table fails a full compaction and not the node: other keys are read, written and flushed', async () => {
   for (const inWorker of [false, true]) {
     const { engine, disk, executor, errors } = await openHarness(newDisk(), { level0: { compactionTables: 3 } });
     const replicaId = await engine.createReplica(1);
@@ -207,7 +207,7 @@ test('Rule corruption-is-detected: a damaged table ends compaction and not the n
   }
 });
 
-test('Rule corruption-is-detected: a table with a damaged filter is opened with a warning that names it', async () => {
+test('Rule corruption-is-detected: a table with a damaged filter is reported at the start, and rewritten', async () => {
   const { engine, disk } = await openHarness();
   const replicaId = await engine.createReplica(1);
   await flushKeys(engine, replicaId, ['a', 'b'], 5);
@@ -220,13 +220,15 @@ test('Rule corruption-is-detected: a table with a damaged filter is opened with 
     bytes.slice(-FOOTER_BYTES),
   );
   disk.flipBit(path!, filter.offset, 3);
-  const warnings: LogFields[] = [];
-  const log = { ...SILENT_LOGGER, warn: (fields: LogFields) => void warnings.push(fields) };
+  const logged: LogFields[] = [];
+  const log = { ...SILENT_LOGGER, error: (fields: LogFields) => void logged.push(fields) };
   const again = await openHarness(disk, { log });
   assert.deepEqual(
-    warnings.map(({ file }) => file),
+    logged.map(({ file }) => file),
     [path],
   );
+  assert.equal(again.engine.damage.replicas.size, 0);
+  await until(() => !tables(disk).includes(path!));
   assert.notEqual(await readAt(again.engine, replicaId, bytesOf('a'), LATEST), null);
   await again.engine.close();
 });
@@ -287,8 +289,9 @@ test('Rule io-errors-are-errors: EIO on a block read is an error, not an absent 
   const { engine, disk } = await openHarness();
   const replicaId = await engine.createReplica(1);
   await flushKeys(engine, replicaId, ['a'], 5);
-  disk.inject({ operation: 'read', code: 'EIO', path: /sst$/ });
-  await assert.rejects(readAt(engine, replicaId, bytesOf('a'), LATEST), { code: 'EIO' });
+  disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: Infinity });
+  await assert.rejects(readAt(engine, replicaId, bytesOf('a'), LATEST), { code: 'corruption', message: /I\/O error/ });
+  disk.heal();
   assert.notEqual(await readAt(engine, replicaId, bytesOf('a'), LATEST), null);
   await engine.close();
 });
@@ -303,7 +306,7 @@ test('a block that many reads want at once is read once', async () => {
   await engine.close();
 });
 
-test('Rule orphans-need-sound-manifest: a missing table, and a table that the manifest never reserved, are refused at the start', async () => {
+test('Rule orphans-need-sound-manifest: no file is removed if a table or CURRENT is missing, or if the manifest never reserved a table', async () => {
   const { engine, disk } = await openHarness();
   const replicaId = await engine.createReplica(1);
   await flushKeys(engine, replicaId, ['a'], 5);
@@ -312,9 +315,9 @@ test('Rule orphans-need-sound-manifest: a missing table, and a table that the ma
   writeNewFileSync(disk.blocking, `${TABLES}/999999.sst`, bytesOf('from another time'));
   await assert.rejects(openHarness(disk), CorruptionError);
   disk.blocking.remove(`${TABLES}/999999.sst`);
-  disk.blocking.rename(name, `${TABLES}/kept`);
-  await assert.rejects(openHarness(disk), CorruptionError);
-  disk.blocking.rename(`${TABLES}/kept`, name);
+  disk.blocking.rename(name, `${TABLES}/000900.sst`);
+  await (await openHarness(disk)).engine.close();
+  disk.blocking.rename(`${TABLES}/000900.sst`, name);
   disk.blocking.remove(`${DIRECTORY}/CURRENT`);
   await assert.rejects(openHarness(disk), CorruptionError);
   assert.deepEqual(tables(disk), [name], 'nothing was touched');

@@ -87,8 +87,9 @@ test('Rules checksum-before-decompressing and io-errors-are-errors: damage and E
   const key = bytesOf(KEYS[0]!);
   disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: 1 });
   assert.notEqual(await readAt(engine, replicaId, key, LATEST), null);
-  disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: 3 });
-  await assert.rejects(readAt(engine, replicaId, key, LATEST), { code: 'EIO' });
+  disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: Infinity });
+  await assert.rejects(readAt(engine, replicaId, key, LATEST), { code: 'corruption', message: /I\/O error/ });
+  disk.heal();
   disk.flipBit(
     disk.paths().find((path) => path.startsWith(`${DIRECTORY}/tables`))!,
     20,

@@ -2,7 +2,7 @@
 // `Disk` run concurrently, but the main thread has to decode their blocks. So loads wait in a queue. The thread
 // takes them while the files are in the page cache, and `Disk` helps when the thread waits for the device.
 
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, type CorruptionError } from '../../../base/errors.js';
 import { Fifo } from '../../../base/fifo.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { DiskFile } from '../../../ports/disk.js';
@@ -14,6 +14,7 @@ import { readBlock, type BlockReceiver, type TableReader } from '../../lsm/table
 import type { Extent } from '../cache/block-arena.js';
 import type { BlockCache, WantedBlock } from '../cache/block-cache.js';
 import { packedBytes, type BlockContents } from '../cache/packed-block.js';
+import { asCorruption, shouldReadAgain } from '../damage/read-errors.js';
 import type { BlockReader } from './block-reader.js';
 
 /** If the thread completes no request for this long, the waiting loads go through `Disk`. */
@@ -25,7 +26,7 @@ const SHRINK_WEIGHT = 1 / 32;
 
 /** An open table, with the state of its loads. */
 export interface LoadableTable {
-  readonly file: DiskFile;
+  file: DiskFile;
   readonly reader: TableReader;
   /** Loads that have not ended, by block. Concurrent readers of a block share one load. */
   readonly loads: Map<number, Load>;
@@ -35,6 +36,8 @@ export interface LoadableTable {
    */
   expectedBytes: number;
   isClosed: boolean;
+  /** Called before the receivers of the block get the error. */
+  readonly onDamage: (block: number, error: CorruptionError) => void;
 }
 
 interface Load extends WantedBlock {
@@ -159,7 +162,9 @@ export class BlockLoader {
       addDirectory(block);
       this.#complete(load, block, null);
     } catch (error) {
-      this.#fail(load, error);
+      const corruption = asCorruption(error, table.file.path);
+      if (corruption !== null && !table.isClosed) table.onDamage(load.index, corruption);
+      this.#fail(load, corruption ?? error);
     }
     this.#diskPermits++;
     this.#dispatch();
@@ -184,6 +189,12 @@ export class BlockLoader {
 
 export async function readRange(file: DiskFile, range: BlockHandle): Promise<Uint8Array> {
   const bytes = new Uint8Array(range.sizeBytes);
-  await readExactly(file, bytes, range.offset);
-  return bytes;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await readExactly(file, bytes, range.offset);
+      return bytes;
+    } catch (error) {
+      if (!shouldReadAgain(error, attempt)) throw error;
+    }
+  }
 }

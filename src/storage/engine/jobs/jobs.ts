@@ -9,6 +9,7 @@ import {
 import { compactionSliceSteps, type CompactionSliceInput, type CompactionSliceOutput } from './compaction-slice.js';
 import { flushSteps, type FlushInput, type FlushOutput } from './flush.js';
 import { runSteps } from './steps.js';
+import { verifyTableSteps, type VerifyTableInput, type VerifyTableOutput } from './verify-table.js';
 
 /**
  * The jobs that worker threads do for the engine. Inputs and outputs are structured-cloned; arenas
@@ -18,6 +19,7 @@ export type EngineJobs = {
   flush: { input: FlushInput; output: FlushOutput };
   compactionSlice: { input: CompactionSliceInput; output: CompactionSliceOutput };
   buildSnapshotTable: { input: BuildSnapshotTableInput; output: BuildSnapshotTableOutput };
+  verifyTable: { input: VerifyTableInput; output: VerifyTableOutput };
   prepareArena: { input: PrepareArenaInput; output: null };
 };
 
@@ -33,6 +35,7 @@ export const engineJobSteps = {
   flush: flushSteps,
   compactionSlice: compactionSliceSteps,
   buildSnapshotTable: snapshotTableSteps,
+  verifyTable: verifyTableSteps,
 };
 
 /** All jobs as functions over a disk. `random` gives the nonces of encrypted tables. The simulator calls them inline. */
@@ -41,6 +44,7 @@ export function createEngineJobs(disk: SyncDisk, random: Random): EngineJobFunct
     flush: (input) => runSteps(flushSteps(disk, random, input)),
     compactionSlice: (input) => runSteps(compactionSliceSteps(disk, random, input)),
     buildSnapshotTable: (input) => runSteps(snapshotTableSteps(disk, random, input)),
+    verifyTable: (input) => runSteps(verifyTableSteps(disk, random, input)),
     prepareArena: (input) => prepareArena(input),
   };
 }

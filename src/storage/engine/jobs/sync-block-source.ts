@@ -10,10 +10,18 @@ import type { TableFile } from '../../lsm/version/table-file.js';
 import { LATEST } from '../../lsm/row-key.js';
 import { Block, type ReadKind } from '../../lsm/table/block.js';
 import { TableIndex, type IndexArrays } from '../../lsm/table/table-index.js';
-import { parseTableMeta } from '../../lsm/table/table-meta.js';
+import { parseTableMeta, type TableMeta } from '../../lsm/table/table-meta.js';
 import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
-import { DiskError, type SyncDisk, type SyncFile } from '../../../ports/disk.js';
+import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
+import {
+  asCorruption,
+  checkTableSize,
+  damageOf,
+  shouldReadAgain,
+  writeDamageNote,
+  type DamageNote,
+} from '../damage/read-errors.js';
 
 /** An open table of the main thread. */
 export interface SharedTable {
@@ -22,12 +30,13 @@ export interface SharedTable {
   readonly keyId: KeyId;
   readonly properties: TableProperties;
   readonly index: IndexArrays;
+  /** All tables of a job share one note. */
+  readonly note: DamageNote;
 }
 
 /** Larger blocks get memory of their own. */
 const SCRATCH_BYTES = 64 * 1024;
 const SLAB_BYTES = 64 * 1024;
-const ATTEMPTS = 5;
 
 /** All sources of a thread share one decoder. */
 let decoder: Lz4Decoder | undefined;
@@ -39,10 +48,7 @@ function read(file: SyncFile, target: Uint8Array, offset: number): void {
       readExactlySync(file, target, offset);
       return;
     } catch (error) {
-      if (!(error instanceof DiskError) || error.code !== 'EIO') throw error;
-      // Retry, because the error may be transient, and corruption stops compactions until the next start.
-      if (attempt < ATTEMPTS) continue;
-      throw new CorruptionError(`${file.path} at ${offset}`, 'readable sectors', 'an I/O error');
+      if (!shouldReadAgain(error, attempt)) throw asCorruption(error, file.path) ?? error;
     }
   }
 }
@@ -52,8 +58,8 @@ export class SyncBlockSource implements BlockSource {
   readonly #disk: SyncDisk;
   readonly #keyring: Keyring;
   readonly #files = new Map<number, SyncFile>();
-  /** The paths of tables whose files are opened when they are needed. */
-  readonly #paths = new Map<number, string>();
+  /** The files of these tables are opened when they are needed. */
+  readonly #attached = new Map<number, SharedTable>();
   /** The buffer for stored blocks. A new array for each block left megabytes of garbage. */
   readonly #scratch = new Uint8Array(SCRATCH_BYTES);
   #slab = new ArrayBuffer(0);
@@ -72,20 +78,31 @@ export class SyncBlockSource implements BlockSource {
 
   /** Opens the table without its filter: a merge looks up no single row. */
   open(path: string, fileNumber: number): TableReader {
-    const file = this.#disk.open(path, 'read');
-    this.#files.set(fileNumber, file);
+    return new TableReader(this.#readMeta(this.#openFile(path, fileNumber), fileNumber, false), this);
+  }
+
+  /** Throws a CorruptionError unless the size, footer, index, properties and filter of an attached table are intact. */
+  checkMeta({ file: { fileNumber, sizeBytes } }: SharedTable): void {
+    const file = this.#fileOf(fileNumber);
+    checkTableSize(file.path, sizeBytes, file.size());
+    const { filterError } = this.#readMeta(file, fileNumber, true);
+    if (filterError !== undefined) throw filterError;
+  }
+
+  #readMeta(file: SyncFile, fileNumber: number, withFilter: boolean): TableMeta {
     const readRange = (offset: number, length: number): Uint8Array => {
       const bytes = new Uint8Array(length);
       read(file, bytes, offset);
       return bytes;
     };
-    const meta = parseTableMeta(this.#keyring, fileNumber, file.size(), readRange, false);
-    return new TableReader(meta, this);
+    return parseTableMeta(this.#keyring, fileNumber, file.size(), readRange, withFilter);
   }
 
   /** Adds a table that another thread has opened, and shares its index. */
-  attach({ path, file: { fileNumber, sizeBytes }, keyId, properties, index }: SharedTable): TableReader {
-    this.#paths.set(fileNumber, path);
+  attach(table: SharedTable): TableReader {
+    const { keyId, properties, index } = table;
+    const { fileNumber, sizeBytes } = table.file;
+    this.#attached.set(fileNumber, table);
     const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
     const meta = { fileNumber, cipher, sizeBytes, properties, index: new TableIndex(index) };
     return new TableReader({ ...meta, filter: new Uint8Array(0), filterError: undefined }, this);
@@ -104,7 +121,13 @@ export class SyncBlockSource implements BlockSource {
     const bytes = offsets[last + 1]! - start;
     if (last <= first || this.#roomUsed + bytes > this.#room.length) return;
     const stored = this.#room.subarray(this.#roomUsed, (this.#roomUsed += bytes));
-    read(this.#files.get(fileNumber) ?? this.#openFile(fileNumber), stored, start);
+    try {
+      read(this.#fileOf(fileNumber), stored, start);
+    } catch (error) {
+      // Reading the blocks one by one shows which block is damaged.
+      if (error instanceof CorruptionError) return;
+      throw error;
+    }
     const blocks = this.#ahead.get(fileNumber) ?? new Map<number, Uint8Array>();
     this.#ahead.set(fileNumber, blocks);
     for (let i = first; i <= last; i++) blocks.set(i, stored.subarray(offsets[i]! - start, offsets[i + 1]! - start));
@@ -116,9 +139,20 @@ export class SyncBlockSource implements BlockSource {
     this.#roomUsed = 0;
   }
 
-  getCached({ fileNumber, meta }: TableReader, index: number): Block {
+  getCached(reader: TableReader, index: number): Block {
+    try {
+      return this.#readBlock(reader, index);
+    } catch (error) {
+      const table = this.#attached.get(reader.fileNumber);
+      if (table === undefined || !(error instanceof CorruptionError)) throw error;
+      writeDamageNote(table.note, reader.fileNumber, index, damageOf(error).cause);
+      throw error.in(table.path);
+    }
+  }
+
+  #readBlock({ fileNumber, meta }: TableReader, index: number): Block {
     const { offset, sizeBytes } = meta.index.handle(index);
-    const file = this.#files.get(fileNumber) ?? this.#openFile(fileNumber);
+    const file = this.#fileOf(fileNumber);
     let stored = this.#ahead.get(fileNumber)?.get(index);
     if (stored === undefined) {
       stored = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
@@ -142,12 +176,22 @@ export class SyncBlockSource implements BlockSource {
     return copy;
   }
 
-  #openFile(fileNumber: number): SyncFile {
-    const path = this.#paths.get(fileNumber);
-    if (path === undefined) throw new AssertionFailure(`reading table ${fileNumber}, which is not open`);
-    const file = this.#disk.open(path, 'read');
-    this.#files.set(fileNumber, file);
-    return file;
+  #fileOf(fileNumber: number): SyncFile {
+    const file = this.#files.get(fileNumber);
+    if (file !== undefined) return file;
+    const table = this.#attached.get(fileNumber);
+    if (table === undefined) throw new AssertionFailure(`reading table ${fileNumber}, which is not open`);
+    return this.#openFile(table.path, fileNumber);
+  }
+
+  #openFile(path: string, fileNumber: number): SyncFile {
+    try {
+      const file = this.#disk.open(path, 'read');
+      this.#files.set(fileNumber, file);
+      return file;
+    } catch (error) {
+      throw asCorruption(error, path) ?? error;
+    }
   }
 
   load(table: TableReader, index: number, _kind: ReadKind, receiver: BlockReceiver): void {

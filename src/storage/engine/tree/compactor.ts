@@ -1,20 +1,26 @@
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { TableOptions } from '../../lsm/table/table-builder.js';
 import type { Compaction, CompactionLimits } from '../../lsm/compaction/picker.js';
+import { canRun, drainLevel0, pickAround, planRemoval } from '../../lsm/compaction/detours.js';
 import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
-import { backlogTables, deadTables, pickCompaction, pickFromLevel, planRewrite } from '../../lsm/compaction/picker.js';
+import { backlogTables, deadTables, mostOutputBytes, pickFromLevel, planRewrite } from '../../lsm/compaction/picker.js';
 import { rangesOf } from '../../lsm/compaction/older-rows.js';
 import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
+import type { Logger } from '../../../base/logger.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping, type Version } from '../../lsm/version/version.js';
 import { isOutOfSpace, type Disk } from '../../../ports/disk.js';
 import type { Executor } from '../../../ports/executor.js';
-import type { CompactionSliceInput, CompactionSliceOutput, InputTable } from '../jobs/compaction-slice.js';
+import { intactRuns } from '../damage/holes.js';
+import { isCorruption, newDamageNote, type DamageNote } from '../damage/read-errors.js';
+import type { TableDamage } from '../damage/table-damage.js';
+import type { CompactionSliceInput, CompactionSliceOutput } from '../jobs/compaction-slice.js';
 import type { EngineJobs } from '../jobs/jobs.js';
+import type { SharedTable } from '../jobs/sync-block-source.js';
 import { EngineClosing, isMoreSpace, type Retry } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
 import { makeTablesDurable } from './durable-tables.js';
@@ -29,6 +35,8 @@ import type { TreeView, VersionSet } from './version-set.js';
 const GARBAGE: GarbageLimits = { share: 0.25, age: 86_400_000 * REVISIONS_PER_MS };
 /** How often the compactor looks for space when a compaction found too little. */
 const SPACE_CHECK_MS = 1000;
+/** The pause after a compaction failed with `corruption`. The verification of the damaged table usually ends it. */
+const CORRUPTION_PAUSE_MS = 10_000;
 
 /** What one compaction has cost. */
 export interface CompactionWork {
@@ -67,8 +75,8 @@ export interface CompactorContext extends TreeContext {
   readonly threads: number;
   /** False: only `compactAll` compacts. */
   readonly automatic: boolean;
-  /** Called when an input is damaged. Compaction has stopped then. */
-  readonly onCorruption: (error: CairnError) => void;
+  readonly damage: TableDamage;
+  readonly logger: Logger;
 }
 
 /**
@@ -89,7 +97,7 @@ export class Compactor {
   #merging: Compaction | null = null;
   #running: Promise<void> | null = null;
   #wanted = false;
-  #fullWanted: ((shortage: CairnError | null) => void)[] = [];
+  #fullWanted: ((refusal: CairnError | null) => void)[] = [];
   #garbageWanted = false;
   #garbageWork: CompactionWork | null = null;
   /** The free space at which garbage collection last ran out of space, or -1. */
@@ -100,6 +108,8 @@ export class Compactor {
   /** The free space that was insufficient for the most urgent compaction, or -1. */
   #tooFewBytes = -1;
   #isWaiting = false;
+  /** True if the last automatic compaction failed with `corruption`. */
+  #hasMetCorruption = false;
   /** Urgent jobs have only one worker, so the slices of other subcompactions stay in the background. */
   #hasUrgentSlice = false;
   /** Never cleared: there are no compactions after a failure. */
@@ -116,6 +126,15 @@ export class Compactor {
   /** The error that stopped compaction, or null. */
   get failure(): Error | null {
     return this.#failure;
+  }
+
+  /** Whether damaged tables keep level 0 from being compacted. */
+  get isBlocked(): boolean {
+    const { versions, damage } = this.#context;
+    const { version } = versions.current;
+    return (
+      this.#hasMetCorruption || (version.levels[0]!.length > 0 && drainLevel0(version, damage.quarantined) === null)
+    );
   }
 
   /** There is not enough disk space for the whole of the most urgent compaction. */
@@ -185,13 +204,13 @@ export class Compactor {
 
   /**
    * Moves all data into the lowest level that has any, and drops everything that may be dropped.
-   * Rejects with `disk_full` when there is too little space. Resolves also when compaction has
-   * stopped after a failure.
+   * Rejects with `disk_full` when there is too little space, and with `corruption` at a damaged table. Resolves also when
+   * compaction has stopped after a failure.
    */
   compactAll(): Promise<void> {
     if (this.#failure !== null) return Promise.resolve();
     const done = new Promise<void>((resolve, reject) => {
-      this.#fullWanted.push((shortage) => (shortage === null ? resolve() : reject(shortage)));
+      this.#fullWanted.push((refusal) => (refusal === null ? resolve() : reject(refusal)));
     });
     this.wake();
     return done;
@@ -236,14 +255,15 @@ export class Compactor {
         if (!this.#wanted || this.#failure !== null || this.#context.retry.closing) break;
         this.#wanted = false;
         const waiters = this.#fullWanted.splice(0);
-        let shortage: CairnError | null = null;
+        let refusal: CairnError | null = null;
         try {
           if (waiters.length > 0) await this.#compactAll();
         } catch (cause) {
-          if (!isOutOfSpace(cause)) throw cause;
-          shortage = new CairnError('disk_full', 'no space left to write all tables again', { cause });
+          if (isCorruption(cause)) refusal = cause;
+          else if (!isOutOfSpace(cause)) throw cause;
+          else refusal = new CairnError('disk_full', 'no space left to write all tables again', { cause });
         } finally {
-          for (const done of waiters) done(shortage);
+          for (const done of waiters) done(refusal);
         }
         if (this.#context.automatic) await this.#compactWhereNeeded();
       }
@@ -263,30 +283,34 @@ export class Compactor {
     for (let work = this.#others.shift(); work !== undefined; work = this.#others.shift()) await work();
   }
 
-  /**
-   * A damaged table stops compaction but not the process. All other keys remain readable and writable, and a restart
-   * would only hit the same table again. The levels grow until writes are rejected.
-   */
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(String(error));
-    // Compares the code, because an error from a worker has lost its class.
-    if (error instanceof CairnError && error.code === 'corruption') this.#context.onCorruption(error);
-    else this.#context.onError(error);
+    this.#context.onError(error);
   }
 
   async #compactWhereNeeded(): Promise<void> {
-    const { retry, disk, tablesDirectory } = this.#context;
+    const { retry, disk, tablesDirectory, logger } = this.#context;
     while (!retry.closing && this.#fullWanted.length === 0) {
       await this.#letOthers();
       await this.#dropDeadTables();
       const needed = await this.#pick();
       const compaction = needed ?? this.#pickGarbage();
-      if (compaction === null) return;
+      if (compaction === null) {
+        this.#hasMetCorruption = false;
+        return;
+      }
       try {
         const work = await this.#compact(compaction);
         if (needed === null) this.#garbageWork = work;
         this.#tooFewBytesForGarbage = -1;
+        this.#hasMetCorruption = false;
       } catch (error) {
+        if (isCorruption(error)) {
+          if (!this.#hasMetCorruption) logger.warn({ error: error.message }, 'a compaction could not read a table');
+          this.#hasMetCorruption = true;
+          this.#lookAgain(CORRUPTION_PAUSE_MS);
+          return;
+        }
         if (!isOutOfSpace(error)) throw error;
         this.#tooFewBytes = await disk.freeBytes(tablesDirectory);
         if (needed === null) this.#tooFewBytesForGarbage = this.#tooFewBytes;
@@ -302,11 +326,14 @@ export class Compactor {
    * urgent one anyway, because much of its inputs may be garbage.
    */
   async #pick(): Promise<Compaction | null> {
-    const { versions, limits, flushSpaceBytes, disk, tablesDirectory } = this.#context;
+    const { versions, limits, damage, flushSpaceBytes, disk, tablesDirectory } = this.#context;
     const freeBytes = await disk.freeBytes(tablesDirectory);
     const { version } = versions.current;
-    const urgent = pickCompaction(version, limits);
-    const fitting = pickCompaction(version, limits, Math.max(0, freeBytes - flushSpaceBytes));
+    const spaceBytes = Math.max(0, freeBytes - flushSpaceBytes);
+    const removal = this.#pickRemoval(spaceBytes);
+    if (removal !== null) return removal;
+    const urgent = pickAround(version, limits, damage.quarantined);
+    const fitting = pickAround(version, limits, damage.quarantined, spaceBytes);
     this.#isShortOfSpace = fitting?.level !== urgent?.level || fitting?.inputs.length !== urgent?.inputs.length;
     if (!this.#isShortOfSpace) this.#tooFewBytes = -1;
     if (fitting !== null || urgent === null) return fitting;
@@ -315,10 +342,21 @@ export class Compactor {
     return null;
   }
 
-  #lookAgain(): void {
+  /** A step towards rewriting a damaged table whose holes no live replica needs. */
+  #pickRemoval(spaceBytes: number): Compaction | null {
+    const { versions, damage } = this.#context;
+    for (const { fileNumber } of damage.tables) {
+      if (damage.quarantined.has(fileNumber)) continue;
+      const step = planRemoval(versions.current.version, fileNumber, damage.quarantined);
+      if (step !== null && mostOutputBytes(step) < spaceBytes) return step;
+    }
+    return null;
+  }
+
+  #lookAgain(delayMs = SPACE_CHECK_MS): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
-    void this.#context.retry.sleep(SPACE_CHECK_MS).then(() => {
+    void this.#context.retry.sleep(delayMs).then(() => {
       this.#isWaiting = false;
       this.wake();
     });
@@ -335,7 +373,8 @@ export class Compactor {
   #garbageAt(floor: Revision): Compaction | null {
     const { version, levels } = this.#context.versions.current;
     const readers = new Map(levels.flat().map(({ file, reader }) => [file.fileNumber, reader]));
-    return pickGarbage(version, (table) => readers.get(table.fileNumber)!.meta.properties, floor, GARBAGE);
+    const { quarantined } = this.#context.damage;
+    return pickGarbage(version, (table) => readers.get(table.fileNumber)!.meta.properties, floor, GARBAGE, quarantined);
   }
 
   async #compactAll(): Promise<void> {
@@ -374,6 +413,9 @@ export class Compactor {
   }
 
   async #compact(compaction: Compaction): Promise<CompactionWork> {
+    if (!canRun(compaction, this.#context.damage.quarantined)) {
+      throw new CairnError('corruption', 'cannot compact a damaged table until its replicas are repaired');
+    }
     this.compactions++;
     if (compaction.trivialMove) {
       await this.#install(compaction, compaction.inputs, []);
@@ -417,12 +459,16 @@ export class Compactor {
 
   /** Adds the new tables to `written` in row order. Rejects only when all workers have ended, so no file is missed. */
   async #merge(view: TreeView, compaction: Compaction, written: TableFile[]): Promise<void> {
+    const { damage } = this.#context;
     const failures: unknown[] = [];
     const mergePart = async (part: Subcompaction): Promise<void> => {
-      const base = this.#sliceBase(view, part);
+      const note = newDamageNote();
+      const base = this.#sliceBase(view, part, note);
       let resumeAfter = part.after;
       do {
-        const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter);
+        const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter).finally(() =>
+          damage.takeNote(note),
+        );
         if (output.table !== null) written.push(output.table);
         resumeAfter = output.resumeAfter;
       } while (resumeAfter !== null && failures.length === 0);
@@ -455,23 +501,31 @@ export class Compactor {
     return retry.run('compaction slice', slice, 'fail');
   }
 
-  #sliceBase(view: TreeView, compaction: Subcompaction): SliceBase {
-    const { store, table, targetTableBytes } = this.#context;
+  #sliceBase(view: TreeView, compaction: Subcompaction, note: DamageNote): SliceBase {
+    const { store, damage, table, targetTableBytes } = this.#context;
     const { version } = view;
     const inputs = [...compaction.inputs, ...compaction.outputInputs];
     const smallest = inputs.map((table) => table.smallestRow).reduce((a, b) => (compareBytes(a, b) <= 0 ? a : b));
     const largest = inputs.map((table) => table.largestRow).reduce((a, b) => (compareBytes(a, b) >= 0 ? a : b));
     const openTables = new Map(view.levels.flat().map((open) => [open.file.fileNumber, open]));
-    const share = ({ fileNumber }: TableFile): InputTable =>
-      shareTable(openTables.get(fileNumber)!, store.path(fileNumber));
+    const share = ({ fileNumber }: TableFile): SharedTable =>
+      shareTable(openTables.get(fileNumber)!, store.path(fileNumber), note);
+    const isWhole = ({ fileNumber }: TableFile): boolean => damage.deadHoles(fileNumber).length === 0;
+    // Each run of blocks between the holes of a table is merged like a table of its own.
+    const shareRuns = (file: TableFile): SharedTable[] => {
+      const { index } = openTables.get(file.fileNumber)!.reader.meta;
+      return intactRuns(index, damage.deadHoles(file.fileNumber)).map((run) => ({ ...share(file), index: run.arrays }));
+    };
+    const runs = inputs.filter((file) => !isWhole(file)).flatMap(shareRuns);
+    const level0 = compaction.level === 0 ? compaction.inputs.filter(isWhole).map(share) : [];
     const levels = compaction.level === 0 ? [compaction.outputInputs] : [compaction.inputs, compaction.outputInputs];
     const olderRows = [];
     for (let level = compaction.outputLevel + 1; level < MAX_LEVELS; level++) {
       olderRows.push(rangesOf(overlapping(version.levels[level]!, smallest, largest)));
     }
     return {
-      overlapping: compaction.level === 0 ? compaction.inputs.map(share) : [],
-      sorted: levels.filter((tables) => tables.length > 0).map((tables) => tables.map(share)),
+      overlapping: [...level0, ...runs],
+      sorted: levels.map((tables) => tables.filter(isWhole).map(share)).filter((tables) => tables.length > 0),
       lastRow: compaction.lastRow,
       targetBytes: compaction.targetBytes ?? targetTableBytes,
       table,

@@ -7,19 +7,20 @@
  * set of old tables only shrinks.
  */
 import { isOutOfSpace } from '../../../ports/disk.js';
-import { CairnError } from '../../../base/errors.js';
 import type { KeyId } from '../../../base/key-id.js';
 import type { Logger } from '../../../base/logger.js';
 import { bugPlanted } from '../../../base/mutations.js';
+import { canRun } from '../../lsm/compaction/detours.js';
 import { pickForLevel0, planRewrite, type Compaction } from '../../lsm/compaction/picker.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
+import { isCorruption } from '../damage/read-errors.js';
 import type { Manifest } from '../manifest/manifest.js';
 import { EngineClosing } from '../retry.js';
 import type { Compactor, CompactorContext } from './compactor.js';
 
 export interface KeyRewriteContext extends Pick<
   CompactorContext,
-  'versions' | 'store' | 'disk' | 'retry' | 'tablesDirectory' | 'urgentLevel0Tables' | 'flushSpaceBytes'
+  'versions' | 'store' | 'damage' | 'disk' | 'retry' | 'tablesDirectory' | 'urgentLevel0Tables' | 'flushSpaceBytes'
 > {
   readonly writingId: KeyId;
   readonly manifest: Pick<Manifest, 'oldKeyBytes'>;
@@ -31,14 +32,15 @@ export class KeyRewrite {
   readonly #context: KeyRewriteContext;
   /** The sizes of the old tables whose files exist, by number. Some are only pinned by readers. */
   readonly #old = new Map<number, number>();
-  /** The input tables of steps that failed because of corruption. */
-  readonly #skipped = new Set<number>();
   #isShortOfSpace = false;
 
   constructor(context: KeyRewriteContext) {
     this.#context = context;
-    for (const { file, reader } of context.versions.current.levels.flat()) {
-      if (reader.keyId !== context.writingId) this.#old.set(file.fileNumber, file.sizeBytes);
+    const { versions, store, writingId } = context;
+    for (const { file, reader } of versions.current.levels.flat()) {
+      // A lost table may use any key, and may become readable again.
+      const isOld = store.lostTables.has(file.fileNumber) ? store.keys.keys.length > 0 : reader.keyId !== writingId;
+      if (isOld) this.#old.set(file.fileNumber, file.sizeBytes);
     }
   }
 
@@ -76,15 +78,11 @@ export class KeyRewrite {
 
   /** False if there is nothing to do for now. */
   async #step(): Promise<boolean> {
-    const { compactor, retry, versions, logger } = this.#context;
+    const { compactor, retry, versions, damage } = this.#context;
     if (retry.closing || !versions.current.version.levels.flat().some((table) => this.#isDue(table))) return false;
-    let inputs: readonly TableFile[] = [];
+    const { foundCount } = damage;
     try {
-      const hasRun = await compactor.runPlanned(async () => {
-        const compaction = await this.#plan();
-        inputs = compaction?.inputs ?? [];
-        return compaction;
-      });
+      const hasRun = await compactor.runPlanned(() => this.#plan());
       if (hasRun) this.#isShortOfSpace = false;
       return hasRun;
     } catch (error) {
@@ -93,12 +91,9 @@ export class KeyRewrite {
         this.#waitForSpace();
         return false;
       }
-      // Compares the code, because an error from a worker has lost its class.
-      if (!(error instanceof CairnError && error.code === 'corruption') || inputs.length === 0) throw error;
-      // Ordinary compactions go on. They may never need this table, and without them writes would stop.
-      for (const { fileNumber } of inputs) this.#skipped.add(fileNumber);
-      logger.error({ error: error.message }, 'a table is damaged and keeps its old key: replace this node');
-      return true;
+      if (!isCorruption(error)) throw error;
+      // The next step avoids a table that was quarantined.
+      return damage.foundCount > foundCount && damage.quarantined.size > 0;
     }
   }
 
@@ -122,7 +117,7 @@ export class KeyRewrite {
     const { version } = this.#context.versions.current;
     // Level 0 is ordered by file number, so its tables cannot be rewritten within that level.
     const down = version.levels[0]!.some((table) => this.#isDue(table)) ? pickForLevel0(version, spaceBytes) : null;
-    if (down !== null && !down.inputs.some(({ fileNumber }) => this.#skipped.has(fileNumber))) return down;
+    if (down !== null && canRun(down, this.#context.damage.quarantined)) return down;
     for (let level = 1; level < version.levels.length; level++) {
       const table = version.levels[level]!.find((each) => this.#isDue(each) && each.sizeBytes <= spaceBytes);
       // Produce exactly one table. Envelopes add bytes, so the usual target size would split off a tiny second table.
@@ -132,7 +127,7 @@ export class KeyRewrite {
   }
 
   #isDue({ fileNumber }: TableFile): boolean {
-    return this.#old.has(fileNumber) && !this.#skipped.has(fileNumber);
+    return this.#old.has(fileNumber) && !this.#context.damage.quarantined.has(fileNumber);
   }
 
   async #spaceBytes(): Promise<number> {

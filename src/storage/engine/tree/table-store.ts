@@ -1,16 +1,17 @@
 import { AssertionFailure } from '../../../base/assert.js';
 import { CorruptionError } from '../../../base/errors.js';
-import { SILENT_LOGGER, type Logger } from '../../../base/logger.js';
 import type { Revision } from '../../../base/times.js';
 import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
 import type { Block, ReadKind } from '../../lsm/table/block.js';
-import { footerRange, metaRanges, parseMeta } from '../../lsm/table/table-meta.js';
+import { footerRange, metaRanges, parseMeta, type TableMeta } from '../../lsm/table/table-meta.js';
 import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
-import type { Disk } from '../../../ports/disk.js';
+import type { Disk, DiskFile } from '../../../ports/disk.js';
 import type { BlockCache } from '../cache/block-cache.js';
 import { readRange, type BlockLoader, type LoadableTable } from '../block-reader/block-loader.js';
 import type { BlockReader, SearchWaiter } from '../block-reader/block-reader.js';
+import { lostTableReader } from '../damage/lost-table.js';
+import { asCorruption, checkTableSize } from '../damage/read-errors.js';
 import { tableName } from './table-name.js';
 
 /** A table of the tree: its description in the manifest, and its open file. */
@@ -24,14 +25,16 @@ const READAHEAD_CACHE_SHARE = 1 / 8;
 
 /** The open tables of the main thread. Reads their blocks and adds them to the cache. */
 export class TableStore implements BlockSource {
+  /** Called when a block cannot be read, before the read fails. */
+  onDamage: (fileNumber: number, block: number, error: CorruptionError) => void = () => {};
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #keyring: Keyring;
   readonly #cache: BlockCache;
   readonly #loader: BlockLoader;
   readonly #reader: BlockReader | null;
-  readonly #log: Logger;
   readonly #handles = new Map<number, LoadableTable>();
+  readonly #lost = new Map<number, CorruptionError>();
 
   /** `reader`: the block reader's thread, if there is one. */
   constructor(
@@ -41,7 +44,6 @@ export class TableStore implements BlockSource {
     cache: BlockCache,
     loader: BlockLoader,
     reader: BlockReader | null = null,
-    log: Logger = SILENT_LOGGER,
   ) {
     this.#disk = disk;
     this.#directory = directory;
@@ -49,7 +51,6 @@ export class TableStore implements BlockSource {
     this.#cache = cache;
     this.#loader = loader;
     this.#reader = reader;
-    this.#log = log;
   }
 
   /** Every job that reads or writes a table needs them. */
@@ -57,39 +58,72 @@ export class TableStore implements BlockSource {
     return this.#keyring.keys;
   }
 
+  /** The tables of the tree that could not be opened, by number. */
+  get lostTables(): ReadonlyMap<number, CorruptionError> {
+    return this.#lost;
+  }
+
   path(fileNumber: number): string {
     return `${this.#directory}/${tableName(fileNumber)}`;
   }
 
   /**
-   * Opens a complete and durable table. CorruptionError when it does not have the size in `table`,
-   * and `configuration` when its key is missing.
+   * Opens a complete and durable table. Rejects with a CorruptionError if the file is missing or damaged, and with
+   * `configuration` if its key is missing.
    */
   async open(table: TableFile): Promise<OpenTable> {
-    const { fileNumber, sizeBytes } = table;
+    const { fileNumber } = table;
     if (this.#handles.has(fileNumber)) throw new AssertionFailure(`table ${fileNumber} is open already`);
-    const file = await this.#disk.open(this.path(fileNumber), 'read');
+    let file: DiskFile | undefined;
     try {
-      const found = await file.size();
-      if (found !== sizeBytes) throw new CorruptionError(file.path, `${sizeBytes} bytes`, `${found}`);
-      const footerBytes = await readRange(file, footerRange(fileNumber, sizeBytes));
-      const ranges = metaRanges(fileNumber, sizeBytes, footerBytes);
-      const indexBytes = await readRange(file, ranges.index);
-      const filterBytes = await readRange(file, ranges.filter);
-      const meta = parseMeta(this.#keyring, fileNumber, sizeBytes, footerBytes, indexBytes, filterBytes);
-      const reader = new TableReader(meta, this);
-      if (meta.filterError !== undefined) {
-        // No data is lost, but the operator must know that the disk corrupts data (rule corruption-is-detected).
-        const what = 'the filter of a table is damaged: reads search the table until a compaction replaces it';
-        this.#log.warn({ file: file.path, error: meta.filterError.message }, what);
-      }
+      file = await this.#disk.open(this.path(fileNumber), 'read');
+      const reader = new TableReader(await this.#readMeta(file, table), this);
+      const onDamage = (block: number, error: CorruptionError): void => this.onDamage(fileNumber, block, error);
       this.#cache.addFile(fileNumber, reader.blockCount);
-      this.#handles.set(fileNumber, { file, reader, loads: new Map(), expectedBytes: 0, isClosed: false });
+      this.#handles.set(fileNumber, { file, reader, loads: new Map(), expectedBytes: 0, isClosed: false, onDamage });
+      this.#lost.delete(fileNumber);
       return { file: table, reader };
     } catch (error) {
-      await file.close();
-      throw error instanceof CorruptionError ? error.in(file.path) : error;
+      await file?.close();
+      throw asCorruption(error, this.path(fileNumber)) ?? error;
     }
+  }
+
+  /** Like `open`, but a damaged table is added to `lostTables`, and gets a reader whose reads fail. */
+  async openOrMarkLost(table: TableFile): Promise<OpenTable> {
+    try {
+      return await this.open(table);
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error;
+      this.#lost.set(table.fileNumber, error);
+      return { file: table, reader: lostTableReader(table, error) };
+    }
+  }
+
+  /** Opens the file by its name again, because an operator may have replaced a damaged file with a good copy. */
+  async reopenFile(reader: TableReader): Promise<void> {
+    const table = this.#tableOf(reader);
+    let unused = await this.#disk.open(table.file.path, 'read');
+    // Running loads need the former file. If that file is damaged, the next failed read leads here again.
+    if (table.loads.size === 0) [table.file, unused] = [unused, table.file];
+    this.#reader?.forget(reader.fileNumber);
+    await unused.close();
+  }
+
+  async #readMeta(file: DiskFile, { fileNumber, sizeBytes }: TableFile): Promise<TableMeta> {
+    checkTableSize(file.path, sizeBytes, await file.size());
+    const footerBytes = await readRange(file, footerRange(fileNumber, sizeBytes));
+    const ranges = metaRanges(fileNumber, sizeBytes, footerBytes);
+    const indexBytes = await readRange(file, ranges.index);
+    let filterBytes: Uint8Array;
+    try {
+      filterBytes = await readRange(file, ranges.filter);
+    } catch (error) {
+      const filterError = asCorruption(error, file.path);
+      if (filterError === null) throw error;
+      return { ...parseMeta(this.#keyring, fileNumber, sizeBytes, footerBytes, indexBytes), filterError };
+    }
+    return parseMeta(this.#keyring, fileNumber, sizeBytes, footerBytes, indexBytes, filterBytes);
   }
 
   getCached({ fileNumber }: TableReader, block: number, kind: ReadKind): Block | undefined {
@@ -114,10 +148,10 @@ export class TableStore implements BlockSource {
   /**
    * Has the block reader's thread search a block for the newest version of `row` at or below
    * `revision`. False when the caller must load the block instead: it should enter the cache,
-   * somebody is loading it already, or the thread is busy or gone.
+   * somebody is loading it already, the thread is busy or gone, or the table is lost.
    */
   search(reader: TableReader, block: number, row: Uint8Array, revision: Revision, waiter: SearchWaiter): boolean {
-    if (this.#reader === null || this.#loader.prefersDisk) return false;
+    if (this.#reader === null || this.#loader.prefersDisk || reader.source !== this) return false;
     const { loads } = this.#tableOf(reader);
     if ((loads.size > 0 && loads.has(block)) || this.#cache.wants(reader.fileNumber, block)) return false;
     return this.#reader.search(reader, reader.meta.index.handle(block), row, revision, waiter);
@@ -125,6 +159,7 @@ export class TableStore implements BlockSource {
 
   /** Closes a table that nobody reads any more. */
   async close(fileNumber: number): Promise<void> {
+    if (this.#lost.delete(fileNumber)) return;
     const table = this.#handles.get(fileNumber);
     if (table === undefined) throw new AssertionFailure(`closing table ${fileNumber}, which is not open`);
     this.#handles.delete(fileNumber);

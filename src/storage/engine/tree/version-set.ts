@@ -28,6 +28,8 @@ interface CountedView extends TreeView {
  * Commits run one after the other.
  */
 export class VersionSet {
+  /** Called in the turn in which a commit makes a new version current. */
+  onInstalled: () => void = () => {};
   readonly #manifest: Manifest;
   readonly #store: TableStore;
   readonly #retry: Retry;
@@ -97,9 +99,15 @@ export class VersionSet {
       failpoint('engine-manifest-written');
       this.#install(next, tables);
       installed();
+      this.onInstalled();
     });
     this.#commits = commit.catch(() => {});
     return commit;
+  }
+
+  /** Gives a table of the current version another reader. Pinned views keep the former reader. */
+  replaceReader(table: OpenTable): void {
+    this.#install(this.#current.version, [table]);
   }
 
   /** Resolves when all running commits and removals have ended. */
@@ -120,8 +128,7 @@ export class VersionSet {
   }
 
   #install(version: Version, added: readonly OpenTable[]): void {
-    const tables = new Map(added.map((table) => [table.file.fileNumber, table]));
-    for (const level of this.#current.levels) for (const table of level) tables.set(table.file.fileNumber, table);
+    const tables = new Map([...this.#current.levels.flat(), ...added].map((table) => [table.file.fileNumber, table]));
     const old = this.#current;
     this.#current = this.#makeView(version, tables);
     this.unpin(old);

@@ -2,6 +2,7 @@ import type { Revision } from '../../../base/times.js';
 import type { TableProperties } from '../table/properties.js';
 import { tablesOverlap, type TableFile } from '../version/table-file.js';
 import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';
+import { canRun } from './detours.js';
 import { pickFromLevel, planDown, planRewrite, type Compaction } from './picker.js';
 
 type Garbage = Pick<
@@ -33,8 +34,9 @@ export function pickGarbage(
   garbageOf: (table: TableFile) => Garbage,
   floor: Revision,
   limits: GarbageLimits,
+  quarantined: ReadonlySet<number> = new Set(),
 ): Compaction | null {
-  let best: { level: number; table: TableFile; earliest: Revision } | null = null;
+  let best: { compaction: Compaction; earliest: Revision } | null = null;
   for (const [level, tables] of version.levels.entries()) {
     for (const table of tables) {
       const garbage = garbageOf(table);
@@ -43,11 +45,14 @@ export function pickGarbage(
       const isWorthIt =
         holdsGarbage(table, garbage, floor, limits) ||
         mayHideGarbage(table, garbage, olderTables(version, level, table).map(garbageOf), floor, limits);
-      if (isWorthIt) best = { level, table, earliest };
+      const compaction = isWorthIt ? planCollection(version, level, table) : null;
+      if (compaction !== null && canRun(compaction, quarantined)) best = { compaction, earliest };
     }
   }
-  if (best === null) return null;
-  const { level, table } = best;
+  return best?.compaction ?? null;
+}
+
+function planCollection(version: Version, level: number, table: TableFile): Compaction | null {
   // The tables of level 0 overlap, so they can only move down together.
   if (level === 0) return pickFromLevel(version, 0);
   return olderTables(version, level, table).length > 0 ? planDown(version, level, table) : planRewrite(level, table);

@@ -73,7 +73,7 @@ function makeRoom(version: Version, spaceBytes: number): Compaction | null {
 }
 
 /** The output is as large as the inputs when nothing in them is garbage. */
-function mostOutputBytes({ inputs, outputInputs, trivialMove }: Compaction): number {
+export function mostOutputBytes({ inputs, outputInputs, trivialMove }: Compaction): number {
   return trivialMove ? 0 : totalBytes(inputs) + totalBytes(outputInputs);
 }
 
@@ -161,7 +161,8 @@ function planOldest(version: Version, spaceBytes: number): Compaction | null {
   return null;
 }
 
-function planLevel(version: Version, level: number, inputs: readonly TableFile[]): Compaction {
+/** Plans moving adjacent tables, or the oldest tables of level 0, to the next level. */
+export function planLevel(version: Version, level: number, inputs: readonly TableFile[]): Compaction {
   return plan(version, level, level + 1, inputs);
 }
 

@@ -5,7 +5,7 @@ import { varintBytes, VarintReader, writeVarint } from '../../../encoding/codec/
 import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES } from '../row-key.js';
 
 /** What a table's filter contains. Releases up to 0.2.0 add no index prefixes (index-prefixes.ts). */
-const ROWS_ONLY = 0;
+export const ROWS_ONLY = 0;
 export const ROWS_AND_INDEX_PREFIXES = 1;
 
 /** The statistics in a table's properties block. */

@@ -134,8 +134,22 @@ export class TableIndex {
     }
     const kept = new Uint8Array(new SharedArrayBuffer(keysEnd));
     kept.set(keys.subarray(0, keysEnd));
-    const separators = { keys: kept, keyEnds, revisions };
+    return TableIndex.of({ keys: kept, keyEnds, revisions }, offsets);
+  }
+
+  static of(separators: Separators, offsets: Float64Array): TableIndex {
     return new TableIndex({ separators, groups: groupSeparators(separators), offsets });
+  }
+
+  /** An index of only the blocks in [start, end). */
+  slice(start: number, end: number): TableIndex {
+    const keysStart = start === 0 ? 0 : this.#keyEnds[start - 1]!;
+    const separators = {
+      keys: this.#keys.subarray(keysStart, this.#keyEnds[end - 1]),
+      keyEnds: this.#keyEnds.subarray(start, end).map((keyEnd) => keyEnd - keysStart),
+      revisions: this.arrays.separators.revisions.subarray(start, end),
+    };
+    return TableIndex.of(separators, this.#offsets.subarray(start, end + 1));
   }
 
   /** The approximate memory use. */
