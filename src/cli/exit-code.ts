@@ -27,6 +27,7 @@ export const EXIT_CODES = {
   conflict: 4,
   auth: 5,
   unavailable: 6,
+  damaged: 7,
   lockLost: 125,
 } as const;
 

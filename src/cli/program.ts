@@ -156,6 +156,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/backup/backup-command.js')).defineBackup,
   },
   {
+    usage: 'salvage <target>',
+    summary: 'write a backup from the data directories of stopped nodes',
+    load: async () => (await import('./commands/backup/salvage-command.js')).defineSalvage,
+  },
+  {
     usage: 'txn [file]',
     summary: 'compare keys, then change several of them in one atomic step',
     load: async () => (await import('./commands/data/txn-command.js')).defineTxn,
@@ -285,7 +290,7 @@ keeps several clusters. CAIRN_ENDPOINTS, CAIRN_HTTP and CAIRN_MANAGEMENT name si
 --token-file, or in the context. Data goes to standard output, messages to standard error.
 
 Exit codes: 0 done, 1 error, 2 wrong usage, 3 not found, 4 condition failed, 5 not allowed,
-6 unavailable.
+6 unavailable, 7 data is damaged or lost.
 
 Examples:
   cairn serve                                     a node with its data in ./data

@@ -1,5 +1,5 @@
 import { CorruptionError } from '../base/errors.js';
-import type { Disk, DiskFile, SyncDisk, SyncFile } from './disk.js';
+import { DiskError, type Disk, type DiskFile, type SyncDisk, type SyncFile } from './disk.js';
 
 /*
  * A single read or write call may move fewer bytes than asked (rule io-errors-are-errors). The
@@ -21,6 +21,39 @@ export function readFullySync(file: SyncFile, target: Uint8Array, offset: number
 export function readExactlySync(file: SyncFile, target: Uint8Array, offset: number): void {
   const count = readFullySync(file, target, offset);
   if (count !== target.length) throw endOfFile(file.path, target.length, offset, count);
+}
+
+export const SECTOR_BYTES = 4096;
+
+export interface SectorsRead {
+  readonly length: number;
+  /** The last unreadable sector. */
+  readonly failure: { readonly offset: number; readonly error: DiskError } | null;
+}
+
+/** Reads a file from its start, and fills the sectors that fail with EIO with zeros. */
+export function readSectorsSync(file: SyncFile, target: Uint8Array): SectorsRead {
+  try {
+    return { length: readFullySync(file, target, 0), failure: null };
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+  }
+  let failure: SectorsRead['failure'] = null;
+  for (let offset = 0; offset < target.length; offset += SECTOR_BYTES) {
+    const sector = target.subarray(offset, offset + SECTOR_BYTES);
+    try {
+      readFullySync(file, sector, offset);
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      sector.fill(0);
+      failure = { offset, error };
+    }
+  }
+  return { length: target.length, failure };
+}
+
+function isUnreadable(error: unknown): error is DiskError {
+  return error instanceof DiskError && error.code === 'EIO';
 }
 
 export function writeFullySync(file: SyncFile, source: Uint8Array, offset: number): void {

@@ -34,7 +34,9 @@ export class DataDirectoryLock {
     }
     try {
       if (!tryLock(descriptor)) {
-        throw new CairnError('configuration', `data directory ${directory} is in use by ${holderOf(descriptor)}`);
+        // Readers do not write their process id.
+        const holder = tryLock(descriptor, { shared: true }) ? '`cairn salvage`' : holderOf(descriptor);
+        throw new CairnError('configuration', `data directory ${directory} is in use by ${holder}`);
       }
       fs.ftruncateSync(descriptor, 0);
       fs.writeSync(descriptor, `${process.pid}\n`, 0);
@@ -44,6 +46,24 @@ export class DataDirectoryLock {
       if (error instanceof CairnError) throw error;
       const { message } = error as Error;
       throw new CairnError('configuration', `${file} can't be locked: ${message}`, { cause: error });
+    }
+  }
+
+  /**
+   * Takes a shared lock, which keeps a node from starting. It writes nothing, so it works on a read-only mount. Returns
+   * null for a directory without a lock file. Throws `configuration` if a node is running.
+   */
+  static acquireForReading(directory: string): DataDirectoryLock | null {
+    const file = path.join(directory, LOCK_FILE);
+    if (!fs.existsSync(file)) return null;
+    const lock = new DataDirectoryLock(fs.openSync(file, 'r'));
+    try {
+      if (tryLock(lock.#descriptor, { shared: true })) return lock;
+      const problem = `data directory ${directory} is in use by ${holderOf(lock.#descriptor)}`;
+      throw new CairnError('configuration', `${problem}; stop that node first`);
+    } catch (error) {
+      lock.release();
+      throw error;
     }
   }
 

@@ -1,11 +1,25 @@
+// At startup, an invalid record in the log has one of two causes, and they need opposite handling. A *torn tail* is the
+// last write before a crash. Nothing in it was acknowledged, so recovery discards it. *Damage* is an invalid record
+// that was once durable. It may contain acknowledged entries or a vote, so it must not count as never written.
+//
+// Each record states the offset below which its segment was durable, and each segment header states where the previous
+// segment ends. An invalid record below such an offset is damage (rule torn-tail-or-corruption). If other nodes have the
+// entries, recovery skips the damage, and tells its sink what was lost: each record summarizes the record before it.
+// Otherwise recovery fails. FORMAT.md lists all cases.
+//
+// These invariants hold:
+// - The sink receives items in the order in which they were written, and hears of a loss before any later item.
+// - Recovery fails if a lost vote cannot be reconstructed, because the node could vote twice in one term.
+// - A missing key or a wrong authentication tag is never repairable damage (rule wrong-key-is-not-damage).
+// - Recovery changes no file. start.ts discards the torn tail, and rewrites the records that no later record confirms.
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError, CorruptionError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { formatsText, readsFormat } from '../../base/versions.js';
 import type { FileCipher } from '../../encoding/codec/cipher.js';
 import { Keyring } from '../../encoding/codec/keyring.js';
-import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
-import { readFullySync } from '../../ports/file-io.js';
+import type { SyncDisk } from '../../ports/disk.js';
+import { readFullySync, readSectorsSync, SECTOR_BYTES } from '../../ports/file-io.js';
 import { segmentPath } from './file-names.js';
 import {
   alignUp,
@@ -146,17 +160,6 @@ export function recoverSegments(
   return recovery.result();
 }
 
-const SECTOR_BYTES = 4096;
-
-interface ReadFailure {
-  readonly offset: number;
-  readonly error: DiskError;
-}
-
-function isUnreadable(error: unknown): error is DiskError {
-  return error instanceof DiskError && error.code === 'EIO';
-}
-
 class Recovery {
   readonly #disk: SyncDisk;
   readonly #directory: string;
@@ -252,7 +255,9 @@ class Recovery {
       const size = file.size();
       if (this.#buffer.length < size) this.#buffer = new Uint8Array(size);
       const bytes = this.#buffer;
-      const { length, failure } = this.#read(file, bytes.subarray(0, size));
+      const { length, failure } = readSectorsSync(file, bytes.subarray(0, size));
+      // Unreadable sectors count as damage, which only other nodes can repair.
+      if (failure !== null && !this.#isRepairable) throw failure.error;
       const header = this.#checkHeader(path, number, bytes, length);
       this.#cipher = segmentCipher(this.#keyring, number, header.keyId);
       this.#takeBound(header.clockBound, true);
@@ -297,30 +302,6 @@ class Recovery {
     } finally {
       file.close();
     }
-  }
-
-  /**
-   * Reads the file and returns its length. If the log is repairable, unreadable sectors are zeroed and count as damage.
-   * `failure` describes the last such sector.
-   */
-  #read(file: SyncFile, bytes: Uint8Array): { readonly length: number; readonly failure: ReadFailure | null } {
-    try {
-      return { length: readFullySync(file, bytes, 0), failure: null };
-    } catch (error) {
-      if (!this.#isRepairable || !isUnreadable(error)) throw error;
-    }
-    let failure: ReadFailure | null = null;
-    for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
-      const sector = bytes.subarray(offset, offset + SECTOR_BYTES);
-      try {
-        readFullySync(file, sector, offset);
-      } catch (error) {
-        if (!isUnreadable(error)) throw error;
-        sector.fill(0);
-        failure = { offset, error };
-      }
-    }
-    return { length: bytes.length, failure };
   }
 
   #checkHeader(path: string, number: number, bytes: Uint8Array, length: number): SegmentHeader {

@@ -11,7 +11,7 @@ import type { Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { everyWhenIdle, singletonJob, type JobRun, type SingletonJob } from '../../replication/cluster/jobs.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import type { Setting, Settings } from '../../replication/cluster/settings.js';
+import type { Setting, Settings, Versioned } from '../../replication/cluster/settings.js';
 import type { Timer } from '../../ports/clock.js';
 import { randomHex } from '../../ports/random.js';
 import type { Consumer, Consumers } from '../../database/watch/consumer.js';
@@ -298,7 +298,11 @@ export class Backups {
  * The text of a backup's settings file (FORMAT.md). It has every setting that does not opt out:
  * in members of its own, or else as a whole under `others`.
  */
-export function settingsOf({ all }: Pick<Settings, 'all'>): string {
+export function settingsOf({
+  all,
+}: {
+  readonly all: readonly Pick<Setting<Versioned>, 'definition' | 'current'>[];
+}): string {
   const file: { others?: Record<string, object> } = {};
   for (const { definition, current } of all) {
     const { name, backup } = definition;

@@ -76,9 +76,7 @@ export function targetNamed(text: string): boolean {
 
 /** Rejects with a UsageError for wrong options or keys, and with `configuration` if there is no backup. */
 export async function openBackup(terminal: Terminal, address: string, options: OpenOptions): Promise<OpenBackup> {
-  const source = { file: options.keyFile, command: options.keyCommand };
-  const flags = { file: '--key-file', command: '--key-command' };
-  const keys = await readKeys(source, flags, (text) => warn(terminal, text)).catch(throwAsUsage);
+  const keys = await givenKeys(terminal, options);
   // While a request waits to be tried again, nothing else keeps the command running.
   const clock = new NodeClock({ keepsAlive: true });
   const target = asUsage(() => openTarget(address, givenLocation(options), terminal.environment, clock));
@@ -109,7 +107,14 @@ export function targetText({ address, endpoint }: Pick<BackupTarget, 'address' |
   return endpoint === undefined ? address : `${address} at ${endpoint}`;
 }
 
-function givenLocation({ s3Endpoint, s3Region, s3Addressing }: BackupTargetOptions): S3Location {
+/** Reads the keys of --key-file or --key-command. Rejects with a UsageError. */
+export function givenKeys(terminal: Terminal, options: OpenOptions): Promise<KeyList | undefined> {
+  const source = { file: options.keyFile, command: options.keyCommand };
+  const flags = { file: '--key-file', command: '--key-command' };
+  return readKeys(source, flags, (text) => warn(terminal, text)).catch(throwAsUsage);
+}
+
+export function givenLocation({ s3Endpoint, s3Region, s3Addressing }: BackupTargetOptions): S3Location {
   return { endpoint: s3Endpoint, region: s3Region, addressing: s3Addressing };
 }
 

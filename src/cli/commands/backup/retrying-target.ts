@@ -12,17 +12,17 @@ export function mayComeBack(error: unknown): error is CairnError {
   return error instanceof CairnError && error.extra?.['mayPass'] === true;
 }
 
-/** Returns a reader that retries while the backup target is unavailable, so that a running restore survives. */
+/** Returns calls that retry while the backup target is unavailable, so that a long command survives. */
 export function retryingTarget(
   target: BackupTarget,
   clock: Clock,
   say: (text: string) => void,
-): Pick<BackupTarget, 'read'> {
-  const read = async (name: string): Promise<Uint8Array | null> => {
+): Pick<BackupTarget, 'read' | 'write'> {
+  const retry = async <T>(call: () => Promise<T>): Promise<T> => {
     let attempts: Backoff | null = null;
     for (;;) {
       try {
-        return await target.read(name);
+        return await call();
       } catch (error) {
         if (!mayComeBack(error) || attempts?.areOver === true) throw error;
         if (attempts === null) say(`${error.message}; trying again for ${TIMEOUT_MS / 1000} s`);
@@ -31,5 +31,8 @@ export function retryingTarget(
       }
     }
   };
-  return { read };
+  return {
+    read: (name) => retry(() => target.read(name)),
+    write: (name, bytes) => retry(() => target.write(name, bytes)),
+  };
 }

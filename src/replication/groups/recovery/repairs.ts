@@ -105,3 +105,8 @@ function read(disk: SyncDisk, path: string): Map<number, RepairBound> {
 function stored(bounds: ReadonlyMap<number, RepairBound>): Stored {
   return { groups: [...bounds].map(([group, { repairIndex, repairTerm }]) => [group, repairIndex, repairTerm]) };
 }
+
+/** Returns the bounds of a data directory by group, and changes no file. */
+export function readRepairBounds(disk: SyncDisk, directory: string): ReadonlyMap<number, RepairBound> {
+  return read(disk, `${directory}/${FILE}`);
+}

@@ -33,7 +33,7 @@ export interface OldLog {
   readonly partitions: number;
 }
 
-interface OldRow {
+export interface OldRow {
   readonly key: Uint8Array;
   readonly record: Uint8Array;
 }
@@ -78,7 +78,7 @@ export function rewriteLog(log: OldLog, writer: SegmentWriter, expiries: ExpiryS
   }
 }
 
-function readRows(payload: Uint8Array, where: string): OldRow[] {
+export function readRows(payload: Uint8Array, where: string): OldRow[] {
   const rows: OldRow[] = [];
   for (let at = 0; at < payload.length;) {
     const keyStart = at + ROW_HEADER_BYTES;

@@ -314,3 +314,10 @@ async function readWhole(disk: Disk, path: string): Promise<Uint8Array> {
     await file.close();
   }
 }
+
+/** Returns the version that `Manifest.open` would find, and changes no file. */
+export async function readVersion(disk: Disk, directory: string, keys: ManifestKeys): Promise<Version> {
+  const path = `${directory}/${CURRENT_NAME}`;
+  const number = decodeCurrent(await readWhole(disk, path), path);
+  return (await replay(disk, directory, number, keys)).version;
+}

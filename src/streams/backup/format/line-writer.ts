@@ -88,6 +88,12 @@ export class LineWriter {
     this.item(shown, start);
   }
 
+  record(key: Uint8Array, record: Uint8Array, revision: number): void {
+    shown.set(record, 0, record.length, revision);
+    shown.setKey(key, 0, key.length);
+    this.item(shown, 0);
+  }
+
   change(change: Change): void {
     if (writeChangeLine(this.#writer, change)) this.lines++;
   }

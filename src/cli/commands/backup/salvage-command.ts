@@ -1,0 +1,178 @@
+import { existsSync, mkdirSync, realpathSync, statSync } from 'node:fs';
+import path from 'node:path';
+import type { Command } from 'commander';
+import { CairnError } from '../../../base/errors.js';
+import { keyName, parseKeyName, PLAIN } from '../../../base/key-id.js';
+import { NO_KEYS, type KeyList, type MasterKey } from '../../../encoding/codec/encryption-keys.js';
+import { GzipCompressor } from '../../../platform/backup/compressor.js';
+import { FolderTarget } from '../../../platform/backup/folder-target.js';
+import { openTarget } from '../../../platform/backup/open-target.js';
+import { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.js';
+import { NodeDisk } from '../../../platform/disk/node-disk.js';
+import { NodeClock } from '../../../platform/node-clock.js';
+import { NodeRandom } from '../../../platform/node-random.js';
+import type { BackupTarget } from '../../../ports/backup-target.js';
+import { randomHex } from '../../../ports/random.js';
+import { Salvage, type SalvageReport } from '../../../server/salvage/salvage.js';
+import { openDirectory, type StoppedDirectory } from '../../../server/salvage/stopped-directory.js';
+import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
+import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from '../../../streams/backup/format/names.js';
+import { claim } from '../../../streams/backup/ownership.js';
+import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
+import { EXIT_CODES, ReportedError, throwAsUsage, UsageError } from '../../exit-code.js';
+import { repeated } from '../../input/repeated-flags.js';
+import { printable, rawRows, say, timeOf, write, type Terminal } from '../../terminal/output.js';
+import { startProgress } from '../../terminal/progress.js';
+import {
+  addSseOptions,
+  addTargetOptions,
+  givenKeys,
+  givenLocation,
+  sseOf,
+  targetText,
+  type OpenOptions,
+  type SseOptions,
+} from './backup-target.js';
+import { retryingTarget } from './retrying-target.js';
+
+interface SalvageOptions extends OpenOptions, SseOptions, OutputOptions {
+  readonly dataDir: readonly string[];
+  readonly key?: string;
+  readonly keepOutdated?: true;
+}
+
+interface Result extends SalvageReport {
+  readonly target: string;
+  /** The id of the backup's encryption key. */
+  readonly key?: string;
+}
+
+export function defineSalvage(command: Command, terminal: Terminal): void {
+  command
+    .requiredOption(
+      '--data-dir <dir>',
+      'the data directory of a stopped node; repeat it for each node',
+      repeated(String),
+    )
+    .option('--keep-outdated', 'also save versions that a damaged table may have replaced or deleted')
+    .option('--key-file <file>', 'a file with the encryption keys of the directories')
+    .option('--key-command <command>', 'a shell command that prints such a file')
+    .option('--key <id>', 'encrypt the backup with this key, or plain (default: the first key)');
+  addOutputOption(addSseOptions(addTargetOptions(command)), 'table')
+    .addHelpText(
+      'after',
+      `
+Use this when a majority of the nodes is lost, or a single node is damaged. The directories are
+only read. The target is a new folder, or s3://bucket/prefix. Exit code ${EXIT_CODES.damaged} means that the backup
+was written, but lacks data.
+
+Examples:
+  cairn salvage --data-dir /var/lib/cairn /mnt/saved
+  cairn salvage --data-dir /mnt/n1 --data-dir /mnt/n4 s3://backups/saved --key-file keys
+  cairn restore /mnt/saved --to newest --with-users      then, against a new cluster`,
+    )
+    .action(run.bind(null, terminal));
+}
+
+async function run(terminal: Terminal, address: string, options: SalvageOptions): Promise<void> {
+  const locks: (DataDirectoryLock | null)[] = [];
+  try {
+    for (const directory of options.dataDir) {
+      const isFolder = statSync(directory, { throwIfNoEntry: false })?.isDirectory() === true;
+      if (!isFolder) throw new UsageError(`--data-dir: there is no folder ${JSON.stringify(directory)}`);
+      locks.push(DataDirectoryLock.acquireForReading(directory));
+    }
+    const result = await salvage(terminal, address, options);
+    await print(terminal, result, options);
+    if (result.findings.some(({ severity }) => severity === 'loss')) throw new ReportedError(EXIT_CODES.damaged);
+  } catch (error) {
+    if (error instanceof CairnError && error.code === 'configuration') throwAsUsage(error);
+    throw error;
+  } finally {
+    for (const lock of locks) lock?.release();
+  }
+}
+
+async function salvage(terminal: Terminal, address: string, options: SalvageOptions): Promise<Result> {
+  const [disk, random, clock] = [new NodeDisk(), new NodeRandom(), new NodeClock({ keepsAlive: true })];
+  const keys = (await givenKeys(terminal, options)) ?? NO_KEYS;
+  const directories: StoppedDirectory[] = [];
+  for (const directory of new Set(options.dataDir.map((each) => path.resolve(each)))) {
+    directories.push(await openDirectory(disk, directory, keys, random));
+  }
+  const key = backupKey(options.key, keys, directories);
+  const store = openTarget(address, { ...givenLocation(options), ...sseOf(options) }, terminal.environment, clock);
+  if (store instanceof FolderTarget) createFolder(store.address, directories);
+  await refuseUsedTarget(store);
+
+  say(terminal, `checking the tables and logs of ${directories.map(({ identity }) => identity.nodeId).join(', ')}`);
+  const found = new Salvage(directories);
+  const owner = { clusterId: directories[0]!.identity.clusterId, id: randomHex(random, 16), keyId: key?.id ?? PLAIN };
+  await claim(store, owner);
+  const encrypting = key === null ? store : new EncryptedTarget(store, { owner, key, random, clock });
+  const progress = startProgress(terminal, 'salvage', 0);
+  try {
+    const report = await found.write({
+      target: retryingTarget(encrypting, clock, (text) => say(terminal, text)),
+      compressor: new GzipCompressor(),
+      clock,
+      keepsOutdated: options.keepOutdated === true,
+      onProgress: (count) => progress.update(count),
+    });
+    return { target: targetText(store), ...(key && { key: keyName(key.id) }), ...report };
+  } finally {
+    progress.stop();
+  }
+}
+
+/** Returns null for a plain backup. Encrypted data is written in plain only with `--key plain`. */
+function backupKey(
+  name: string | undefined,
+  { writingId, keys }: KeyList,
+  directories: readonly StoppedDirectory[],
+): MasterKey | null {
+  if (name === undefined && writingId === PLAIN && directories.some(({ isEncrypted }) => isEncrypted)) {
+    throw new UsageError('the data is encrypted, but the first key is plain; pass --key ID or --key plain');
+  }
+  const keyId = name === undefined ? writingId : parseKeyName(name);
+  const key = keys.find(({ id }) => id === keyId);
+  if (key !== undefined || keyId === PLAIN) return key ?? null;
+  // The value is not printed, because it may be the encryption key itself.
+  throw new UsageError('--key must be plain, or the id of a key in --key-file or --key-command (see `cairn key list`)');
+}
+
+function createFolder(folder: string, directories: readonly StoppedDirectory[]): void {
+  let existing = folder;
+  while (!existsSync(existing)) existing = path.dirname(existing);
+  const around = directories.find((each) =>
+    (realpathSync(existing) + path.sep).startsWith(realpathSync(each.path) + path.sep),
+  );
+  if (around !== undefined)
+    throw new UsageError(`${folder} is inside the data directory ${around.path}; choose another target`);
+  if (!statSync(existing).isDirectory()) throw new UsageError(`${existing} is not a folder; choose another target`);
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+}
+
+async function refuseUsedTarget(target: BackupTarget): Promise<void> {
+  const files = await Promise.all([FULL_BACKUPS, CHANGES, SETTINGS].map((prefix) => target.list(prefix)));
+  if (files.flat().length === 0 && (await target.read(MARKER)) === null) return;
+  throw new UsageError(`${target.address} already has the files of a backup; choose a new folder or prefix`);
+}
+
+async function print(terminal: Terminal, result: Result, { output, keepOutdated }: SalvageOptions): Promise<void> {
+  if (output === 'json') return write(terminal, `${JSON.stringify(result)}\n`);
+  const { target, key, keys, revision, outdated } = result;
+  const findings = ['note', 'doubt', 'loss'].flatMap((wanted) =>
+    result.findings.filter(({ severity }) => severity === wanted),
+  );
+  if (output === 'raw')
+    return write(terminal, rawRows(findings.map(({ severity, kind, message }) => [severity, kind, message])));
+  const lines = findings.map(({ severity, message }) => `${severity}: ${message}`);
+  if (outdated > 0)
+    lines.push(
+      `possibly outdated versions: ${outdated}, ${keepOutdated ? 'saved' : 'omitted; --keep-outdated saves them'}`,
+    );
+  const encryption = key === undefined ? '' : `, encrypted with key ${key}`;
+  lines.push(`saved ${keys} ${keys === 1 ? 'key' : 'keys'} up to ${timeOf(revision)} in ${target}${encryption}`);
+  await write(terminal, `${lines.map(printable).join('\n')}\n`);
+}

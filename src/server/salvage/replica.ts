@@ -1,0 +1,137 @@
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { COPIED, kindOfEntry } from '../../replication/groups/entry-kinds.js';
+import { META_GROUP } from '../../replication/groups/group-ids.js';
+import { RowReader } from '../../replication/groups/rows.js';
+import type { Configuration } from '../../replication/raft/configuration.js';
+import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
+import type { Entry } from '../../replication/raft/entry.js';
+import type { LoggedEntry } from '../../storage/log/entry-reader.js';
+import { CLUSTER_DATA, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { GroupState } from '../../storage/lsm/version/version-edit.js';
+import { readRows } from '../node/format-1/rewrite-log.js';
+import { isOfFormat1 } from '../node/format-1/upgrade.js';
+import type { CheckedTable } from './checked-table.js';
+import type { Row } from './rows.js';
+
+/** The last flushed entries are kept if they are small, because they show how recent transactions have ended. */
+const RECENT_ENTRIES = 256;
+const MAX_RECENT_ENTRY_BYTES = 8192;
+
+export interface FoundEntry extends Entry {
+  readonly replica: Replica;
+  /** False after damage, which may have replaced the replica's previous entry. */
+  readonly followsPrevious: boolean;
+}
+
+export interface EntryRow extends Row {
+  readonly namespace: number;
+}
+
+export interface ReplicaOptions {
+  readonly path: string;
+  readonly identity: NodeIdentity;
+  readonly state: GroupState;
+  /** The configuration at the applied index. */
+  readonly configuration: Configuration;
+  /** The directory's sorted runs, newest first: each table of level 0, then each deeper level. */
+  readonly runs: readonly (readonly CheckedTable[])[];
+}
+
+/** What one data directory has of a Raft group: tables up to the applied index, and the readable entries of its log. */
+export class Replica {
+  readonly path: string;
+  readonly identity: NodeIdentity;
+  readonly state: GroupState;
+  readonly configuration: Configuration;
+  readonly entries: Map<number, FoundEntry> = new Map();
+  /** The last entry that is known to be committed. */
+  committed: Pick<Entry, 'term' | 'index' | 'revision'>;
+  /** For each term, the last index that is known to be committed. */
+  readonly committedByTerm: Map<number, number> = new Map();
+  /** The highest commit index in the log. Its entry may be unreadable. */
+  commitIndex = 0;
+  /** The index of the entry that was written last, or 0 if the log has none. */
+  lastIndex = 0;
+  /** True if damage follows the last readable entry. */
+  mayLackEnd = false;
+  /** Set if a table of the group has a hole, which flushed entries may fill. */
+  keepsFlushedEntries = false;
+  readonly #runs: ReplicaOptions['runs'];
+  #isSoleVoter: boolean;
+  /** The first entry that was read after the last damage. */
+  #firstAfterDamage = 0;
+
+  constructor({ path, identity, state, configuration, runs }: ReplicaOptions) {
+    this.path = path;
+    this.identity = identity;
+    this.state = state;
+    this.configuration = configuration;
+    this.committed = { term: state.appliedTerm, index: state.appliedIndex, revision: state.revision };
+    this.committedByTerm.set(state.appliedTerm, state.appliedIndex);
+    this.#runs = runs;
+    this.#isSoleVoter = this.#votesAlone(configuration);
+  }
+
+  /** Format 1 has one namespace for each replica. */
+  spaceOf(namespace: number): number {
+    return isOfFormat1(this.identity) ? this.state.replicaId : spaceOf(this.state.replicaId, namespace);
+  }
+
+  /** The sorted runs that may have rows of the namespace, newest first. */
+  runsOf(namespace: number): CheckedTable[][] {
+    const space = this.spaceOf(namespace);
+    return this.#runs.map((run) => run.filter((table) => table.overlaps(space))).filter((run) => run.length > 0);
+  }
+
+  /** Call this in the order of the log. */
+  addEntry({ term, index, revision, kind: loggedKind, data }: LoggedEntry): void {
+    const { entries, state } = this;
+    const known = entries.get(index);
+    if (known?.term === term) return;
+    const followsPrevious = !this.mayLackEnd && index <= this.lastIndex + 1;
+    // An entry replaces all later entries, unless it is a copy of an entry in a released segment (tail-copy.ts).
+    if ((loggedKind & COPIED) === 0 || known !== undefined) {
+      for (; this.lastIndex >= index; this.lastIndex--) entries.delete(this.lastIndex);
+      this.#firstAfterDamage = this.mayLackEnd ? index : Math.min(this.#firstAfterDamage, index);
+      this.mayLackEnd = false;
+    }
+    this.lastIndex = Math.max(this.lastIndex, index);
+    const isRecent = index > state.appliedIndex - RECENT_ENTRIES && data.length <= MAX_RECENT_ENTRY_BYTES;
+    if (index <= state.appliedIndex && !isRecent && !this.keepsFlushedEntries) return;
+    const kind = kindOfEntry(loggedKind)!;
+    entries.set(index, { term, index, revision, kind, data: Buffer.from(data), replica: this, followsPrevious });
+    if (kind === 'config' && index > state.appliedIndex)
+      this.#isSoleVoter = this.#votesAlone(decodeConfiguration(data));
+    if (this.#isSoleVoter) this.commit(index);
+  }
+
+  commit(index: number): void {
+    this.commitIndex = Math.max(this.commitIndex, index);
+    // After damage, the index may refer to a lost entry that has replaced the readable entry.
+    if (this.mayLackEnd || index < this.#firstAfterDamage || index <= this.committed.index) return;
+    const entry = this.entries.get(index);
+    if (entry === undefined || entry.term < this.committed.term) return;
+    this.committed = entry;
+    this.committedByTerm.set(entry.term, index);
+  }
+
+  #votesAlone(configuration: Configuration): boolean {
+    const { soleVoter } = configuration;
+    return soleVoter !== undefined && configuration.member(soleVoter)?.nodeId === this.identity.nodeId;
+  }
+}
+
+export function* rowsOfEntry({ kind, data, revision, replica }: FoundEntry): Generator<EntryRow> {
+  if (kind !== 'normal') return;
+  if (isOfFormat1(replica.identity)) {
+    const namespace = replica.state.groupId === META_GROUP ? CLUSTER_DATA : USER_DATA;
+    for (const row of readRows(data, replica.path)) yield { ...row, revision, namespace };
+    return;
+  }
+  const row = new RowReader().open(data, 0, data.length, revision);
+  while (row.next()) {
+    const key = data.subarray(row.keyStart, row.keyStart + row.keyLength);
+    const record = data.subarray(row.recordStart, row.recordStart + row.recordLength);
+    yield { key, revision: row.revision, record, namespace: row.namespace };
+  }
+}

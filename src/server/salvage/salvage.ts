@@ -1,0 +1,227 @@
+// A cluster that has lost a majority cannot elect a leader, so no node serves the keys that are still on its disk. A
+// salvage reads stopped data directories without Raft and without the engine, and writes an ordinary full backup. It
+// changes no byte of the directories, and reports each loss and doubt as a finding. README.md describes the steps.
+import { groupBy } from '../../base/group-by.js';
+import { covers, type KeyRange } from '../../base/key-ranges.js';
+import { isoTime, revisionToMs, type Revision } from '../../base/times.js';
+import { AUTH_CONFIG } from '../../database/access/auth-config.js';
+import { SCHEMA_SET } from '../../database/schemas/schema-set.js';
+import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
+import type { Clock } from '../../ports/clock.js';
+import { CLUSTER_MAP } from '../../replication/cluster/members/cluster-map.js';
+import type { SettingDefinition } from '../../replication/cluster/settings.js';
+import { groupIds, META_GROUP, partitionOfGroup } from '../../replication/groups/group-ids.js';
+import { isAbsentAt } from '../../storage/lsm/record.js';
+import { CLUSTER_DATA, TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.js';
+import { settingsOf } from '../../streams/backup/backups.js';
+import { LineWriter } from '../../streams/backup/format/line-writer.js';
+import { completeName, partName, settingsName } from '../../streams/backup/format/names.js';
+import { DEFAULT_TUNING } from '../../streams/backup/write/tuning.js';
+import { MIRROR_STATE, servedPrefixes } from '../../streams/mirror/state.js';
+import { finding, keyMember, keyText, type Finding, type FindingKind } from './findings.js';
+import { differentClusters, GroupLog } from './group-log.js';
+import { GroupRows, type FoundRow } from './group-rows.js';
+import type { Replica } from './replica.js';
+import { mergeRows, valueOf, type Row } from './rows.js';
+import { readLog, readTables, type StoppedDirectory } from './stopped-directory.js';
+import { Transactions } from './transactions.js';
+
+export interface SalvageOutput {
+  readonly target: Pick<BackupTarget, 'write'>;
+  readonly compressor: Compressor;
+  readonly clock: Pick<Clock, 'wallMs'>;
+  /** Whether to save a version although a hole may hide a newer one. */
+  readonly keepsOutdated: boolean;
+  readonly onProgress?: (keys: number) => void;
+}
+
+export interface SalvageReport {
+  readonly revision: Revision;
+  readonly keys: number;
+  /** The number of keys and settings of which only a possibly outdated version is readable. */
+  readonly outdated: number;
+  /** For each partition with a replica: the directory with its last entry, and the time of that entry. */
+  readonly partitions: readonly { readonly partition: number; readonly dataDir: string; readonly until: string }[];
+  readonly findings: readonly Finding[];
+}
+
+export class Salvage {
+  readonly #findings: Finding[] = [];
+  /** The groups that have a replica, by ascending id. */
+  readonly #logs = new Map<number, GroupLog>();
+  readonly #resolved: Transactions['rows'];
+  readonly #revision: Revision;
+  #outdated = 0;
+
+  /** Verifies the tables and reads the logs. Throws `configuration` for directories of different clusters. */
+  constructor(directories: readonly StoppedDirectory[]) {
+    const { clusterId, partitions } = directories[0]!.identity;
+    const foreign = directories.find(({ identity }) => identity.clusterId !== clusterId);
+    if (foreign !== undefined) throw differentClusters(directories[0]!, foreign);
+    const byGroup = groupBy(readReplicas(directories, this.#findings), ({ state }) => state.groupId);
+    refuseRecreatedCluster(byGroup.get(META_GROUP) ?? []);
+    for (const groupId of groupIds(partitions)) {
+      const replicas = byGroup.get(groupId);
+      if (replicas !== undefined) this.#logs.set(groupId, new GroupLog(replicas));
+    }
+    this.#revision = Math.max(1, ...Array.from(this.#logs.values(), ({ last }) => last.revision));
+    const transactions = new Transactions(this.#logs, partitions);
+    this.#resolved = transactions.rows;
+    this.#findings = this.#findings.concat(findingsOfLogs(this.#logs, partitions), transactions.findings);
+  }
+
+  /** Writes the files of a backup, except its marker. Call it once. */
+  async write({ target, compressor, clock, keepsOutdated, onProgress }: SalvageOutput): Promise<SalvageReport> {
+    const revision = this.#revision;
+    const full = { begun: revision, revision };
+    const meta = this.#logs.get(META_GROUP);
+    if (meta !== undefined)
+      await target.write(settingsName(revision), Buffer.from(this.#settings(meta, keepsOutdated)));
+
+    const logs = [...this.#logs.values()].filter((log) => log !== meta);
+    const lines = new LineWriter(2 * DEFAULT_TUNING.partBytes);
+    let [parts, count] = [0, 0];
+    const writePart = async (): Promise<void> => {
+      await target.write(partName(full, ++parts), await compressor.gzip(lines.view()));
+      count += lines.lines;
+      lines.reset();
+      onProgress?.(count);
+    };
+    for (const row of mergeRows(logs.map((log) => this.#userRows(log, keepsOutdated)))) {
+      lines.record(row.key, row.record, row.revision);
+      if (lines.bytes >= DEFAULT_TUNING.partBytes) await writePart();
+    }
+    if (lines.lines > 0) await writePart();
+    const summary = { revision, parts, count, finishedAt: isoTime(clock.wallMs()) };
+    await target.write(completeName(full), Buffer.from(JSON.stringify(summary)));
+
+    const partitions = logs.map(({ groupId, newest, last }) => ({
+      partition: partitionOfGroup(groupId),
+      dataDir: newest.path,
+      until: timeOf(last.revision),
+    }));
+    return { revision, keys: count, outdated: this.#outdated, partitions, findings: this.#findings };
+  }
+
+  *#userRows(log: GroupLog, keepsOutdated: boolean): Generator<Row> {
+    const keys = new GroupRows(log, USER_DATA);
+    for (const range of keys.lostRanges) this.#findings.push(lostRange(log.groupId, range, keepsOutdated));
+    for (const row of keys.rows(this.#resolved.get(log.groupId))) {
+      if (isAbsentAt(row.record, 0, this.#revision)) continue;
+      if (row.mayBeOutdated === true) this.#outdated++;
+      if (row.mayBeOutdated !== true || keepsOutdated) yield row;
+    }
+  }
+
+  /** Returns the text of the settings file. */
+  #settings(meta: GroupLog, keepsOutdated: boolean): string {
+    const settings = new GroupRows(meta, CLUSTER_DATA);
+    const read = <T>(definition: SettingDefinition<T>, content: string): T | null => {
+      const row = settingRow(settings, definition.name);
+      const isLost =
+        row === undefined ? covers(settings.lostRanges, Buffer.from(definition.name)) : row.mayBeOutdated === true;
+      const isSaved = row !== undefined && (!isLost || keepsOutdated);
+      if (isLost && row !== undefined) this.#outdated++;
+      const text = `${content} ${isSaved ? 'may be outdated' : 'are missing, if the cluster had any'}`;
+      if (isLost) this.#findings.push(finding('setting', [META_GROUP], text));
+      return isSaved ? definition.decode(valueOf(row)) : null;
+    };
+    this.#findings.push(...findingsOfMirror(settings));
+    const schemas = { definition: SCHEMA_SET, current: read(SCHEMA_SET, 'schemas and indexes') };
+    const users = { definition: AUTH_CONFIG, current: read(AUTH_CONFIG, 'users and roles') };
+    return settingsOf({ all: [schemas, users] });
+  }
+}
+
+/** Returns the replicas that have data. */
+function readReplicas(directories: readonly StoppedDirectory[], findings: Finding[]): Replica[] {
+  const byDirectory = directories.map((directory) => readTables(directory, findings));
+  const replicas = byDirectory.flat();
+  const groupsWithHoles = new Set(replicas.filter(hasHoles).map(({ state }) => state.groupId));
+  for (const replica of replicas) replica.keepsFlushedEntries = groupsWithHoles.has(replica.state.groupId);
+  for (const [i, directory] of directories.entries()) readLog(directory, byDirectory[i]!, findings);
+  return replicas.filter(({ state, lastIndex }) => state.appliedIndex > 0 || lastIndex > 0);
+}
+
+function hasHoles(replica: Replica): boolean {
+  return [USER_DATA, CLUSTER_DATA, TRANSACTIONS].some((namespace) =>
+    replica.runsOf(namespace).some((run) => run.some((table) => table.holesIn(replica.spaceOf(namespace)).length > 0)),
+  );
+}
+
+/** Clusters that were created with the same `--cluster` have the same id, but no data directory in common. */
+function refuseRecreatedCluster(metaReplicas: readonly Replica[]): void {
+  const [first, ...others] = metaReplicas.flatMap((replica) => {
+    const row = settingRow(new GroupRows(new GroupLog([replica]), CLUSTER_DATA), CLUSTER_MAP.name);
+    if (row === undefined) return [];
+    const { nodes, removed } = CLUSTER_MAP.decode(valueOf(row));
+    return [{ path: replica.path, incarnations: [...nodes, ...removed].map(({ incarnation }) => incarnation) }];
+  });
+  const foreign = others.find(
+    ({ incarnations }) => !incarnations.some((id) => id !== '' && first!.incarnations.includes(id)),
+  );
+  if (foreign !== undefined) throw differentClusters(first!, foreign);
+}
+
+function settingRow(settings: GroupRows, name: string): FoundRow | undefined {
+  return [...settings.rows()].find(({ key }) => Buffer.from(name).equals(key));
+}
+
+function findingsOfLogs(logs: ReadonlyMap<number, GroupLog>, partitionCount: number): Finding[] {
+  const findings: Finding[] = [];
+  const report = (kind: FindingKind, text: string, applies: (log: GroupLog | undefined) => boolean): void => {
+    const affected = groupIds(partitionCount).filter((groupId) => applies(logs.get(groupId)));
+    if (affected.length > 0) findings.push(finding(kind, affected, text));
+  };
+  report('no-replica', 'nothing is saved, because no directory has a replica', (log) => log === undefined);
+  report('log-end', 'the last writes may be missing, because the log is damaged', (log) => log?.mayLackEnd === true);
+  report(
+    'minority',
+    'the other nodes may have acknowledged later writes, or parts of transactions',
+    (log) => log?.meetsEveryQuorum === false && !log.mayLackEnd,
+  );
+  report(
+    'unconfirmed-writes',
+    'the last writes are saved, although their clients may have had no response',
+    (log) =>
+      log !== undefined && log.entries.some(({ kind, index }) => kind === 'normal' && index > log.committed.index),
+  );
+  for (const { groupId, gaps } of logs.values()) {
+    for (const gap of gaps) {
+      const count = gap.entries === 1 ? '1 log entry is' : `${gap.entries} log entries are`;
+      const from = gap.afterRevision === 0 ? 'the start' : timeOf(gap.afterRevision);
+      const text = `${count} missing between ${from} and ${timeOf(gap.beforeRevision)}; keys that last changed then have their earlier state`;
+      findings.push(finding('log-gap', [groupId], text, gap));
+    }
+  }
+  return findings;
+}
+
+function findingsOfMirror(settings: GroupRows): Finding[] {
+  const row = settingRow(settings, MIRROR_STATE.name);
+  const state = row && MIRROR_STATE.decode(valueOf(row));
+  if (state?.role !== 'mirror') return [];
+  if (state.copy !== null || state.mark === null)
+    return [finding('unfinished-mirror', [], 'this mirror had not finished copying its source')];
+  const scope = state.isStandby ? 'all keys' : `the prefixes ${JSON.stringify(servedPrefixes(state))}`;
+  return [
+    finding(
+      'mirror',
+      [],
+      `this is a mirror of ${scope}; its source's writes after ${timeOf(state.mark.revision)} may be missing or incomplete`,
+    ),
+  ];
+}
+
+function lostRange(groupId: number, { startKey, endKey }: KeyRange, keepsOutdated: boolean): Finding {
+  const bounds = `${startKey.length === 0 ? 'the start' : keyText(startKey)} to ${endKey === null ? 'the end' : keyText(endKey)}`;
+  const text = `keys from ${bounds} may be missing${keepsOutdated ? ' or outdated' : ''}, because a table is damaged`;
+  return finding('key-range', [groupId], text, {
+    ...keyMember('startKey', startKey),
+    ...(endKey && keyMember('endKey', endKey)),
+  });
+}
+
+function timeOf(revision: Revision): string {
+  return isoTime(revisionToMs(revision));
+}

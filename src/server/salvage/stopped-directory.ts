@@ -1,0 +1,142 @@
+import { CairnError } from '../../base/errors.js';
+import { keyName, PLAIN } from '../../base/key-id.js';
+import { HIGHEST_VERSION, versionOfFormat } from '../../base/versions.js';
+import { readCheckedJson } from '../../encoding/codec/checked-json.js';
+import type { KeyList } from '../../encoding/codec/encryption-keys.js';
+import { Keyring } from '../../encoding/codec/keyring.js';
+import type { Disk } from '../../ports/disk.js';
+import type { Random } from '../../ports/random.js';
+import { initialReplicas } from '../../replication/cluster/members/bootstrap.js';
+import { DATA_FORMAT, IDENTITY_FILE, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { readRepairBounds } from '../../replication/groups/recovery/repairs.js';
+import { initialConfiguration } from '../../replication/raft/configuration.js';
+import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
+import { readVersion } from '../../storage/engine/manifest/manifest.js';
+import { ManifestKeys } from '../../storage/engine/manifest/manifest-keys.js';
+import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
+import { tableName } from '../../storage/engine/tree/table-name.js';
+import { LogScan, type LogScanSink } from '../../storage/log/scan-log.js';
+import type { TableFile } from '../../storage/lsm/version/table-file.js';
+import type { Version } from '../../storage/lsm/version/version.js';
+import { logDirectory, logFiles } from '../node/format-1/prepare.js';
+import { isOfFormat1 } from '../node/format-1/upgrade.js';
+import { keysInUse } from '../node/keys-in-use.js';
+import { CheckedTable, isDamage } from './checked-table.js';
+import { finding, type Finding } from './findings.js';
+import { Replica } from './replica.js';
+
+/** The data directory of a node that is not running. Its files are opened only for reading. */
+export interface StoppedDirectory {
+  readonly disk: Disk;
+  readonly path: string;
+  readonly identity: NodeIdentity;
+  readonly keyring: Keyring;
+  readonly isEncrypted: boolean;
+  readonly version: Version;
+}
+
+/** Reads the identity and the manifest. Rejects with `corruption` if either is damaged, or with `configuration`. */
+export async function openDirectory(
+  disk: Disk,
+  path: string,
+  keys: KeyList,
+  random: Random,
+): Promise<StoppedDirectory> {
+  try {
+    const identity = usableIdentity(disk, path);
+    const needed = keysInUse(path, identity).filter((id) => id !== PLAIN);
+    const missing = needed.filter((id) => keys.keys.every((key) => key.id !== id)).map(keyName);
+    if (missing.length > 0)
+      throw refusal(path, `is encrypted; pass key ${missing.join(' and key ')} with --key-file or --key-command`);
+    const keyring = new Keyring({ ...keys, incarnation: identity.incarnation });
+    const version = await readVersion(disk, path, new ManifestKeys(keyring.keys, random));
+    return { disk, path, identity, keyring, isEncrypted: needed.length > 0, version };
+  } catch (cause) {
+    if (!isDamage(cause)) throw cause;
+    const problem = `${path} cannot be salvaged without its identity and manifest (${cause.message})`;
+    throw new CairnError('corruption', `${problem}; use the directories of other nodes, or a backup`, { cause });
+  }
+}
+
+function usableIdentity(disk: Disk, path: string): NodeIdentity {
+  const identity = readCheckedJson(disk.blocking, `${path}/${IDENTITY_FILE}`) as NodeIdentity | null;
+  if (identity === null) throw refusal(path, `is not a data directory: it has no ${IDENTITY_FILE}`);
+  const { format, logId } = identity;
+  if (logId === '') throw refusal(path, 'has no data, because its node never finished starting; omit it');
+  if (!Number.isInteger(format)) throw refusal(path, 'has an unfinished upgrade; start its node once to finish it');
+  if (format > DATA_FORMAT && (versionOfFormat(format) ?? Infinity) > HIGHEST_VERSION) {
+    throw refusal(path, `has data format ${format}; use the newer release that wrote it`);
+  }
+  return identity;
+}
+
+function refusal(path: string, problem: string): CairnError {
+  return new CairnError('configuration', `${path} ${problem}`);
+}
+
+/** Verifies all tables, and returns the directory's replicas without their entries. */
+export function readTables(
+  { disk, path, identity, keyring, version }: StoppedDirectory,
+  findings: Finding[],
+): Replica[] {
+  const check = (file: TableFile): CheckedTable => {
+    const table = new CheckedTable(
+      disk.blocking,
+      keyring,
+      `${path}/${TABLES_DIRECTORY}/${tableName(file.fileNumber)}`,
+      file,
+    );
+    if (table.problem !== null) findings.push(damagedFile(table.path, table.problem));
+    return table;
+  };
+  const [levelZero = [], ...deeper] = version.levels.map((files) => files.map(check));
+  const runs = [...levelZero.map((table) => [table]), ...deeper];
+  const founders = initialReplicas(identity);
+  return Array.from(version.groups.values(), (state) => {
+    const configuration =
+      state.configuration.length > 0
+        ? decodeConfiguration(state.configuration)
+        : initialConfiguration(founders[state.groupId]!);
+    return new Replica({ path, identity, state, configuration, runs });
+  });
+}
+
+/** Gives the directory's replicas their entries. */
+export function readLog(
+  { disk, path, identity, keyring }: StoppedDirectory,
+  replicas: readonly Replica[],
+  findings: Finding[],
+): void {
+  const byId = new Map(replicas.map((replica) => [replica.state.replicaId, replica]));
+  const sink: LogScanSink = {
+    entry: (replicaId, entry) => byId.get(replicaId)?.addEntry(entry),
+    commit: (replicaId, index) => byId.get(replicaId)?.commit(index),
+    lost(replicaIds) {
+      for (const [id, replica] of byId) replica.mayLackEnd ||= replicaIds?.includes(id) ?? true;
+    },
+    damaged: (file, problem) => findings.push(damagedFile(file, problem)),
+    torn(file) {
+      const text = `${file} ends abruptly. That is normal after a crash; otherwise the node's last writes are damaged`;
+      findings.push(finding('torn-log', [], text, { file }));
+    },
+  };
+  const log = { disk: disk.blocking, directory: logDirectory(path), logId: Buffer.from(identity.logId, 'hex') };
+  new LogScan({ ...log, keyring, hasSummaries: !isOfFormat1(identity) }, sink).run(
+    logFiles(disk.blocking, path, 'segment'),
+  );
+
+  // Missing first segments show only as gaps, and may have had all entries of the other replicas.
+  const lacksStart = replicas.some(
+    ({ lastIndex, entries, state }) => lastIndex > state.appliedIndex && !entries.has(state.appliedIndex + 1),
+  );
+  const repairs = readRepairBounds(disk.blocking, path);
+  for (const replica of replicas) {
+    const { lastIndex, state } = replica;
+    const isRepairing = (repairs.get(state.groupId)?.repairIndex ?? 0) > Math.max(lastIndex, state.appliedIndex);
+    replica.mayLackEnd ||= isRepairing || (lacksStart && lastIndex === 0);
+  }
+}
+
+function damagedFile(file: string, problem: string): Finding {
+  return finding('damaged-file', [], problem.startsWith(file) ? problem : `${file}: ${problem}`, { file });
+}
