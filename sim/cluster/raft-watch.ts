@@ -77,6 +77,7 @@ export class RaftWatch {
   readonly #readClocks = new Map<number, Map<number, number>>();
   /** The newest core of each member, running or not. */
   readonly #cores = new Map<number, Map<string, Raft>>();
+  readonly #disks = new WeakMap<Raft, DiskLog>();
   readonly #reached: Reached;
   readonly #fail: (error: unknown) => void;
   readonly #rows = new RowReader();
@@ -220,6 +221,7 @@ export class RaftWatch {
       base,
       terms,
     };
+    this.#disks.set(raft, seen.disk);
     this.#look(seen);
     this.#cover(group, seen);
   }
@@ -309,7 +311,7 @@ export class RaftWatch {
     const { lastIndex, baseIndex } = raft;
     if (baseIndex > seen.base) {
       const term = raft.termAt(baseIndex);
-      this.#invariants?.snapshotInstalled(group, name, baseIndex, term);
+      this.#invariants?.snapshotInstalled(group, name, baseIndex, term, raft.isDamaged);
       this.#reached.count('logs replaced by a snapshot');
       this.#tell('log replaced', raft);
       if (terms[baseIndex - seen.base - 1] === term) {
@@ -413,7 +415,9 @@ export class RaftWatch {
       const core = this.#coresOf(group).get(String(id));
       // Entries that it acknowledged and lost count too: it elects no leader without them.
       if (core?.repairing === true) return true;
-      if (core === undefined || core.durableIndex < index) return false;
+      if (core === undefined) return false;
+      // During the install of a repair, the core counts nothing as durable, although its disk keeps the entries.
+      if (core.durableIndex < index) return core.durableIndex === 0 && this.#disks.get(core)!.has(index, term);
       return index <= core.baseIndex || core.termAt(index) === term;
     };
     for (const half of joint ? [voters, outgoingVoters] : [voters]) {

@@ -53,6 +53,7 @@ export const MUTATIONS = {
   'pair-read-judges-expiry': 'a get calls a value expired although no quorum has bound its clocks',
   'cluster-read-before-applied': 'a get does not wait until the read index is applied',
   'cluster-install-overtaken': 'entries after a snapshot are written to the log while the snapshot is being installed',
+  'repair-installs-before-entries': 'a snapshot replaces a damaged replica before the entries after it are copied',
   'cluster-snapshot-in-pieces': 'a snapshot is imported in the pieces that the network delivers, not in whole chunks',
   'cluster-instant-below-writes':
     "a scan's read timestamp is the clock of the scanning node, even when a leader has later writes",

@@ -1,13 +1,19 @@
-import { DamagedTables } from './damaged-tables.js';
+import type { Prng } from '../../prng.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import type { Host } from '../host.js';
+import type { SimCluster } from '../sim-cluster.js';
+import { DamagedTables, verifyTables } from './damaged-tables.js';
 import { joinAnew, restart, type Inflict } from './inflict.js';
 
 /** Many faults end sooner than a node starts again, and no client would have read there. */
 const MIN_DAMAGED_MS = 1_000;
+/** Includes the time until all other faults have ended, and the longest pause between two attempts of a repair. */
+const REPAIR_MS = 60_000;
+const VERIFY_EVERY_MS = 300;
 
 /**
- * Flips bits in one node's tables, while it runs or while it is down. docs/operate/repair.md promises that
- * reads of a damaged block fail and never show wrong data, and that a node refuses to start if it
- * can't open a table. Later the files are copied from a good disk, or the node is replaced.
+ * Flips bits in one node's tables, while it runs or while it is down. No read may show wrong data, and the node
+ * must repair itself. If it has the only copy of a partition, an operator puts the files back or replaces the node.
  */
 export const damageTables: Inflict = (cluster, prng) => {
   const isAllowed = (): boolean => !cluster.hasLostDisk && cluster.hasAllVoters;
@@ -23,6 +29,7 @@ export const damageTables: Inflict = (cluster, prng) => {
     damage = new DamagedTables(host.machine.disk, prng);
     if (damage.count === 0) return;
     host.damagedTables = damage;
+    damage.isRepairable = isRepairable(cluster);
     // After a restart no block is in memory.
     if (!prng.chance(0.7)) return;
     cluster.kill(host, 'exit');
@@ -38,6 +45,39 @@ export const damageTables: Inflict = (cluster, prng) => {
     isOver = true;
     // Its start was refused, and then the tables were repaired.
     if (damage === null || host.damagedTables !== damage || host.isGone) return;
+    await awaitRepair(cluster, host, damage);
+    if (host.damagedTables === damage && !host.isGone) await repairByHand(cluster, host, prng);
+  };
+};
+
+/** Whether the cluster version has repairs, and each group has three voters on nodes that will come back. */
+function isRepairable({ hosts }: SimCluster): boolean {
+  return hosts.every(({ isOut, running }) => {
+    if (isOut || running === null) return !isOut;
+    const { version, host } = running.node;
+    const hasCopies = host.allGroups.every(({ appliedIndex, isPresent, raft }) => !isPresent || appliedIndex === 0 || raft.configuration.voters.length >= 3);
+    return hasCopies && version.has('table-repair');
+  });
+}
+
+/** Verifies the node's tables until all are intact. Gives up if the cluster loses what a repair needs. */
+async function awaitRepair(cluster: SimCluster, host: Host, damage: DamagedTables): Promise<void> {
+  for (let waitedMs = 0; waitedMs < REPAIR_MS; waitedMs += VERIFY_EVERY_MS) {
+    if (host.damagedTables !== damage || host.isGone || !isRepairable(cluster)) return;
+    const { running } = host;
+    // The promise never settles if the node is killed.
+    void (running && verifyTables(running))?.then((areIntact) => {
+      if (!areIntact || host.running !== running || host.damagedTables !== damage) return;
+      host.damagedTables = null;
+      cluster.reached.count('nodes that repaired their tables');
+    });
+    await cluster.sleep(VERIFY_EVERY_MS);
+  }
+  const left = JSON.stringify(host.running?.node.engine.damage.tables);
+  throw new InvariantViolation('Rule damaged-replicas-are-replaced', `${host.name} still has damaged tables: ${left}`);
+}
+
+function repairByHand(cluster: SimCluster, host: Host, prng: Prng): Promise<void> {
     if (cluster.changesNodes && prng.chance(0.5) && cluster.isSafeWithout(host)) {
       cluster.hasLostDisk = true;
       cluster.loseDisk(host);
@@ -47,5 +87,4 @@ export const damageTables: Inflict = (cluster, prng) => {
     if (!host.isDown) cluster.kill(host, 'exit');
     cluster.repairTables(host);
     return restart(cluster, host);
-  };
-};
+}

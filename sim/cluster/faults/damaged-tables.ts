@@ -1,6 +1,7 @@
 import { CorruptionError } from '../../../src/base/errors.js';
 import type { Prng } from '../../prng.js';
 import type { SimDisk } from '../../ports/sim-disk.js';
+import type { Running } from '../host.js';
 
 interface FlippedBit {
   readonly path: string;
@@ -11,8 +12,19 @@ interface FlippedBit {
 /** About as long as a block. */
 const BLOCK_BYTES = 4096;
 
+/** Reads all tables of a node, as its scrub does. Resolves with whether all are intact. */
+export async function verifyTables({ machine, node }: Running): Promise<boolean> {
+  const { damage } = node.engine;
+  const results = await machine.events.run(() =>
+    Promise.all(damage.liveTables().map(({ fileNumber }) => damage.verify(fileNumber).catch(() => 'failed'))),
+  );
+  return results.every((result) => result === 'intact' || result === 'gone') && damage.tables.length === 0;
+}
+
 /** Flipped bits in the tables of a disk. */
 export class DamagedTables {
+  /** Other nodes have intact copies, so the node counts as working in the checks of availability. */
+  isRepairable = false;
   readonly #flipped: FlippedBit[] = [];
 
   /**

@@ -2,7 +2,7 @@
 // change of the keyspace is an entry, so a replica that has applied an entry has all changes up to its revision. A read
 // therefore needs no closed timestamp: it needs only a *position*, which one ReadIndex round provides.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
@@ -12,6 +12,7 @@ import { nextTurn } from '../../ports/slice.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { jsonRpc, retry, RETRYABLE, type LeaderCalls, type LocalAnswer } from '../../replication/cluster/leader-rpc.js';
 import type { Settings } from '../../replication/cluster/settings.js';
+import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Rpc } from '../../replication/peers/rpc.js';
 import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
@@ -103,7 +104,7 @@ export class EtcdKeyspace {
 
   async #stalePosition(): Promise<Position> {
     this.requireUsable();
-    const local = this.group.isPresent ? await this.localPosition() : null;
+    const local = await this.readablePosition();
     const isUsable = local !== null && (await this.#options.settings.role.isSourceAt(this.group, local.revision));
     return isUsable ? local : this.position();
   }
@@ -146,6 +147,17 @@ export class EtcdKeyspace {
     return { revision: group.appliedRevision, index: group.appliedIndex, term: group.appliedTerm, compactRevision };
   }
 
+  /** Like `localPosition`, but also null if the replica is missing or damaged, so that the caller asks the leader. */
+  async readablePosition(): Promise<Position | null> {
+    if (!this.group.isPresent || this.group.awaitsRepair) return null;
+    try {
+      return await this.localPosition();
+    } catch (error) {
+      if (errorOrThrow(error).code === 'not_ready') return null;
+      throw error;
+    }
+  }
+
   /** Tells why `localPosition` has just resolved with null. */
   closedError(): CairnError {
     return etcdError(this.#parsed.isImporting ? 'importing' : 'not_enabled');
@@ -160,7 +172,12 @@ export class EtcdKeyspace {
     const { hit } = engine;
     if (code !== BLOCKED) return liveVersion(hit.bytes, hit.start, hit.length, hit.revision, at);
     const reading = engine.read(space, bytes, hash, at);
-    return reading.then((found) => found && liveVersion(found.record, 0, found.record.length, found.revision, at));
+    return reading.then(
+      (found) => found && liveVersion(found.record, 0, found.record.length, found.revision, at),
+      (error: unknown) => {
+        throw refusalIfDamaged([this.group], error);
+      },
+    );
   }
 
   /** Sends an idempotent request to the leader. Rejects with `unavailable` at the request timeout. */

@@ -88,8 +88,9 @@ export class RangeReads {
     const { generation } = group;
     if (isOneKey(request) && request.key.length <= MAX_ETCD_KEY_BYTES && group.appliedIndex >= snapshot.index) {
       const reading = this.#keyspace.readLocal(systemKey(userKeyOf(request.key)), snapshot.revision);
-      const stored = reading instanceof Promise ? await reading : reading;
-      if (group.generation === generation) {
+      const stored = reading instanceof Promise ? await reading.catch(errorOrThrow) : reading;
+      // After an error, the range read below tries other replicas.
+      if (group.generation === generation && !(stored instanceof CairnError)) {
         // The newest version of a key never leaves with the history.
         if (snapshot.revision < group.appliedRevision) mustBeKept(this.#engine, snapshot.revision);
         if (stored !== null && !this.#add(selection, keyValueOf(request.key, stored))) throw memoryRefusal(selection);

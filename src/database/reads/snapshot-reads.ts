@@ -12,6 +12,7 @@ import { partitionOfRange } from '../../base/placement.js';
 import type { PartRange } from '../../encoding/codec/part-protocol.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
+import { isCorruption } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 import { readAt, type TimestampPins } from './timestamp-pins.js';
 import type { PartReads, WantedKey } from './parts/part-reads.js';
@@ -68,11 +69,18 @@ export class SnapshotReads {
         ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
       );
       const elsewhere = wanted.filter((each) => !here.includes(each));
+      const damaged: WantedKey[] = [];
       const reads = here.map(async (each) => {
+        try {
         each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
+        } catch (error) {
+          if (!isCorruption(error)) throw error;
+          damaged.push(each);
+        }
       });
       if (elsewhere.length > 0) reads.push(parts.get(timestamp, elsewhere, user));
       await Promise.all(reads);
+      if (damaged.length > 0) await parts.get(timestamp, damaged, user);
       timestamp.release();
       return { revision, versions: wanted.map(({ found }) => found) };
     });
@@ -134,6 +142,7 @@ export class SnapshotReads {
 
   /** Whether the local replica has all that the timestamp shows. */
   #isHere({ indexes }: PinnedTimestamp, partition: number): boolean {
-    return this.#options.groups[partition]!.appliedIndex >= indexes.get(partition)!;
+    const { appliedIndex, awaitsRepair } = this.#options.groups[partition]!;
+    return appliedIndex >= indexes.get(partition)! && !awaitsRepair;
   }
 }

@@ -5,6 +5,7 @@ import { LATEST } from '../../storage/lsm/row-key.js';
 import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
 import { presentGroups } from '../reads/parts/part-server.js';
 import type { Failures, PartReads } from '../reads/parts/part-reads.js';
+import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
 import { mergeLists, type ChangedKey, type ChangeList } from './change.js';
 import type { ChangeFeed } from './change-feed.js';
 import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
@@ -47,7 +48,8 @@ export class ChangesElsewhere {
   /** Reads one list of changes. `here`: why this node can't read them itself. */
   async read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList> {
     const maxBytes = Math.min(request.maxBytes, this.#options.parts.pageBytes);
-    const failures: Failures = new Map(here === undefined ? [] : [[this.#options.nodeId, here]]);
+    const { nodeId, host } = this.#options;
+    const failures: Failures = new Map(here === undefined ? [] : [[nodeId, refusalIfDamaged(host.groups, here)]]);
     const parts = await this.#call({ ...request, maxBytes, keysOnly: false }, indexOf, failures);
     return mergeLists(parts.map(({ response }) => response));
   }
@@ -112,11 +114,15 @@ export class ChangesElsewhere {
       // No heartbeat brings the leaders' clocks to a node without a replica, and keys expire by those clocks.
       newest: Math.max(...groups.map(({ appliedRevision, raft }) => Math.max(appliedRevision, raft.confirmedClock))),
     };
-    if (!keysOnly) return { ...(await this.#reader!.readHere(request)), ...replicas };
+    const readUpTo = (upTo: number): Promise<ChangeList> =>
+      this.#reader!.readHere({ ...request, upTo }).catch((error: unknown) => {
+        throw refusalIfDamaged(groups, error);
+      });
+    if (!keysOnly) return { ...(await readUpTo(request.upTo)), ...replicas };
     const { resolver } = this.#feed!;
     const upTo = Math.min(request.upTo, ...partitions.map((partition) => resolver.belowIntents(partition)));
     if (after === 0 || upTo <= after) return { changes: [], to: upTo, within: null, ...replicas };
-    const list = await this.#reader!.readHere({ ...request, upTo });
+    const list = await readUpTo(upTo);
     return { ...list, changes: list.changes.map((change) => ({ ...change, recordLength: 0 })), ...replicas };
   }
 }

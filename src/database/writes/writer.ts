@@ -20,6 +20,7 @@ import type { Command, Done, Outcome } from '../commands/command.js';
 import type { NeedsFetch } from '../commands/state.js';
 import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { EntryDone, Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
@@ -254,7 +255,7 @@ export class Writer {
           else if (fetches > 0) await this.#fetch(group, work, fetched);
           if (spec.isLong && !this.#patches.hasTime) await this.#patches.wait(spec.bytes(work));
         } catch (error) {
-          done(asCairnError(error));
+          done(refusalIfDamaged([group], asCairnError(error)));
           return;
         }
         const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, done);

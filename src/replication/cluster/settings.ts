@@ -16,6 +16,7 @@ import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature, type Feature } from '../../base/versions.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import { refusalIfDamaged } from '../groups/damage-refusal.js';
 import { RowReader, type RowKey } from '../groups/rows.js';
 import { recordPayloadStart } from '../../storage/lsm/record.js';
 import { CLUSTER_DATA, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
@@ -109,6 +110,12 @@ export class Settings {
   /** The settings, in the order in which they were opened. */
   get all(): readonly Setting<Versioned>[] {
     return [...this.#byName.values()];
+  }
+
+  /** Whether a setting is unreadable now, and will be readable after the repair of the meta group's replica. */
+  get awaitsRepair(): boolean {
+    const { raft } = this.#context.host.meta;
+    return raft.isWithdrawn && this.all.some(({ isUnreadable }) => isUnreadable);
   }
 
   /** Resolves when the stored version has been read. `onChanged` receives that version and each newer version. */
@@ -220,8 +227,13 @@ export class Setting<T extends Versioned> {
 
   /** A linearizable read. It rejects while the meta group has no leader. */
   async latest(): Promise<T | null> {
-    await this.#context.host.linearize(this.#context.host.meta);
-    await this.#load();
+    const { host } = this.#context;
+    await host.linearize(host.meta);
+    try {
+      await this.#load();
+    } catch (error) {
+      throw refusalIfDamaged([host.meta], error);
+    }
     return this.#current;
   }
 
@@ -385,7 +397,10 @@ export class Setting<T extends Versioned> {
     const { engine, host } = this.#context;
     const { bytes, hash } = this.#key;
     const found = await engine.read(spaceOf(host.meta.replicaId, CLUSTER_DATA), bytes, hash, LATEST);
-    if (found === null) return;
+    if (found === null) {
+      this.isUnreadable = false;
+      return;
+    }
     const { record, revision } = found;
     const isParsed = revision === this.#revision;
     const document = isParsed

@@ -9,6 +9,7 @@
 import type { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
+import type { Features } from '../../base/versions.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { ReplicaRange } from '../../storage/log/segment.js';
 import type { Timer } from '../../ports/clock.js';
@@ -28,6 +29,7 @@ import { Ticking } from './host/ticking.js';
 import { TurnLoop, type TurnLoopOptions } from './host/turn-loop.js';
 import { WriteOrigins } from './host/write-origins.js';
 import { Proposing } from './host/proposing.js';
+import { MAX_WAITING_BYTES, TableRepairs } from './recovery/table-repairs.js';
 import type { BulkSource, SnapshotStreams } from './snapshot-streams.js';
 import { settling, type Done } from './waiters.js';
 
@@ -46,6 +48,7 @@ export interface GroupHostOptions extends Omit<TurnLoopOptions, 'groups'>, Pick<
   /** The index is the partition. */
   readonly groups: readonly Group[];
   readonly logWatch: LogMonitor;
+  readonly features: Features;
   readonly requestTimeoutMs: number;
   /** How often Raft's cores get a tick. */
   readonly tickMs: number;
@@ -66,6 +69,7 @@ export class GroupHost {
   readonly proposing: Proposing;
   readonly leadership: Leadership;
   readonly changes: ReplicaChanges;
+  readonly tableRepairs: TableRepairs;
   /** What this node knows of the clocks of the others. */
   readonly clusterClocks: ClusterClocks;
   readonly #engine: Engine;
@@ -105,6 +109,7 @@ export class GroupHost {
     this.#deadlines = enforceDeadlines(groups, clock, loop, options.requestTimeoutMs);
     this.#missingMembers = options.missingMembers ?? (() => NOBODY);
     this.#logWatch = options.logWatch;
+    this.tableRepairs = new TableRepairs({ ...options, groups, loop });
     this.#ticking = new Ticking({
       groups,
       clock,
@@ -112,6 +117,7 @@ export class GroupHost {
       proposing: this.proposing,
       logWatch: this.#logWatch,
       leadership: this.leadership,
+      tableRepairs: this.tableRepairs,
       tickMs: options.tickMs,
       takesPart: () => this.missingMembers.length === 0,
     });
@@ -171,7 +177,7 @@ export class GroupHost {
       const sender = message.from;
       if (!isDirectoryOf(group.raft.configuration.member(sender) ?? from, from)) continue;
       const { type } = message;
-      if (type === 'append' && this.#isBehind()) continue;
+      if (type === 'append' && this.#isBehind(group)) continue;
       if (type === 'timeout_now' && !this.#mayLead) continue;
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
@@ -201,7 +207,8 @@ export class GroupHost {
   }
 
   /** Whether this node has no room for more entries. Leaders send them again. */
-  #isBehind(): boolean {
+  #isBehind({ raft }: Group): boolean {
+    if (raft.awaitsRows && raft.bytesInMemory > MAX_WAITING_BYTES) return true;
     const backlogBytes = this.#loop.persisting.backlogBytes + this.#loop.applying.backlogBytes;
     return (
       backlogBytes > MAX_BACKLOG_BYTES || !this.#engine.hasRoomBeyond(backlogBytes) || this.#engine.pressure === 'stop'

@@ -153,13 +153,18 @@ export class Group {
 
   /**
    * Whether reads should wait for this replica to catch up. Other nodes serve the reads if the replica is far behind,
-   * which could take minutes, or if it is being removed and will receive no more entries.
+   * which could take minutes, if it is being removed and will receive no more entries, or if it is damaged.
    */
   get isCurrent(): boolean {
     const isBehind = this.heardCommit - this.appliedIndex > MAX_BEHIND;
     if (!this.isPresent || isBehind) return false;
     const { configuration, id, role } = this.raft;
-    return role === 'leader' || configuration.keeps(id);
+    return role === 'leader' || (configuration.keeps(id) && !this.awaitsRepair);
+  }
+
+  /** Whether reads avoid this replica because it is damaged. A damaged leader is read until it has handed over. */
+  get awaitsRepair(): boolean {
+    return this.raft.isWithdrawn && this.raft.role !== 'leader';
   }
 
   get role(): RoleName | 'none' {

@@ -46,7 +46,7 @@ export interface SnapshotStreamsOptions {
 
 /** The maximum number of concurrent streams. Each uses two import batches on the receiver and a view on the sender. */
 const MAX_SENT = 2;
-const MAX_RECEIVED = 2;
+export const MAX_RECEIVED = 2;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -107,6 +107,10 @@ export class SnapshotStreams {
       this.#postponed.delete(name);
       if (group.raft.awaitsSnapshot(member)) return this.send(group, member, to);
     }
+  }
+
+  isReceiving(group: Group): boolean {
+    return this.#receiving.has(group);
   }
 
   /** Takes a stream that another node began. */

@@ -99,6 +99,10 @@ function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): n
       at = writeFixed(bytes, at, T.clock, message.clock);
       return writeNumber(bytes, at, T.refused, message.refused ? 1 : 0);
     }
+    case 'damaged': {
+      const at = writeEnvelope(bytes, offset, RaftMessageType.DAMAGED, message);
+      return writeNumber(bytes, at, T.index, message.index);
+    }
     case 'repair': {
       const at = writeEnvelope(bytes, offset, RaftMessageType.REPAIR, message);
       return writeNumber(bytes, at, T.token, message.token);

@@ -30,6 +30,8 @@ export function readRareMessage(bytes: Uint8Array): Message | null {
       return { type: 'repair', ...envelope, token };
     case RaftMessageType.REPAIR_REPLY:
       return { type: 'repair_reply', ...envelope, token, lastIndex: index };
+    case RaftMessageType.DAMAGED:
+      return { type: 'damaged', ...envelope, index };
     case RaftMessageType.TERM_NOTICE:
       return { type: 'term_notice', ...envelope };
     default:

@@ -24,6 +24,11 @@ export class Follower implements Role {
   #acknowledged: number;
   #answerDue = false;
   #repairTicks = 0;
+  /** When this member last told its leader that its rows are damaged, and when the leader last said so of its own. */
+  #damageSentTick = -Infinity;
+  #damageHeardTick = -Infinity;
+  /** This damaged member has let an election timeout pass without a campaign. */
+  #hasYielded = false;
   /** Reads that wait for the leader's answer: token to age in ticks. */
   readonly #reads = new Map<number, number>();
   /** Answered reads that wait until this node's durable clock bound reaches their timestamp. */
@@ -34,6 +39,11 @@ export class Follower implements Role {
     this.#transitions = transitions;
     this.#matched = core.commit;
     this.#acknowledged = core.commit;
+  }
+
+  /** Whether the leader has said recently that it is damaged, and that no intact voter can take over. */
+  get lacksIntactVoter(): boolean {
+    return this.#core.ticks - this.#damageHeardTick < this.#core.options.electionTicks;
   }
 
   step(message: Message): void {
@@ -58,6 +68,10 @@ export class Follower implements Role {
         break;
       case 'repair_reply':
         this.#core.repair?.answered(message);
+        break;
+      case 'damaged':
+        this.#damageHeardTick = this.#core.ticks;
+        this.#core.awaitsRows = false;
         break;
       case 'tail':
         takeTail(this.#core, message);
@@ -159,6 +173,12 @@ export class Follower implements Role {
   onSnapshot(snapshot: SnapshotMeta): void {
     const core = this.#core;
     const { index, term } = snapshot;
+    if (core.isDamaged && index >= core.committedHandedOut && core.log.term(index) === term) {
+      core.replaceRows(snapshot);
+      (core.snapshotVerdicts ??= []).push({ snapshot, verdict: 'install' });
+      this.#matched = Math.max(this.#matched, index);
+      return;
+    }
     const back = bugPlanted('raft-snapshot-goes-back') && index > 0;
     if (index <= core.commit && !back) {
       (core.snapshotVerdicts ??= []).push({ snapshot, verdict: 'stale' });
@@ -210,6 +230,7 @@ export class Follower implements Role {
     this.#endRepair();
     const { leader, group, id, term, environment } = this.#core;
     if (leader === NO_MEMBER) return;
+    if (this.#core.isDamaged) this.#reportDamage();
     const index = this.#durableMatch();
     if (index <= this.#acknowledged && !this.#answerDue) return;
     this.#answerDue = false;
@@ -219,18 +240,29 @@ export class Follower implements Role {
     failpoint('raft-acknowledged');
   }
 
+  /** The leader's heartbeats cause a `flush`, so the report is repeated at their rate. */
+  #reportDamage(): void {
+    const core = this.#core;
+    if (core.ticks - this.#damageSentTick < core.options.heartbeatTicks) return;
+    this.#damageSentTick = core.ticks;
+    core.sendDamaged(core.leader);
+  }
+
   #standNow(): void {
     const core = this.#core;
+    if (core.isDamaged && !this.lacksIntactVoter) return;
     if (core.mayStand) this.#transitions.becomeCandidate(false, true);
   }
 
   tick(): void {
     const core = this.#core;
     if (++core.electionElapsed >= core.electionTimeout) {
+      // A damaged member lets intact members campaign first. It may be the only member that can win.
+      this.#hasYielded = core.isDamaged && (core.leader !== NO_MEMBER || !this.#hasYielded);
       core.leader = NO_MEMBER;
       core.changed = true;
       this.#refuseReads();
-      if (core.mayStand) this.#transitions.becomeCandidate(true, false);
+      if (core.mayStand && !this.#hasYielded) this.#transitions.becomeCandidate(true, false);
       else core.resetElectionTimer();
       return;
     }

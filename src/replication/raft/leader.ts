@@ -1,3 +1,16 @@
+// A leader decides the order of a group's entries, but it may have been replaced without knowing it. So it concludes
+// nothing alone: an entry is *committed* when a quorum has it on disk, and a read is served when a quorum has confirmed
+// the term after the read began (a *ReadIndex round*). One `Leader` object exists for one term. `Replicator` sends the
+// entries, and this file draws the conclusions from the replies.
+//
+// Invariants:
+// - The leader only appends to its log. Its first entry is a no-op, and earlier terms commit together with that entry.
+// - Its own copy of an entry counts towards a quorum only when the copy is durable.
+// - No read is answered and no membership change begins before the no-op is committed. One change runs at a time.
+// - While a *commit fence* is set, no entry above its revision commits, and no read gets a later timestamp.
+// - During a *transfer* the leader accepts no proposals, so that the transferee can catch up with the whole log.
+// - A leader that hears from no quorum for an election timeout steps down.
+
 import { assert } from '../../base/assert.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
@@ -11,6 +24,9 @@ import { isQuorum, quorumValue } from './quorum.js';
 import { ReadRounds, type WaitingRead } from './read-rounds.js';
 import type { ConfigProposal, ConfigRefusal, ProposalRefusal, TransferRefusal } from './ready.js';
 import { Replicator } from './replicator.js';
+
+/** A transfer blocks writes. So a damaged leader waits this many election timeouts before it repeats a failed transfer. */
+const DECLINED_TIMEOUTS = 10;
 
 /** Orders the entries of a group during one term. */
 export class Leader implements Role {
@@ -100,6 +116,9 @@ export class Leader implements Role {
         progress.active = true;
         this.#onRepair(progress, message.token);
         break;
+      case 'damaged':
+        this.#onDamaged(progress, message.index);
+        break;
       default:
         // Late votes.
         break;
@@ -181,7 +200,7 @@ export class Leader implements Role {
   /** A removed leader transfers leadership to the most up-to-date voter. It keeps leading until a voter can. */
   #handOver(): void {
     if (this.#transferee !== NO_MEMBER) return;
-    const successors = this.#core.configuration.voters.filter((id) => this.#couldDecide(id));
+    const successors = this.#core.configuration.voters.filter((id) => this.#couldDecide(id) && !this.refusesToLead(id));
     if (successors.length > 0)
       this.transfer(successors.reduce((a, b) => (this.#matchOf(b) > this.#matchOf(a) ? b : a)));
   }
@@ -271,6 +290,45 @@ export class Leader implements Role {
     return (this.replicator.member(id)?.repairTicks ?? 0) > 0;
   }
 
+  // --- damaged rows
+
+  /** Whether no voter with intact rows could take over, even after it has caught up from this leader's log. */
+  get lacksIntactVoter(): boolean {
+    return !this.replicator.members.some((progress) => this.#isIntactVoter(progress));
+  }
+
+  #isIntactVoter({ id, state, silentTicks, damagedUntilTick, declinedUntilTick }: Progress): boolean {
+    const { ticks, configuration, options } = this.#core;
+    if (ticks < damagedUntilTick || ticks < declinedUntilTick) return false;
+    return state !== 'snapshot' && silentTicks <= options.electionTicks && configuration.voters.includes(id);
+  }
+
+  /** Whether the member would refuse a transfer, because it has lost entries or rows. */
+  refusesToLead(id: MemberId): boolean {
+    const { ticks, isDamaged } = this.#core;
+    const hasDamagedRows = ticks < (this.replicator.member(id)?.damagedUntilTick ?? 0);
+    return this.isRepairing(id) || (hasDamagedRows && !(isDamaged && this.lacksIntactVoter));
+  }
+
+  /** The member continues to receive entries while its snapshot is sent, so its progress keeps its state. */
+  #onDamaged(progress: Progress, wantedIndex: number): void {
+    const core = this.#core;
+    progress.damagedUntilTick = core.ticks + core.options.electionTicks;
+    if (this.#transferee === progress.id && this.refusesToLead(progress.id)) this.#transferee = NO_MEMBER;
+    if (wantedIndex === 0 || wantedIndex > core.applied || core.isDamaged || progress.state === 'snapshot') return;
+    (core.snapshotsTo ??= []).push(progress.id);
+  }
+
+  /** A damaged leader hands over to an intact voter. If there is none, all members serve the rows that they can read. */
+  #handOverDamaged(): void {
+    const { members } = this.replicator;
+    const successors = members.filter((progress) => this.#isIntactVoter(progress) && this.#couldDecide(progress.id));
+    // In an idle group, a member that has just failed still has the whole log.
+    const [successor] = successors.sort((a, b) => b.match - a.match || a.silentTicks - b.silentTicks);
+    if (successor !== undefined) this.transfer(successor.id);
+    else if (this.#heartbeatDue && this.lacksIntactVoter) for (const { id } of members) this.#core.sendDamaged(id);
+  }
+
   // --- reads
 
   readIndex(token: number): boolean {
@@ -353,7 +411,7 @@ export class Leader implements Role {
   transfer(to: MemberId): TransferRefusal | null {
     if (this.#transferee !== NO_MEMBER) return 'transferring';
     if (to === this.#core.id || !this.#core.configuration.voters.includes(to)) return 'not_a_voter';
-    if (this.isRepairing(to)) return 'repairing';
+    if (this.refusesToLead(to)) return 'repairing';
     this.#transferee = to;
     this.#transferTicks = 0;
     this.#transfereeTold = false;
@@ -421,6 +479,9 @@ export class Leader implements Role {
 
   #transferTick(): void {
     if (++this.#transferTicks >= this.#core.options.electionTicks && !bugPlanted('raft-transfer-never-ends')) {
+      const { isDamaged, ticks, options } = this.#core;
+      const declined = isDamaged ? this.replicator.member(this.#transferee) : undefined;
+      if (declined !== undefined) declined.declinedUntilTick = ticks + DECLINED_TIMEOUTS * options.electionTicks;
       if (this.#isRemoved) this.#stepDown();
       this.#transferee = NO_MEMBER;
     } else if (this.#heartbeatDue) this.#tellTransferee(true);
@@ -446,6 +507,8 @@ export class Leader implements Role {
   }
 
   flush(): void {
+    // A removed leader hands over anyway, and would step down in the middle of this call.
+    if (this.#core.isDamaged && !this.#isRemoved) this.#handOverDamaged();
     if (this.#heartbeatDue) {
       // A voter that does not answer rounds delays them only until this heartbeat.
       this.#readPartner = NO_MEMBER;

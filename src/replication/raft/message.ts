@@ -21,6 +21,7 @@ export type Message =
   | RepairMessage
   | RepairReply
   | TailMessage
+  | DamagedMessage
   | SnapshotMessage
   | TermNotice;
 
@@ -157,6 +158,16 @@ export interface TailMessage extends Envelope {
   readonly prevIndex: number;
   readonly prevTerm: number;
   readonly entries: readonly Entry[];
+}
+
+/**
+ * The sender's rows are damaged. A follower repeats this to its leader. A leader repeats it to its followers while no
+ * intact voter can take over. See README.md, "A member with damaged rows".
+ */
+export interface DamagedMessage extends Envelope {
+  readonly type: 'damaged';
+  /** Unless this is 0, the follower asks for a snapshot at this index or a later index. */
+  readonly index: number;
 }
 
 /** The metadata of a snapshot. The data travels separately. */

@@ -29,11 +29,17 @@ export class Progress {
   /** The value of `RaftLog.appendedBytes` when this member was last sent the end of the log. */
   sentUpToBytes = -Infinity;
   state: ProgressState = 'probe';
-  /** The member's disk holds the leader's log up to here. */
+  /**
+   * The member's disk holds the leader's log up to here. Invariant: `match < next`. It decreases only when the member
+   * turns out to have lost entries.
+   */
   match = 0;
-  /** The next entry to send. */
+  /**
+   * The next entry to send. Invariant: `next <= lastIndex + 1` of the leader's log. In the state `replicate`, the entries
+   * between `match` and `next` are in flight.
+   */
   next: number;
-  /** In the state `probe`: true while an append is in flight. */
+  /** True while a probe is in flight. Invariant: false unless the state is `probe`. */
   paused = false;
   /** Heard from since the last check of the quorum. */
   active = false;
@@ -50,9 +56,13 @@ export class Progress {
   silentTicks = 0;
   /** The remaining ticks for which the member is considered to be repairing its log. 0 if it is not. */
   repairTicks = 0;
+  /** The member's rows count as damaged until this tick. */
+  damagedUntilTick = 0;
+  /** A damaged leader does not offer the member its leadership before this tick, because the last transfer failed. */
+  declinedUntilTick = 0;
   /** Its wall clock in its last answer of this term, or 0. */
   clock = 0;
-  /** The newest ReadIndex round that it acknowledged. */
+  /** The newest ReadIndex round that the member has acknowledged. It never decreases. */
   readToken = 0;
   /** The commit index that it was last told. */
   sentCommit = 0;
@@ -64,7 +74,10 @@ export class Progress {
    * each delayed rejection makes the leader resend them.
    */
   mostMessages = MAX_MESSAGES;
-  /** The last index and the size of each append in flight. Pairs of numbers avoid an object per append. */
+  /**
+   * The last index and the size of each append in flight. Pairs of numbers avoid an object per append. Invariants: the
+   * indexes ascend and are below `next`, the sizes add up to `#windowBytes`, and only the state `replicate` has any.
+   */
   #window = new Fifo<number>();
   #windowBytes = 0;
 

@@ -43,10 +43,7 @@ export interface MemberProgress {
   /** The newest entries, which wait for the next batch to this member: see `Pacing`. */
   readonly deferredEntries: number;
   readonly caughtUp: boolean;
-  /**
-   * The member said recently that its disk lost entries. It does not stand for election, and
-   * refuses some candidates.
-   */
+  /** The member said recently that its disk lost entries or rows. It would refuse a transfer of leadership. */
   readonly repairing: boolean;
   /** Its wall clock in its last answer of this term, or 0. */
   readonly clock: number;
@@ -229,6 +226,27 @@ export class Raft implements Transitions {
   reportSnapshot(id: MemberId, wasBegun = true): void {
     this.#core.changed = true;
     if (this.#role.name === 'leader') this.#role.replicator.snapshotReported(id, wasBegun);
+  }
+
+  /** Some rows of the state machine have become unreadable, or all are readable again. */
+  reportDamage(isDamaged: boolean): void {
+    this.#core.isDamaged = isDamaged;
+    this.resumeApplying();
+  }
+
+  /**
+   * On a damaged follower that knows its leader: asks for a snapshot. No committed entries are handed out from now on,
+   * until `reportDamage` or `resumeApplying` is called, the leader turns out to be damaged, or this member is elected.
+   */
+  requestRows(): void {
+    const core = this.#core;
+    core.awaitsRows = true;
+    core.sendDamaged(core.leader, Math.max(1, core.committedHandedOut));
+  }
+
+  resumeApplying(): void {
+    this.#core.awaitsRows = false;
+    this.#core.changed = true;
   }
 
   // --- output
@@ -416,6 +434,21 @@ export class Raft implements Transitions {
     return this.#core.repair !== null;
   }
 
+  get isDamaged(): boolean {
+    return this.#core.isDamaged;
+  }
+
+  /** Whether this member is damaged, and leaves requests to other members. False if no intact voter is available. */
+  get isWithdrawn(): boolean {
+    if (!this.#core.isDamaged) return false;
+    return this.#role instanceof Candidate || !this.#role.lacksIntactVoter;
+  }
+
+  /** See `requestRows`. */
+  get awaitsRows(): boolean {
+    return this.#core.awaitsRows;
+  }
+
   /** An upper bound on the last index before the damage. 0 if the log is intact. */
   get repairIndex(): number {
     return this.#core.repair?.lastIndex ?? 0;
@@ -438,7 +471,7 @@ export class Raft implements Transitions {
       clock,
       silentTicks,
       caughtUp: role.isCaughtUp(id),
-      repairing: role.isRepairing(id),
+      repairing: role.refusesToLead(id),
     }));
   }
 
@@ -472,7 +505,7 @@ export class Raft implements Transitions {
   }
 
   becomeLeader(electionClock: number): void {
-    this.#core.changed = true;
+    this.resumeApplying();
     this.#electionsWon++;
     failpoint('raft-leader-elected');
     this.#role.leave();

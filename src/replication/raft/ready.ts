@@ -30,6 +30,9 @@ export interface PersistRequest {
    * Install this before anything below. One manifest edit holds the data with its index, term and
    * configuration, and the hard state. The snapshot replaces the whole log of the group. Call
    * `applied(snapshot.index)` when it is installed.
+   *
+   * If the snapshot replaces damaged rows, `entries` may have been acknowledged already. No crash may then leave the
+   * snapshot without them.
    */
   readonly snapshot: SnapshotMeta | null;
   /** Null if term and vote have not changed. Its commit index is a hint. */
@@ -117,5 +120,5 @@ export type TransferRefusal =
   | 'not_leader'
   | 'not_a_voter'
   | 'transferring'
-  /** The target lost entries, and cannot campaign until it has recovered them. */
+  /** The target lost entries or rows, and does not campaign until it has recovered them. */
   | 'repairing';

@@ -2,6 +2,7 @@ import { CorruptionError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
+import type { Features } from '../../base/versions.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import { Engine } from '../../storage/engine/engine.js';
 import type { EngineOptions } from '../../storage/engine/engine-options.js';
@@ -93,6 +94,7 @@ export interface LocalNodeOptions {
   readonly logger: Logger;
   readonly transport: RaftTransport;
   readonly roundTrips: RoundTrips;
+  readonly features: Features;
   /** Knows the leaders of partitions that other nodes hold. */
   readonly directory: Leaders;
   /** The initial members that a new node has not connected to yet. */

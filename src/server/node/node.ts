@@ -116,6 +116,7 @@ export async function openNode(given: NodeOptions): Promise<Node> {
     transport: tuning?.carry?.(peers) ?? peers,
     roundTrips: peers.roundTrips,
     directory,
+    features: links.version,
     missingMembers: () => known.missingMembers,
     // Compactions drop no history before the consumers have their retention holds.
     keepFrom: 0,

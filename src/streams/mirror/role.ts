@@ -65,6 +65,7 @@ export class Role implements MirrorRole {
     // A node of a former source that has lost the setting would take writes, and drop the history at the watermark. Its
     // snapshots would then take that history from the other replicas too.
     if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
+    if (setting.isUnreadable && meta.raft.isWithdrawn) role.isKnown = false;
     role.#applyState(role.state);
     return role;
   }
@@ -97,8 +98,8 @@ export class Role implements MirrorRole {
 
   /** Compactions must keep what is visible from this revision on. */
   get heldFrom(): Revision {
-    const { lacksSettings, historyWindowMs } = this.#options;
-    if (!this.isKnown || lacksSettings()) return 0;
+    const { lacksSettings, settings, historyWindowMs } = this.#options;
+    if (!this.isKnown || lacksSettings() || settings.awaitsRepair) return 0;
     const { fence, divergence, mark, prefixChange, historyFrom } = this.state;
     // The history may have the only copy of lost writes. It does not grow, as such a cluster stores no changes.
     if (fence !== undefined || divergence !== null) return 0;
@@ -148,7 +149,11 @@ export class Role implements MirrorRole {
           await this.setting.update((stored) => (stored ? null : state));
         return;
       } catch (error) {
-        errorOrThrow(error);
+        // No replica can repair the setting. A cluster without any sign of a mirror must not stop its writes for that.
+        if (errorOrThrow(error).code === 'corruption' && !this.isMirror && this.#options.mirrorFrom === undefined) {
+          this.isKnown = true;
+          return this.#applyState(this.state);
+        }
       }
       await sleep(this.#options.clock, RETRY_MS);
     }

@@ -117,6 +117,8 @@ function fieldsOf(message: Exclude<Message, HeartbeatMessage | HeartbeatReply>):
       const members = configuration.members.map((member) => ({ ...member, incoming: roles.indexOf(member.incoming) }));
       return { ...shared, type: RaftMessageType.SNAPSHOT, snapshot: { ...rest, members, joint: configuration.joint } };
     }
+    case 'damaged':
+      return { ...shared, type: RaftMessageType.DAMAGED, index: message.index };
     case 'repair':
       return { ...shared, type: RaftMessageType.REPAIR, token: message.token };
     case 'repair_reply':

@@ -10,6 +10,7 @@ import type { Revision } from '../../../base/times.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { sleep } from '../../../ports/backoff.js';
 import { jsonRpc } from '../../../replication/cluster/leader-rpc.js';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
 import { RowReader } from '../../../replication/groups/rows.js';
 import type { Entry } from '../../../replication/raft/entry.js';
 import { USER_DATA } from '../../../storage/lsm/row-key.js';
@@ -138,7 +139,11 @@ export class Lessor {
     // The round proves that every later leader restarts the ttl after this request was sent.
     await host.linearize(group);
     const term = this.#current;
-    if (term?.isLoaded === true) return respond(request, term, group.appliedRevision);
+    if (term?.isLoaded === true) {
+      return respond(request, term, group.appliedRevision).catch((error: unknown) => {
+        throw refusalIfDamaged([group], error);
+      });
+    }
     const isEnabled = (await this.#keyspace.localPosition()) !== null;
     if (!group.isServing) throw host.notServing(group);
     throw isEnabled ? NOT_LOADED : this.#keyspace.closedError();

@@ -137,8 +137,8 @@ export class WatchStream implements RequestHandler<WatchRequest> {
   /** Rejects if an import that began at or before `revision` is unfinished (rule etcd-imports-are-exclusive). */
   async #requireOpen(revision: Revision): Promise<void> {
     const { keyspace } = this.#options;
-    const { appliedRevision, isPresent } = keyspace.group;
-    const isOpenHere = isPresent && revision <= appliedRevision && (await keyspace.localPosition()) !== null;
+    const { appliedRevision } = keyspace.group;
+    const isOpenHere = revision <= appliedRevision && (await keyspace.readablePosition()) !== null;
     this.#openRevision = isOpenHere ? appliedRevision : (await this.#position('latest')).revision;
   }
 

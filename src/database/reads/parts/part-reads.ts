@@ -2,6 +2,7 @@ import { CairnError, type ErrorCode } from '../../../base/errors.js';
 import { detour } from '../../../base/failpoints.js';
 import type { Revision } from '../../../base/times.js';
 import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import type { CompleteIndexes } from '../timestamps/read-timestamps.js';
 import {
@@ -123,7 +124,8 @@ export class PartReads {
       directory.holdersOf(partition).filter((holder) => !failures.has(holder));
     const byNode = new Map<string, number[]>();
     for (const partition of partitions) {
-      const isHere = host.groups[partition]!.appliedIndex >= indexes.get(partition)! && !failures.has(self);
+      const { appliedIndex, awaitsRepair } = host.groups[partition]!;
+      const isHere = appliedIndex >= indexes.get(partition)! && !awaitsRepair && !failures.has(self);
       const position = detour('server-part-of-follower') ? -1 : 0;
       // Most partitions are read here, so their holders are not listed.
       const nodeId = isHere && !detour('server-part-elsewhere') ? self : holdersLeft(partition).at(position);
@@ -160,7 +162,8 @@ export class PartReads {
   failed(nodeId: string, error: unknown, failures: Failures): void {
     if (!(error instanceof CairnError) || error.code === 'protocol_error') throw error;
     this.failures++;
-    failures.set(nodeId, error);
+    const { nodeId: self, host } = this.options;
+    failures.set(nodeId, nodeId === self ? refusalIfDamaged(host.groups, error) : error);
   }
 
   /**

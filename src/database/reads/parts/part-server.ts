@@ -5,6 +5,7 @@ import { bugPlanted } from '../../../base/mutations.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { partitionOf } from '../../../base/placement.js';
 import { failpoint } from '../../../base/failpoints.js';
@@ -147,6 +148,8 @@ export async function readReplicas<T>(
   try {
     await allReached(options, groups, indexes, revision, TIMEOUT_MS);
     return await read(groups);
+  } catch (error) {
+    throw refusalIfDamaged(groups, error);
   } finally {
     pin.release();
   }

@@ -28,6 +28,8 @@ export abstract class RoutedCall {
   /** The node that refused last, and the leader that it named, or ''. */
   refusedBy = '';
   hint = '';
+  /** The nodes at which a read has met damage, and the nodes that were asked instead. Null without damage. */
+  triedNodes: Set<string> | null = null;
   /** This is set while the router has admitted the call. */
   onEnded: ((call: RoutedCall) => void) | null = null;
   /** Ends the call at its deadline, if it had to wait before the local service got it. */

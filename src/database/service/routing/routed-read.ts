@@ -13,6 +13,7 @@ import type { Key } from '../../commands/key.js';
 import { versionOf } from '../../commands/txn-codec.js';
 import type { ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.js';
 import type { LocalService } from '../service.js';
+import { isCorruption } from '../../../replication/groups/damage-refusal.js';
 import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refused } from './routed-call.js';
 
 /** Describes one kind of read of a single key: how to run it here, and how to ask another node. */
@@ -78,7 +79,7 @@ export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
     this.#read.run(local, this.#key, this.#options).then(
       (result) => this.#end(result),
       (error: CairnError) => {
-        if (isRefusal(error)) refused(error);
+        if (isRefusal(error) || isCorruption(error)) refused(error);
         else this.fail(error);
       },
     );
@@ -92,7 +93,7 @@ export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
     }
     const error = answerError(response.error);
     // A read may be asked again, whatever became of the last attempt.
-    if (isPeerRefusal(error) || error.code === 'deadline_exceeded') return error;
+    if (isPeerRefusal(error) || error.code === 'deadline_exceeded' || isCorruption(error)) return error;
     this.fail(error);
     return null;
   }

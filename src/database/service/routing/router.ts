@@ -203,7 +203,23 @@ export class Router {
     call.hint = error.code === 'not_leader' && typeof leader === 'string' && leader !== this.#nodeId ? leader : '';
     this.#map.refused(call.partition, nodeId, error.code === 'not_leader' ? call.hint : null);
     // A call that only the local service has seen was not counted yet.
-    if (call.onEnded !== null || this.#admit(call)) this.#wait(call);
+    if (call.onEnded === null && !this.#admit(call)) return;
+    if (error.code === 'corruption') this.#avoidDamage(call, error, nodeId);
+    else this.#wait(call);
+  }
+
+  /**
+   * Sends a read that has met damage to each other replica once (rule damage-is-routed-around). Even if all replicas
+   * are damaged, they have rarely lost the same key.
+   */
+  #avoidDamage(call: RoutedCall, error: CairnError, nodeId: string): void {
+    const { partition } = call;
+    if (this.#map.isWithdrawn(partition)) return this.#wait(call);
+    const tried = (call.triedNodes ??= new Set()).add(nodeId);
+    const other = this.#map.holdersOf(partition).find((holder) => !tried.has(holder));
+    if (other === undefined) return call.fail(error);
+    tried.add(other);
+    this.#forward(other, call);
   }
 
   #wait(call: RoutedCall): void {

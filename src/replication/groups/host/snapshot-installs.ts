@@ -51,6 +51,8 @@ export class SnapshotInstalls {
     if (group.isInstalling || install.imported !== null) {
       throw new CairnError('unavailable', `partition ${group.partition} is installing another snapshot`);
     }
+    // Entries that the install keeps must be in the log under the old replica's id first: see `#install`.
+    if (group.raft.isDamaged) this.#options.collect();
     install.imported = importer;
     failpoint('cluster-snapshot-received');
     group.raft.step(message);
@@ -80,13 +82,20 @@ export class SnapshotInstalls {
     if (request.snapshot === null && !isBehind) return false;
     // The install goes through the log too, although the manifest edit has its hard state. Earlier requests may not be
     // durable yet, and the core must be notified of all requests in order.
-    this.#installs.get(group)!.held.push(writing);
-    if (request.snapshot !== null) this.#install(writing, request.snapshot);
+    if (request.snapshot === null) this.#installs.get(group)!.held.push(writing);
+    else this.#install(writing, request.snapshot);
     return true;
   }
 
-  /** The core has replaced its log by the snapshot. Now one manifest edit replaces the data. */
-  #install({ group, request }: Writing, meta: SnapshotMeta): void {
+  /**
+   * The core has replaced its log by the snapshot. Now one manifest edit replaces the data.
+   *
+   * The edit makes all log entries of the old replica void. So the entries that a repair keeps are first copied under the
+   * new replica's id (rule repair-keeps-the-log). Until the edit, a restart ignores the copies, and the unapplied
+   * originals keep the log from releasing them.
+   */
+  #install(writing: Writing, meta: SnapshotMeta): void {
+    const { group, request } = writing;
     const { revisionClock, turns, persisting, applying, onFatal } = this.#options;
     const install = this.#installs.get(group)!;
     const importer = install.imported;
@@ -118,7 +127,11 @@ export class SnapshotInstalls {
       group.raft.applied(meta.index);
     };
     failpoint('cluster-snapshot-installing');
-    importer.finish(installed, { floor: meta.floor, clockBound: lowest, onInstalled }).then(
+    const finish = (): Promise<void> => importer.finish(installed, { floor: meta.floor, clockBound: lowest, onInstalled });
+    const copiesEntries = writing.entries.length > 0 && !bugPlanted('repair-installs-before-entries');
+    install.held.push(copiesEntries ? { ...writing, entries: [] } : writing);
+    const finished = copiesEntries ? persisting.copyEntries(writing, importer.replicaId).then(finish) : finish();
+    finished.then(
       () => {
         failpoint('cluster-snapshot-installed');
         for (const held of install.held.splice(0)) persisting.append(held);

@@ -2,6 +2,7 @@ import { failpoint } from '../../../base/failpoints.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
+import type { TableRepairs } from '../recovery/table-repairs.js';
 import type { Leadership } from './leadership.js';
 import type { LogMonitor } from './log-monitor.js';
 import type { Proposing } from './proposing.js';
@@ -19,6 +20,7 @@ export interface TickingOptions {
   readonly proposing: Proposing;
   readonly logWatch: LogMonitor;
   readonly leadership: Leadership;
+  readonly tableRepairs: TableRepairs;
   readonly tickMs: number;
   readonly takesPart: () => boolean;
 }
@@ -68,6 +70,7 @@ export class Ticking {
       else if (!leadership.isLeaving) leadership.balance(this.#ticks);
     }
     if (this.#ticks % TICKS_PER_RECORD === 0) loop.persisting.recordCommits(groups);
+    this.#options.tableRepairs.tick();
     for (const group of groups) {
       const { raft } = group;
       if (!group.isPresent || (group.isServing && isAlone(raft))) continue;

@@ -1,3 +1,15 @@
+// After a restart, the manifest has each group's state as of its last flush, and the shared log has what followed. The log
+// is append-only, so it also has entries that a later leader replaced, entries of dropped replicas, and *copies* of
+// entries (tail-copy.ts). Some of its records may be unreadable. This file replays the log in order, and rebuilds the
+// Raft log, the hard state and the memtable rows of each replica that the manifest names.
+//
+// Invariants:
+// - An entry replaces all earlier entries at its index and above, unless it repeats an entry of the same term.
+// - Only entries that are known to be committed are applied, and an applied entry is never replaced.
+// - The recovered log has no gap. After damage, an entry is *trusted* only if it provably continues that log.
+// - An unreadable entry may have been acknowledged, so it never counts as unwritten. The replica gets a *repair bound*,
+//   an upper limit of its last entry, which restricts its votes (rule damaged-is-not-absent).
+
 import { CorruptionError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';

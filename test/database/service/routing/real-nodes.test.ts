@@ -39,6 +39,7 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
       leaderOf: (partition) => leaders[partition % nodes.length]!,
       isLed: () => true,
       hasReplica: (partition) => partition % nodes.length === self,
+      isWithdrawn: () => false,
       hasData: (partition) => partition % nodes.length === self,
       holdersOf: () => [],
       refused: () => {},

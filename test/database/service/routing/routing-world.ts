@@ -212,6 +212,10 @@ export class RoutingNode implements PartitionMap {
     return this.replicas;
   }
 
+  isWithdrawn(): boolean {
+    return false;
+  }
+
   hasData(): boolean {
     return this.data;
   }
