@@ -55,7 +55,9 @@ function isRepairable({ hosts }: SimCluster): boolean {
   return hosts.every(({ isOut, running }) => {
     if (isOut || running === null) return !isOut;
     const { version, host } = running.node;
-    const hasCopies = host.allGroups.every(({ appliedIndex, isPresent, raft }) => !isPresent || appliedIndex === 0 || raft.configuration.voters.length >= 3);
+    const hasCopies = host.allGroups.every(
+      ({ appliedIndex, isPresent, raft }) => !isPresent || appliedIndex === 0 || raft.configuration.voters.length >= 3,
+    );
     return hasCopies && version.has('table-repair');
   });
 }
@@ -78,13 +80,13 @@ async function awaitRepair(cluster: SimCluster, host: Host, damage: DamagedTable
 }
 
 function repairByHand(cluster: SimCluster, host: Host, prng: Prng): Promise<void> {
-    if (cluster.changesNodes && prng.chance(0.5) && cluster.isSafeWithout(host)) {
-      cluster.hasLostDisk = true;
-      cluster.loseDisk(host);
-      cluster.reached.count('nodes with a damaged table replaced');
-      return joinAnew(cluster, host);
-    }
-    if (!host.isDown) cluster.kill(host, 'exit');
-    cluster.repairTables(host);
-    return restart(cluster, host);
+  if (cluster.changesNodes && prng.chance(0.5) && cluster.isSafeWithout(host)) {
+    cluster.hasLostDisk = true;
+    cluster.loseDisk(host);
+    cluster.reached.count('nodes with a damaged table replaced');
+    return joinAnew(cluster, host);
+  }
+  if (!host.isDown) cluster.kill(host, 'exit');
+  cluster.repairTables(host);
+  return restart(cluster, host);
 }

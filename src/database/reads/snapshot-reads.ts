@@ -72,7 +72,7 @@ export class SnapshotReads {
       const damaged: WantedKey[] = [];
       const reads = here.map(async (each) => {
         try {
-        each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
+          each.found = await readVersion(engine, groups[each.partition]!, each.key, revision);
         } catch (error) {
           if (!isCorruption(error)) throw error;
           damaged.push(each);

@@ -99,7 +99,8 @@ export class Resolver {
       ? timestamps.closeTimestamp(upTo, partitions)
       : this.#awaitWatermark(part, mark));
     const isHere = ({ group: { partition, appliedIndex, awaitsRepair } }: Followed): boolean =>
-      !awaitsRepair && (mark === null ? timestamps.completeUpTo(partition) >= upTo : appliedIndex >= mark.indexes[partition]!);
+      !awaitsRepair &&
+      (mark === null ? timestamps.completeUpTo(partition) >= upTo : appliedIndex >= mark.indexes[partition]!);
     await this.#resolveHere(part.filter(isHere), upTo);
     const others = part.filter((followed) => !isHere(followed));
     // A response goes only as far as the slowest of its partitions.

@@ -20,7 +20,10 @@ import type { LocalNode, LocalNodeOptions } from './local-node.js';
 export interface NodeOptions
   extends
     BootstrapOptions,
-    Omit<LocalNodeOptions, 'identity' | 'keys' | 'transport' | 'roundTrips' | 'features' | 'directory' | 'missingMembers'> {
+    Omit<
+      LocalNodeOptions,
+      'identity' | 'keys' | 'transport' | 'roundTrips' | 'features' | 'directory' | 'missingMembers'
+    > {
   readonly network: Network;
   /** The address on which this node listens for peers. Port 0 picks a free port. */
   readonly host: string;

@@ -86,7 +86,11 @@ export async function listen(
     onRemoved: () => membership.leaveCluster(),
     onFatal,
   });
-  directory.start(() => host.tableRepairs.unrepairable.length > 0 || host.groups.some(({ isCurrent, raft }) => !isCurrent || raft.leader === NO_MEMBER));
+  directory.start(
+    () =>
+      host.tableRepairs.unrepairable.length > 0 ||
+      host.groups.some(({ isCurrent, raft }) => !isCurrent || raft.leader === NO_MEMBER),
+  );
   const members = known.missingMembers;
   if (members.length > 0)
     logger.info(

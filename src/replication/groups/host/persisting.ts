@@ -79,7 +79,9 @@ export class Persisting {
   /** Logs only the entries of a request, for a replica that is not installed yet. Resolves when they are durable. */
   copyEntries(writing: Writing, replicaId: number): Promise<void> {
     const request = { ...writing.request, hardState: null };
-    return new Promise((resolve) => this.append({ ...writing, request, raft: { persisted: () => resolve() } }, replicaId));
+    return new Promise((resolve) =>
+      this.append({ ...writing, request, raft: { persisted: () => resolve() } }, replicaId),
+    );
   }
 
   append(writing: Writing, replicaId: number = writing.group.replicaId): void {

@@ -127,7 +127,8 @@ export class SnapshotInstalls {
       group.raft.applied(meta.index);
     };
     failpoint('cluster-snapshot-installing');
-    const finish = (): Promise<void> => importer.finish(installed, { floor: meta.floor, clockBound: lowest, onInstalled });
+    const finish = (): Promise<void> =>
+      importer.finish(installed, { floor: meta.floor, clockBound: lowest, onInstalled });
     const copiesEntries = writing.entries.length > 0 && !bugPlanted('repair-installs-before-entries');
     install.held.push(copiesEntries ? { ...writing, entries: [] } : writing);
     const finished = copiesEntries ? persisting.copyEntries(writing, importer.replicaId).then(finish) : finish();

@@ -1,0 +1,223 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.js';
+import { verifyTables } from '../../../../sim/cluster/faults/damaged-tables.js';
+import type { Host } from '../../../../sim/cluster/host.js';
+import { MIN_KEPT_ENTRIES } from '../../../../sim/cluster/swarm.js';
+import { Prng } from '../../../../sim/prng.js';
+import { put } from '../../../../sim/writing.js';
+import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
+import { hashKey } from '../../../../src/database/commands/key.js';
+import { holdsUnlike } from '../../../base/holds-unlike.js';
+import { DamagedWorld, LIMITS, PARTITIONS, textOf } from './damaged-world.js';
+
+const PARTITION = 1;
+
+/** A commit relies on a damaged follower while its snapshot arrives. Then the follower's power fails. */
+async function crashDuringInstall(isDue: (isInstalling: boolean, isReplaced: boolean) => boolean): Promise<void> {
+  const world = await new DamagedWorld().fill();
+  const { cluster } = world;
+  const [leader, follower, third] = world.byRole(PARTITION);
+  const group = world.group(follower, PARTITION);
+  const { replicaId } = group;
+  const key = world.keyOf(PARTITION, 0);
+  cluster.kill(third, 'exit');
+  world.delayImports(follower, 300);
+  world.damage(follower, world.keyOf(PARTITION));
+  await world.findDamage(follower);
+  await world.until('the snapshot arrives', () => follower.running!.node.host.snapshots.isReceiving(group));
+  assert.equal(await world.run(world.put(leader, key, 'acknowledged')), 'ok');
+  assert.equal(group.replicaId, replicaId, 'the write has not waited for the repair');
+  await world.until('the install has come far enough', () => isDue(group.isInstalling, group.replicaId !== replicaId));
+  cluster.kill(follower, 'power-loss');
+  cluster.kill(leader, 'exit');
+  await world.run(Promise.all([cluster.start(follower), cluster.start(third)]));
+  assert.equal(await world.run(world.get(third, key)), 'acknowledged');
+  await world.run(cluster.start(leader));
+  if (!(await world.run(verifyTables(follower.running!)))) {
+    await world.until('the table is gone', () => follower.running!.node.engine.damage.tables.length === 0);
+  }
+  await world.finish();
+}
+
+test('Rule repair-keeps-the-log: acknowledged entries survive a crash just after the install', () =>
+  holdsUnlike(
+    'repair-installs-before-entries',
+    () => crashDuringInstall((_, isReplaced) => isReplaced),
+    /it had acknowledged/,
+  ));
+
+test('Rule repair-keeps-the-log: acknowledged entries survive a crash during the install', async () => {
+  for (const events of [1, 3, 6]) {
+    let left = events;
+    await crashDuringInstall((isInstalling, isReplaced) => isReplaced || (isInstalling && --left <= 0));
+  }
+});
+
+test('a damaged member with the longest log passes its entries on while the third member is down', async () => {
+  const world = await new DamagedWorld().fill();
+  const [leader, follower, behind] = world.byRole(PARTITION);
+  const key = world.keyOf(PARTITION);
+  world.cluster.kill(behind, 'exit');
+  assert.equal(await world.run(world.put(leader, world.keyOf(PARTITION, 0), 'last')), 'ok');
+  world.cluster.kill(leader, 'exit');
+  world.damage(follower, key);
+  await world.findDamage(follower);
+  await world.run(world.cluster.start(behind));
+  assert.equal(await world.run(world.get(follower, key)), textOf(key));
+  assert.equal(await world.run(world.get(behind, world.keyOf(PARTITION, 0))), 'last');
+  await world.untilRepaired(follower);
+  await world.run(world.cluster.start(leader));
+  await world.finish();
+});
+
+test('Rule damaged-replicas-are-replaced: a leader that finds its own damage in a repair hands over to the third replica', async () => {
+  const world = await new DamagedWorld().fill();
+  const [leader, follower] = world.byRole(PARTITION);
+  for (const host of [leader, follower]) world.damage(host, world.keyOf(PARTITION));
+  await world.findDamage(follower);
+  await world.untilRepaired(follower, leader);
+  await world.finish();
+});
+
+test('a leader that finds damage in the snapshot for a lagging member hands over, and both get a snapshot', async () => {
+  const world = await new DamagedWorld({ limits: { ...LIMITS, snapshotAfterEntries: MIN_KEPT_ENTRIES } }).fill();
+  const [leader, behind] = world.byRole(PARTITION);
+  world.cluster.kill(behind, 'exit');
+  for (let i = 0; i < 10; i++) await world.run(world.put(leader, world.keyOf(PARTITION, 0), textOf(String(i))));
+  world.damage(leader, world.keyOf(PARTITION));
+  await world.run(world.cluster.start(behind));
+  await world.untilRepaired(leader);
+  await world.finish();
+});
+
+test('a node that starts without its tables rejects clients until its users and all partitions are repaired', async () => {
+  const world = new DamagedWorld();
+  const { cluster } = world;
+  await world.fill(() => {
+    const { access } = world.host('n1').running!.node;
+    return access.change('', {
+      what: 'administrator',
+      name: 'root',
+      password: 'hash',
+      isReset: false,
+      key: access.newKey(),
+    });
+  });
+  const host = world.host('n2');
+  cluster.kill(host, 'exit');
+  for (const path of world.tablesOf(host)) host.machine.disk.blocking.remove(path);
+  world.cutOff(host);
+  await world.run(cluster.start(host));
+  await world.scheduler.runFor(500);
+  const { node } = host.running!;
+  assert.equal(node.membership.map, null);
+  assert.equal(node.access.problem?.code, 'unavailable');
+  assert.notEqual(node.writer.readOnly, null, 'the node might belong to a mirror');
+  assert.equal(node.host.tableRepairs.repairing.length, PARTITIONS + 1);
+  cluster.network.healAll();
+  await world.untilRepaired(host);
+  await world.until('the node serves', () => node.service.readiness().ready && node.writer.readOnly === null, 2000);
+  assert.ok(node.access.known.hasUsers && node.settings.all.every(({ isUnreadable }) => !isUnreadable));
+  await world.finish();
+});
+
+test('a founder that cannot read the map is repaired by nodes that joined later', async () => {
+  const world = new DamagedWorld({ nodes: 1, faults: new Set(['node-change']) });
+  const { cluster } = world;
+  await world.fill(async () => {
+    for (const name of ['n2', 'n3']) await cluster.start(cluster.add(name));
+    while (!cluster.isSafeWithout(world.host('n1'))) await cluster.sleep(100);
+  });
+  const host = world.host('n1');
+  cluster.kill(host, 'exit');
+  for (const path of world.tablesOf(host)) host.machine.disk.blocking.remove(path);
+  await world.run(cluster.start(host));
+  await world.untilRepaired(host);
+  await world.finish();
+});
+
+test('an encrypted table is repaired', async () => {
+  const world = new DamagedWorld();
+  const { cluster, scheduler } = world;
+  const { files } = new Encrypting({
+    cluster,
+    scheduler,
+    prng: new Prng(1),
+    encryptsBackup: false,
+    rotationIntervalMs: 1000,
+  });
+  for (const host of cluster.hosts) files.putFirst(host, files.keys[0]!);
+  await world.fill();
+  const host = world.host('n1');
+  host.machine.disk.flipBit(world.tablesOf(host)[0]!, 40_000, 0);
+  for (const key of world.keys) assert.equal(await world.run(world.get(host, key)), textOf(key));
+  await world.untilRepaired(host);
+  await world.finish();
+});
+
+/** Checks at each node that only `lostKey` is lost, and that no replica is replaced. */
+async function checkLastCopies(world: DamagedWorld, holders: readonly Host[], lostKey: string): Promise<void> {
+  for (const host of holders) await world.findDamage(host);
+  await world.scheduler.runFor(1500);
+  const intactKey = world.keyOf(PARTITION, 0);
+  for (const host of world.cluster.hosts) {
+    const { service, host: groupHost } = host.running!.node;
+    const { unrepairable, repairedCount } = groupHost.tableRepairs;
+    const putIfExists = async (key: string): Promise<string> =>
+      (await world.run(put(service, key, JSON.stringify(textOf(key)), { condition: { exists: true } }))).code;
+    assert.equal(await world.run(world.get(host, intactKey)), textOf(intactKey));
+    assert.deepEqual([await putIfExists(intactKey), await putIfExists(lostKey)], ['ok', 'corruption']);
+    await assert.rejects(world.run(service.get(hashKey(Buffer.from(lostKey), PARTITIONS), { at: 0 })), {
+      code: 'corruption',
+    });
+    await assert.rejects(world.run(service.multiGet([Buffer.from(lostKey)], { at: 0 })), { code: 'corruption' });
+    assert.deepEqual(
+      unrepairable.map(({ partition }) => partition),
+      holders.includes(host) ? [PARTITION] : [],
+    );
+    assert.equal(repairedCount, 0);
+  }
+}
+
+for (const [name, shape] of Object.entries({
+  'a single node': { nodes: 1, replicationFactor: 1 },
+  'the only replica': { replicationFactor: 1 },
+  'a partition whose replicas are all damaged': {},
+} as const)) {
+  test(`Rule last-copy-stays: ${name} serves its intact keys and reports the others, also after a restart`, async () => {
+    const world = await new DamagedWorld(shape).fill();
+    const { cluster } = world;
+    const holders = cluster.hosts.filter((host) => world.group(host, PARTITION).isPresent);
+    for (const host of holders) world.damage(host, world.keyOf(PARTITION));
+    await checkLastCopies(world, holders, world.keyOf(PARTITION));
+    for (const host of cluster.hosts) cluster.kill(host, 'exit');
+    await world.run(cluster.startAll());
+    await checkLastCopies(world, holders, world.keyOf(PARTITION));
+    cluster.stopAll();
+  });
+}
+
+test('if all replicas have lost different keys, each node still serves every key', async () => {
+  const world = await new DamagedWorld().fill();
+  const { hosts } = world.cluster;
+  for (const [i, host] of hosts.entries()) world.damage(host, world.keyOf(PARTITION, 3 + 5 * i));
+  for (const host of hosts)
+    for (const key of world.keys) assert.equal(await world.run(world.get(host, key)), textOf(key));
+  world.cluster.stopAll();
+});
+
+test('a cluster of an earlier version repairs nothing, and reports that', async () => {
+  const world = new DamagedWorld();
+  world.host('n3').highestVersion = FEATURE_VERSIONS['table-repair'] - 1;
+  await world.fill();
+  const host = world.host('n1');
+  const key = world.keyOf(PARTITION);
+  world.damage(host, key);
+  await world.findDamage(host);
+  await world.scheduler.runFor(1500);
+  const { tableRepairs, snapshots } = host.running!.node.host;
+  assert.deepEqual([tableRepairs.unrepairable.length, snapshots.received], [1, 0]);
+  assert.equal(await world.run(world.get(host, key)), textOf(key));
+  world.cluster.stopAll();
+});
