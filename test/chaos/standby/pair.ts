@@ -6,7 +6,7 @@ import { audit, expectAll, RECEIPT_PREFIX, type Transfers } from './ledger.js';
 import type { Region } from './region.js';
 import { addUser, checkReadOnly, checkSettings, type Tokens } from './settings.js';
 import { isPassing, type Tellers } from './tellers.js';
-import { TIMEOUT_MS, waitFor } from './wait-for.js';
+import { TIMEOUT_MS, waitFor } from '../wait-for.js';
 
 /** So many transfers show that the application works. */
 const SOME_TRANSFERS = 10;

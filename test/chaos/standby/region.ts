@@ -4,7 +4,7 @@ import type { PromotionJson } from '../../../src/base/promotion-json.js';
 import { CairnClient } from '../../../src/client/index.js';
 import { call, type Answer } from '../../integration/http-call.js';
 import { ChaosViolation } from '../violation.js';
-import { TIMEOUT_MS, waitFor } from './wait-for.js';
+import { TIMEOUT_MS, waitFor } from '../wait-for.js';
 
 /** It keeps no connection, so no call meets one to a node that was killed. */
 const AGENT = new Agent();

@@ -4,7 +4,7 @@ import type { CairnClient } from '../../../src/client/index.js';
 import { ChaosViolation } from '../violation.js';
 import { ACCOUNT_PREFIX, ACCOUNTS, BANK, OPENING_BALANCE, TOTAL, type Account } from './ledger.js';
 import type { Region } from './region.js';
-import { waitFor } from './wait-for.js';
+import { waitFor } from '../wait-for.js';
 
 const PASSWORD = 'correct horse battery';
 const INDEX = 'by-balance';

@@ -3,7 +3,7 @@ import { CairnClient, DeadlineError, UnavailableError, type ClientError } from '
 import { sleep } from '../system.js';
 import { ChaosViolation } from '../violation.js';
 import { ACCOUNTS, RECEIPT_PREFIX, type Account, type Receipt } from './ledger.js';
-import { waitFor } from './wait-for.js';
+import { waitFor } from '../wait-for.js';
 
 /** Between two transfers of a teller, so that the nodes have CPU time left. */
 const PAUSE_MS = 40;
