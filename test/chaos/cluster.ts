@@ -14,6 +14,7 @@ export interface NodePlace {
   readonly httpPort: number;
   readonly clientPort: number;
   readonly managementPort: number;
+  readonly etcdPort: number;
   /** Where it listens for peers, and where they reach it. */
   readonly peerPort: number;
   readonly reachedAt: string;
@@ -56,6 +57,10 @@ export class Cluster {
   readonly zones = new Map<string, string>();
   /** Further flags with which each node starts from now on. They override the usual ones. */
   flags: readonly string[] = [];
+  /** Further variables with which each node starts from now on. */
+  readonly environments = new Map<string, Readonly<Record<string, string>>>();
+  /** Whether the nodes open their etcd ports. */
+  servesEtcd = false;
   /** Rejects with a node's last lines when it ends by itself. */
   readonly crashed: Promise<never>;
   #onCrash: (violation: ChaosViolation) => void = () => undefined;
@@ -116,8 +121,10 @@ export class Cluster {
     mkdirSync(this.dataDirectory(name), { recursive: true });
     const node = new NodeProcess({
       prefix,
-      environment:
-        this.mutation === null ? {} : { NODE_OPTIONS: `--import=${PLANT}`, CAIRN_CHAOS_MUTATION: this.mutation },
+      environment: {
+        ...this.environments.get(name),
+        ...(this.mutation !== null && { NODE_OPTIONS: `--import=${PLANT}`, CAIRN_CHAOS_MUTATION: this.mutation }),
+      },
       flags: this.#flags(name),
       logFile: join(this.directory, `${name}.log`),
     });
@@ -227,7 +234,7 @@ export class Cluster {
   }
 
   #flags(name: string): string[] {
-    const { host, httpPort, clientPort, managementPort, peerPort } = this.places.get(name)!;
+    const { host, httpPort, clientPort, managementPort, peerPort, etcdPort } = this.places.get(name)!;
     const flags = {
       ...FLAGS,
       'node-id': name,
@@ -238,6 +245,7 @@ export class Cluster {
       'client-port': String(clientPort),
       'management-port': String(managementPort),
       'peer-port': String(peerPort),
+      ...(this.servesEtcd && { 'etcd-port': String(etcdPort) }),
       ...(this.zones.has(name) && { zone: this.zones.get(name)! }),
     };
     const usual = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);

@@ -21,7 +21,7 @@ const DATA_SHARE = 0.8;
 /** The last records of a log may pass for a torn tail, which is cut. */
 const TAIL_RECORDS = 3;
 
-/** One changed byte in a file of a stopped node. */
+/** One changed byte in a file of a node. */
 export class FlippedByte {
   readonly what: string;
   readonly #path: string;
@@ -40,13 +40,23 @@ export class FlippedByte {
    * Changes a byte in the data blocks of a table, mostly of a large one. Null if there is none yet.
    */
   static inTable(dataDirectory: string, prng: Prng): FlippedByte | null {
-    const folder = join(dataDirectory, 'tables');
-    const tables = filesOf(folder, /\.sst$/).map((path) => ({ path, size: statSync(path).size }));
+    const tables = tablesOf(dataDirectory);
     if (tables.length === 0) return null;
     const all = tables.reduce((sum, { size }) => sum + size, 0);
     let at = prng.unit() * all;
     const { path, size } = tables.find((table) => (at -= table.size) < 0) ?? tables[0]!;
     return new FlippedByte(path, prng.below(Math.max(1, Math.floor(size * DATA_SHARE))));
+  }
+
+  /** Changes the byte at this share (0 to 1) of all tables, taken in the order of their names. */
+  static atShareOfTables(dataDirectory: string, share: number): FlippedByte {
+    const tables = tablesOf(dataDirectory);
+    let offset = Math.floor(share * tables.reduce((sum, { size }) => sum + size, 0));
+    for (const { path, size } of tables) {
+      if (offset < size) return new FlippedByte(path, offset);
+      offset -= size;
+    }
+    throw new Error(`${dataDirectory} has no tables`);
   }
 
   /**
@@ -83,6 +93,12 @@ export class FlippedByte {
     writeSync(descriptor, Uint8Array.of(byte), 0, 1, this.#offset);
     closeSync(descriptor);
   }
+}
+
+function tablesOf(dataDirectory: string): { readonly path: string; readonly size: number }[] {
+  const paths = filesOf(join(dataDirectory, 'tables'), /\.sst$/);
+  // A running node may remove a table meanwhile.
+  return paths.map((path) => ({ path, size: statSync(path, { throwIfNoEntry: false })?.size ?? 0 }));
 }
 
 function filesOf(folder: string, pattern: RegExp): string[] {

@@ -41,7 +41,7 @@ async function inNamespaces(names: readonly string[]): Promise<Network> {
 }
 
 export function placeInNamespace(name: string, { address: host, enter }: HostNamespace): NodePlace {
-  const ports = { httpPort: 8080, managementPort: 8081, clientPort: 9090, peerPort: 9091 };
+  const ports = { httpPort: 8080, managementPort: 8081, clientPort: 9090, peerPort: 9091, etcdPort: 2379 };
   return { name, host, ...ports, reachedAt: `${host}:${ports.peerPort}`, prefix: enter };
 }
 
@@ -69,7 +69,13 @@ async function behindRelay(names: readonly string[]): Promise<Network> {
 }
 
 async function placeOn(loopback: Loopback, name: string): Promise<Omit<NodePlace, 'reachedAt'>> {
-  const first = await loopback.port(4);
-  const ports = { httpPort: first, managementPort: first + 1, clientPort: first + 2, peerPort: first + 3 };
+  const first = await loopback.port(5);
+  const ports = {
+    httpPort: first,
+    managementPort: first + 1,
+    clientPort: first + 2,
+    peerPort: first + 3,
+    etcdPort: first + 4,
+  };
   return { name, host: loopback.host, ...ports, prefix: [] };
 }

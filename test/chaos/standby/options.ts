@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { wholeNumber } from '../whole-number.js';
 
 const MAX_ROUND_TRIP_MS = 1000;
 const MAX_CLIENTS = 16;
@@ -36,15 +37,10 @@ export function readOptions(parameters: readonly string[]): StandbyOptions | nul
     },
   });
   if (values.help === true) return null;
-  const number = (flag: 'round-trip' | 'clients' | 'seed', min: number, max: number): number => {
-    const text = values[flag];
-    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
-    throw new Error(`--${flag}: expected a whole number from ${min} to ${max}, found "${text}"`);
-  };
   return {
-    roundTripMs: number('round-trip', 1, MAX_ROUND_TRIP_MS),
-    clients: number('clients', 1, MAX_CLIENTS),
-    seed: number('seed', 0, Number.MAX_SAFE_INTEGER),
+    roundTripMs: wholeNumber('round-trip', values['round-trip'], 1, MAX_ROUND_TRIP_MS),
+    clients: wholeNumber('clients', values.clients, 1, MAX_CLIENTS),
+    seed: wholeNumber('seed', values.seed, 0, Number.MAX_SAFE_INTEGER),
     keep: values.keep,
   };
 }

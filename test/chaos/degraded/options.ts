@@ -1,0 +1,61 @@
+import { parseArgs } from 'node:util';
+import { wholeNumber } from '../whole-number.js';
+import type { DegradedFault } from './scenario.js';
+import { SLOWDOWNS } from './slowdowns.js';
+
+const FAULTS = { ...SLOWDOWNS, 'flipped-bits': { what: 'bits flip in the tables of all nodes at once' } };
+/** A node exits if its disk hangs for much longer. */
+const MAX_SECONDS = 40;
+const MAX_CLIENTS = 16;
+
+export const USAGE = `npm run chaos -- --degraded [--faults A,B] [--seconds 15] [--clients 2] [--seed K] [--keep]
+
+Runs three real nodes under load, and degrades one node at a time. From 5 s after a fault begins,
+no call at a healthy node may fail or take 3 s. Flipped bits may fail no call at any node.
+
+  --faults A,B      only these faults, in this order (all)
+  --seconds S       how long calls are measured in each phase (15)
+  --clients N, --seed K, --keep  as without --degraded
+
+Faults:
+${Object.entries(FAULTS)
+  .map(([name, { what }]) => `  ${name.padEnd(12)}  ${what}`)
+  .join('\n')}
+
+Exit code 0: no promise was broken. 1: a promise was broken. 2: wrong usage, or there is no C compiler.`;
+
+export interface DegradedOptions {
+  readonly faults: readonly DegradedFault[];
+  readonly phaseMs: number;
+  readonly clients: number;
+  readonly seed: number;
+  readonly keep: boolean;
+}
+
+/** Null when help is asked for. */
+export function readOptions(parameters: readonly string[]): DegradedOptions | null {
+  const names = Object.keys(FAULTS);
+  const { values } = parseArgs({
+    args: [...parameters],
+    options: {
+      degraded: { type: 'boolean' },
+      faults: { type: 'string', default: names.join(',') },
+      seconds: { type: 'string', default: '15' },
+      clients: { type: 'string', default: '2' },
+      seed: { type: 'string', default: '1' },
+      keep: { type: 'boolean', default: false },
+      help: { type: 'boolean', short: 'h' },
+    },
+  });
+  if (values.help === true) return null;
+  const faults = values.faults.split(',');
+  const unknown = faults.find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new Error(`--faults: expected some of ${names.join(', ')}, found "${unknown}"`);
+  return {
+    faults: faults as DegradedFault[],
+    phaseMs: wholeNumber('seconds', values.seconds, 1, MAX_SECONDS) * 1000,
+    clients: wholeNumber('clients', values.clients, 1, MAX_CLIENTS),
+    seed: wholeNumber('seed', values.seed, 0, Number.MAX_SAFE_INTEGER),
+    keep: values.keep,
+  };
+}

@@ -1,0 +1,137 @@
+import type { Prng } from '../../../sim/prng.js';
+import type { Cluster, NodePlace } from '../cluster.js';
+import { leadingMost, ledBy } from '../faults.js';
+import { FlippedByte } from '../flipped-byte.js';
+import type { Say } from '../reporting.js';
+import { milliseconds, sleep } from '../system.js';
+import { waitFor } from '../wait-for.js';
+import { DOCUMENTS, leaseLeader, prepareCalls, readDocument } from './calls.js';
+import { failuresOf, sampleDuring, type Sample } from './samples.js';
+import { SLOWDOWNS, type DegradedWorld, type End, type SlowdownName } from './slowdowns.js';
+
+export type DegradedFault = SlowdownName | 'flipped-bits';
+
+/** The time that a cluster has to route around a slow node. */
+const GRACE_MS = 5000;
+const WARM_UP_MS = 8000;
+const BITS_PER_NODE = 3;
+const BULK_BYTES = 3 << 20;
+const CONCURRENT_READS = 4;
+const READ_ATTEMPTS = 100;
+
+/** Causes one fault after the other under load. Nothing restarts a node or asks for a repair. */
+export class Scenario {
+  /** For each phase, the calls that had to succeed. */
+  readonly phases = new Map<string, readonly Sample[]>();
+  readonly #world: DegradedWorld;
+  readonly #cluster: Cluster;
+  readonly #nodes: readonly NodePlace[];
+  readonly #prng: Prng;
+  readonly #say: Say;
+
+  constructor(world: DegradedWorld, prng: Prng, say: Say) {
+    this.#world = world;
+    this.#cluster = world.cluster;
+    this.#nodes = [...world.cluster.places.values()];
+    this.#prng = prng;
+    this.#say = say;
+  }
+
+  async run(faults: readonly DegradedFault[], phaseMs: number): Promise<void> {
+    const { load } = this.#world;
+    await this.#cluster.startAll();
+    await prepareCalls(this.#nodes);
+    await this.#compactAll();
+    await load.findScans();
+    await load.bank.open();
+    this.#say(`${DOCUMENTS} documents are in tables`);
+
+    await Promise.all([load.run(), this.#runPhases(faults, phaseMs).then(() => load.stop())]);
+
+    for (const node of this.#nodes) {
+      const keys = await load.readAllAtOnce(node.name, READ_ATTEMPTS);
+      await load.bank.readThrough(node.name);
+      await readDocuments(node);
+      this.#say(`${keys + DOCUMENTS} keys read through ${node.name}: all as they were acknowledged`);
+    }
+  }
+
+  async #runPhases(faults: readonly DegradedFault[], phaseMs: number): Promise<void> {
+    await sampleDuring(sleep(WARM_UP_MS), this.#nodes);
+    this.phases.set('no fault', await sampleDuring(sleep(phaseMs), this.#nodes));
+    for (const fault of faults) {
+      this.phases.set(fault, await (fault === 'flipped-bits' ? this.#flipBits() : this.#slowDown(fault, phaseMs)));
+    }
+  }
+
+  async #slowDown(fault: SlowdownName, phaseMs: number): Promise<Sample[]> {
+    const victim = await this.#victimOf(fault);
+    this.#say(
+      `${fault}: on ${victim}, which leads ${await this.#ledCount(victim)} partitions, ${SLOWDOWNS[fault].what}`,
+    );
+    const end: End = await SLOWDOWNS[fault].begin(this.#world, victim);
+    const healthy = this.#nodes.filter(({ name }) => name !== victim);
+    const samples = await sampleDuring(sleep(GRACE_MS + phaseMs), healthy);
+    const { partitions = [] } = (await this.#cluster.status(healthy[0]!.name)) ?? {};
+    await end();
+    const last = failuresOf(samples).at(-1);
+    const failures =
+      last === undefined ? 'no call failed' : `the last failed call began at ${milliseconds(last.startedMs)}`;
+    this.#say(
+      `${fault}: ended; ${victim} led ${partitions.filter(({ leader }) => leader === victim).length} partitions, and ${failures}`,
+    );
+
+    await waitFor(`${victim} leads again`, async () => {
+      const led = await this.#ledCount(victim);
+      return led > partitions.length / 4 ? null : `${led} partitions`;
+    });
+    return samples.filter(({ startedMs }) => startedMs >= GRACE_MS);
+  }
+
+  async #victimOf(fault: SlowdownName): Promise<string> {
+    if (fault === 'full-disk') return this.#world.smallDisk!.node;
+    return (await leaseLeader(this.#nodes[0]!)) ?? leadingMost(this.#cluster);
+  }
+
+  async #ledCount(node: string): Promise<number> {
+    return ledBy(await this.#cluster.leaders()).get(node)?.length ?? 0;
+  }
+
+  /** Compacted tables are sorted by partition, so each node gets its damage in a different part of its tables. */
+  async #flipBits(): Promise<Sample[]> {
+    await this.#compactAll();
+    const flips = this.#nodes.flatMap(({ name }, i) =>
+      Array.from({ length: BITS_PER_NODE }, () => {
+        const share = (i + this.#prng.unit() / 2) / this.#nodes.length;
+        return FlippedByte.atShareOfTables(this.#cluster.dataDirectory(name), share);
+      }),
+    );
+    this.#say(`flipped-bits: ${BITS_PER_NODE} bits in the tables of each running node`);
+    const samples = await sampleDuring(this.#useUntilRepaired(flips), this.#nodes);
+    this.#say('flipped-bits: all damaged files are gone');
+    return samples;
+  }
+
+  /** Reads meet most of the damage. Compactions meet the rest, which is in cached blocks or in old versions. */
+  async #useUntilRepaired(flips: readonly FlippedByte[]): Promise<void> {
+    for (const node of this.#nodes) await readDocuments(node);
+    await waitFor('the damaged files are replaced', async () => {
+      const left = flips.filter((flip) => flip.isThere());
+      if (left.length === 0) return null;
+      await this.#world.load.writeBulk(BULK_BYTES);
+      return left.map(({ what }) => what).join(', ');
+    });
+  }
+
+  async #compactAll(): Promise<void> {
+    await Promise.all(this.#nodes.map(({ name }) => this.#cluster.compact(name)));
+  }
+}
+
+async function readDocuments(node: NodePlace): Promise<void> {
+  let next = 0;
+  const read = async (): Promise<void> => {
+    while (next < DOCUMENTS) await readDocument(node, next++);
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_READS }, read));
+}
