@@ -1,5 +1,8 @@
 import type { SseSettings } from '../base/s3-encryption.js';
 
+/** The folder within a target to which backups and feeds write their files of changes. */
+export const CHANGES_FOLDER = 'changes/';
+
 /**
  * A backup target is a folder, or a bucket of an S3-compatible store. Calls reject with
  * `disk_full`, or with `unavailable` for all else that an operator or time can repair, such as a

@@ -44,6 +44,8 @@ const ARROWS: readonly (readonly [string, string, string])[] = [
   ['an import between siblings', 'src/storage/log/x.ts', `import '../engine/engine.js';`],
   ['platform imported below main', 'src/storage/engine/x.ts', `import '../../platform/node-disk.js';`],
   ['platform imported by the API', 'src/server/api/x.ts', `import '../../platform/node-disk.js';`],
+  ['platform importing the backup', 'src/platform/x.ts', `import '../streams/backup/names.js';`],
+  ['platform importing access control', 'src/platform/x.ts', `import '../database/access/jwt.js';`],
   ['platform importing the groups', 'src/platform/x.ts', `import '../replication/groups/group.js';`],
   ['a worker imported', 'src/main.ts', `import '../workers/lsm-worker.js';`],
   ['a worker that reaches above the engine', 'workers/x.ts', `import '../src/replication/groups/group.js';`],

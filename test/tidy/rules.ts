@@ -11,8 +11,6 @@ import type { SourceTree } from './source-tree.js';
 const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
   platform: [
     'platform',
-    'streams/backup',
-    'database/access',
     'storage/engine',
     'storage/log',
     'storage/lsm',

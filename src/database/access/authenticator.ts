@@ -20,8 +20,8 @@ import {
   signerOf,
   signToken,
   type Ed25519Keys,
-  type VerifyingKey,
 } from './jwt.js';
+import type { VerifyingKey } from '../../encoding/codec/jwks.js';
 
 export interface AuthenticatorOptions {
   readonly clusterId: string;

@@ -1,7 +1,8 @@
 import { CairnError } from '../../base/errors.js';
 import { FOREIGN_USER_NAME } from './auth-config.js';
 import type { Proof } from './identity.js';
-import { quoted, refusedToken, signerOf, type Claims, type Token, type VerifyingKey } from './jwt.js';
+import { quoted, refusedToken, signerOf, type Claims, type Token } from './jwt.js';
+import type { VerifyingKey } from '../../encoding/codec/jwks.js';
 
 /** Who else may sign tokens: an identity provider of the operator. */
 export interface ExternalIssuer {

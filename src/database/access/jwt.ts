@@ -1,5 +1,6 @@
-import { createPrivateKey, createPublicKey, sign, verify, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { createPrivateKey, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { CairnError } from '../../base/errors.js';
+import type { SignatureAlgorithm, VerifyingKey } from '../../encoding/codec/jwks.js';
 
 /** What a token says (RFC 7519), as far as Cairn reads it. */
 export interface Claims {
@@ -15,13 +16,6 @@ export interface Claims {
   readonly since?: number;
 }
 
-/** A key that verifies tokens. Its algorithm is fixed: a token can't choose another one. */
-export interface VerifyingKey {
-  readonly id: string;
-  readonly algorithm: keyof typeof ALGORITHMS;
-  readonly key: KeyObject;
-}
-
 /** The only accepted algorithms. In particular, "none" and algorithms with a shared secret are rejected. */
 const ALGORITHMS = {
   EdDSA: { hash: null, options: {} },
@@ -35,7 +29,6 @@ const CLAIM_TYPES: readonly (readonly [name: keyof Claims, type: 'string' | 'num
   ['nbf', 'number', false],
   ['jti', 'string', false],
 ];
-const MIN_RSA_BITS = 2048;
 const MAX_TOKEN_BYTES = 8 << 10;
 const PART = /^[\w-]+$/;
 /** PKCS #8 of an Ed25519 key, up to its 32 bytes. */
@@ -76,7 +69,7 @@ function encode(value: object): string {
 
 /** A well-formed token. Its content must not be trusted until `signerOf` has found its key. */
 export interface Token {
-  readonly algorithm: keyof typeof ALGORITHMS;
+  readonly algorithm: SignatureAlgorithm;
   /** `kid` of its header. */
   readonly keyId: unknown;
   readonly claims: Claims;
@@ -149,29 +142,4 @@ function checkClaimTypes(claims: Readonly<Record<string, unknown>>): void {
     if (fits || (value === undefined && !isRequired)) continue;
     throw refusedToken(`expected a ${type} in the claim "${name}", found ${quoted(value)}`);
   }
-}
-
-/** The keys of a JWKS (RFC 7517) that can verify tokens here. Null if it is no JWKS. */
-export function keysOfSet(set: unknown): readonly VerifyingKey[] | null {
-  const keys = (set as { keys?: unknown } | null)?.keys;
-  if (!Array.isArray(keys)) return null;
-  return keys.flatMap((jwk: (JsonWebKey & { kid?: unknown; alg?: unknown; use?: unknown }) | null) => {
-    if (jwk === null) return [];
-    const algorithm = algorithmOf(jwk);
-    if (algorithm === null || (jwk.use !== undefined && jwk.use !== 'sig')) return [];
-    if (jwk.alg !== undefined && jwk.alg !== algorithm) return [];
-    try {
-      const key = createPublicKey({ key: jwk, format: 'jwk' });
-      const isWeak = algorithm === 'RS256' && (key.asymmetricKeyDetails?.modulusLength ?? 0) < MIN_RSA_BITS;
-      return isWeak ? [] : [{ id: typeof jwk.kid === 'string' ? jwk.kid : '', algorithm, key }];
-    } catch {
-      return [];
-    }
-  });
-}
-
-function algorithmOf({ kty, crv }: JsonWebKey): keyof typeof ALGORITHMS | null {
-  if (kty === 'OKP' && crv === 'Ed25519') return 'EdDSA';
-  if (kty === 'EC' && crv === 'P-256') return 'ES256';
-  return kty === 'RSA' ? 'RS256' : null;
 }

@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs';
-import { keysOfSet, type VerifyingKey } from '../../database/access/jwt.js';
+import { keysOfSet, type VerifyingKey } from '../../encoding/codec/jwks.js';
 import { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';

@@ -1,7 +1,7 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
-import { CHANGES } from '../../streams/backup/format/names.js';
 import { folderText } from '../../base/sink-address.js';
+import { CHANGES_FOLDER } from '../../ports/backup-target.js';
 import { FOLDER_MODE, syncFolder, unlessMissing } from '../backup/folder-target.js';
 import { notAllowed, type AllowedAddress } from './allow-list.js';
 
@@ -68,7 +68,7 @@ export class AllowedFolder {
     }
     const dataDir = await fs.realpath(this.#dataDir);
     const folder = path.join(existing, ...missing);
-    if (isWithin(folder, dataDir) || isWithin(dataDir, path.join(folder, CHANGES)))
+    if (isWithin(folder, dataDir) || isWithin(dataDir, path.join(folder, CHANGES_FOLDER)))
       throw notAllowed(this.address, 'its files would be in the data directory of this node; choose another folder');
     return { existing, missing };
   }

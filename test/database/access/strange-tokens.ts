@@ -1,5 +1,5 @@
 import { createHmac, createPublicKey, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
-import type { VerifyingKey } from '../../../src/database/access/jwt.js';
+import type { VerifyingKey } from '../../../src/encoding/codec/jwks.js';
 import type { MemoryAccess } from './memory-access.js';
 
 export const ISSUER = 'https://login.example';

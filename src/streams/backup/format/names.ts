@@ -1,12 +1,12 @@
 // A backup has no index that could get lost or stale. The names of its files say which revisions
 // they cover, so one listing tells which points in time can be restored (FORMAT.md).
-import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
+import { CHANGES_FOLDER, type BackupFile, type BackupTarget } from '../../../ports/backup-target.js';
 
 export const MARKER = 'cairn-backup.json';
 /** This file names the process that writes. */
 export const LEASE = 'lease.json';
 export const FULL_BACKUPS = 'base/';
-export const CHANGES = 'changes/';
+export const CHANGES: string = CHANGES_FOLDER;
 export const SETTINGS = 'settings/';
 const LINES = '.ndjson.gz';
 const REVISION_DIGITS = 16;
