@@ -1,3 +1,17 @@
+// A client of the binary protocol sends many requests on one connection without waiting for their responses. The node
+// must serve them with few system calls, and with bounded memory even if the client never reads a response.
+//
+// A connection therefore reads all complete frames in one loop. A Get whose key is in memory is answered within that
+// loop. Other requests are *in flight* until the service calls back, so responses may leave in any order. A range, a
+// query or a watch is a *stream*, which sends many responses under one request id. The responses of one loop turn are
+// written together (connection-output.ts).
+//
+// - The first request is the hello. Every request passes `#admit`, which checks the token and the rate limit.
+// - While too many requests are in flight, or the output is full, the connection reads no further request. TCP then
+//   slows the client down.
+// - All connections share `host.reader` and `host.writer`. A connection that has put bytes into the writer must flush
+//   them before another connection runs.
+// - Malformed input closes only this connection (rule bad-input-costs-one-connection).
 import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
 import { AssertionFailure } from '../../../base/assert.js';
@@ -65,11 +79,6 @@ type State =
   | 'closing'
   | 'closed';
 
-/**
- * The connection of one client. Gets that memory can answer are answered at once, other requests
- * when the service calls back. All answers of one loop turn leave in one write. An error here costs
- * only this connection (rule bad-input-costs-one-connection).
- */
 export class ClientConnection implements Session {
   readonly host: ConnectionHost;
   readonly #stream: Connection;

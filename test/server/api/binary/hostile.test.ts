@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PROTOCOL_MAGIC, encodeRequestFrame } from '../../../../src/encoding/codec/client-protocol.js';
+import { until } from '../../../integration/data-directory.js';
 import { ManualClock, RawClient, bytes, startServer } from './harness.js';
 
 const ROUNDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 150);
@@ -11,11 +12,6 @@ async function refusal(client: RawClient): Promise<string> {
   const answer = await client.next();
   assert.equal(await client.next(), null);
   return answer!.error!.code!;
-}
-
-/** Waits until the server has seen what was done; real sockets take a few turns. */
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }
 
 test('a wrong magic is a typed error, then the connection closes', async (t) => {
@@ -131,7 +127,7 @@ test('a connection without a hello is refused in time', async (t) => {
   const clock = new ManualClock();
   const { server } = await startServer(t, { helloTimeoutMs: 5000 }, clock);
   const client = await RawClient.connect(t, server.port);
-  await until(() => server.connectionCount === 1);
+  await until('one connection remains', () => server.connectionCount === 1);
   clock.advance(6100);
   assert.equal(await refusal(client), 'protocol_error');
 });
@@ -144,11 +140,14 @@ test('a frame that never ends is refused in time, however its bytes trickle', as
   let refused = false;
   void answer.then(() => (refused = true));
   client.write(Uint8Array.of(200, 0, 0, 0));
-  for (let i = 0; i < 100 && !refused; i++) {
+  let trickledBytes = 0;
+  await until('the frame is refused', () => {
+    if (refused) return true;
+    assert.ok(++trickledBytes < 100, 'each byte has restarted the timeout');
     client.write(Uint8Array.of(8));
-    clock.advance(1000);
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+    clock.advance(2000);
+    return false;
+  });
   assert.equal(await answer, 'protocol_error');
 });
 
@@ -167,7 +166,7 @@ test('large frames that are held back have a limit for all connections together'
   last.write(ping.subarray(3));
   assert.equal((await last.next())!.body, 'ping');
   for (const { socket } of clients) socket.destroy();
-  await until(() => server.connectionCount === 1);
+  await until('one connection remains', () => server.connectionCount === 1);
   last.write(frame.subarray(0, -10));
   last.write(frame.subarray(-10));
   assert.equal((await last.next())!.body, 'put');
@@ -224,14 +223,14 @@ test('a reader that takes nothing is not read on, holds a bounded output, and is
   };
   const gets = Array.from({ length: 1000 }, (_, i) => encodeRequestFrame({ id: i + 3, get: { key } }));
   client.write(Buffer.concat(gets));
-  await until(() => reads > 0);
-  for (let i = 0; i < 200; i++) await new Promise((resolve) => setImmediate(resolve));
+  await until('the output is full', () => server.unreadBytes > 0);
+  const fullSinceMs = clock.monotonicMs();
+  await until('the connection is cut off', () => {
+    clock.advance(2000);
+    return server.connectionCount === 0;
+  });
+  assert.ok(clock.monotonicMs() - fullSinceMs <= 100_000, 'the write timeout has not closed the connection');
   assert.ok(reads < 100, `expected reading to stop, found ${reads} of 1000 gets answered`);
-  for (let i = 0; i < 100 && server.connectionCount > 0; i++) {
-    clock.advance(1000);
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-  assert.equal(server.connectionCount, 0);
 });
 
 test('large answers that nobody reads have a limit for all connections together', async (t) => {
@@ -246,8 +245,8 @@ test('large answers that nobody reads have a limit for all connections together'
   const greedy = await Promise.all([1, 2, 3].map(() => RawClient.open(t, server.port)));
   for (const { socket } of greedy) socket.pause();
   for (const each of greedy) each.send(...Array.from({ length: 64 }, (_, i) => ({ id: i + 2, multiGet: { keys } })));
-  await until(() => server.unreadBytes > 10 << 20);
-  for (let i = 0; i < 100; i++) await new Promise((resolve) => setImmediate(resolve));
+  await until('each client has been sent a response', () => greedy.every(({ socket }) => socket.readableLength > 0));
+  await until('a large response waits', () => server.unreadBytes > 10 << 20);
   assert.ok(server.unreadBytes <= 20 << 20, `found ${server.unreadBytes}`);
 
   client.send({ id: 3, multiGet: { keys } }, { id: 4, multiGet: { keys: [bytes('small')] } });
@@ -255,7 +254,7 @@ test('large answers that nobody reads have a limit for all connections together'
   assert.equal(answers.find(({ id }) => id === 3)!.error!.code, 'overloaded');
   assert.equal(answers.find(({ id }) => id === 4)!.body, 'multiGet');
   for (const { socket } of greedy) socket.destroy();
-  await until(() => server.connectionCount === 1);
+  await until('one connection remains', () => server.connectionCount === 1);
   assert.equal(server.unreadBytes, 0);
   client.send({ id: 5, multiGet: { keys } });
   assert.equal((await client.next())!.body, 'multiGet');
@@ -282,7 +281,7 @@ test('a slow reader that does read gets everything', async (t) => {
   await client.next();
   client.socket.pause();
   client.write(Buffer.concat(Array.from({ length: 100 }, (_, i) => encodeRequestFrame({ id: i + 3, get: { key } }))));
-  for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
+  await until('the output is full', () => server.unreadBytes > 0);
   client.socket.resume();
   assert.deepEqual(
     (await client.take(100)).map(({ id }) => id),
@@ -306,7 +305,7 @@ test('a connection that goes while its requests are under way leaves nothing beh
   client.socket.destroy();
   open();
   service.gate = null;
-  await until(() => server.connectionCount === 0);
+  await until('the connection is closed', () => server.connectionCount === 0);
   const other = await RawClient.open(t, server.port);
   other.send({ id: 2, ping: {} });
   assert.equal((await other.next())!.body, 'ping');
