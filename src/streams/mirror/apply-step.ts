@@ -1,11 +1,11 @@
 // Stores changes of the source in one partition, with the source's revisions.
 //
-// A change may come twice: a new follower begins at the watermark, and the old one may still be sending. But a row must
+// A change may come twice: a new replicator begins at the watermark, and the old one may still be sending. But a row must
 // never go below the newest version of its key. So each partition has a row with the highest source revision in it. A
 // change above that is new. For any other the step reads the key, and skips the change unless it is newer.
 //
 // The same row has a *generation*. A copy and a promotion each begin a new one in all partitions, and from then on the
-// steps of earlier followers are rejected. A late step could otherwise bring back a key that the copy has found
+// steps of earlier replicators are rejected. A late step could otherwise bring back a key that the copy has found
 // deleted, or change the data of the new source.
 
 import { equalRanges, readUint53, writeUint53 } from '../../base/bytes.js';

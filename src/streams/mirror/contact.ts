@@ -1,4 +1,4 @@
-// Only the follower requests read timestamps from the source, and the follower runs on the leader of the meta group. So
+// Only the replicator requests read timestamps from the source, and the replicator runs on the leader of the meta group. So
 // every node of the mirror asks that leader for the timestamp of a linearizable read. Each node also polls the leader
 // for the newest timestamp, and for whether the source is reachable.
 
@@ -8,7 +8,7 @@ import type { Revision } from '../../base/times.js';
 import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import { nextTurn } from '../../ports/slice.js';
-import type { Follower } from './follower.js';
+import type { SourceReplicator } from './source-replicator.js';
 import type { MirrorContext } from './context.js';
 
 type ContactRequest = { readonly kind: 'instant' } | { readonly kind: 'news' };
@@ -33,16 +33,16 @@ export class Contact {
   /** Why the source was out of reach when this node last asked, or null. */
   error: string | null = 'this node has not heard of its source since it started';
   readonly #context: MirrorContext;
-  /** Returns the follower on this node, or the reason why there is none. */
-  readonly #follower: () => Follower | string;
+  /** Returns the replicator on this node, or the reason why there is none. */
+  readonly #replicator: () => SourceReplicator | string;
   readonly #endpoint: RpcEndpoint<ContactRequest, ContactResponse>;
   readonly #permits = new Semaphore(MAX_IN_FLIGHT);
   /** The timestamp request that has not been sent yet. */
   #next: Promise<Revision> | null = null;
 
-  constructor(context: MirrorContext, follower: () => Follower | string) {
+  constructor(context: MirrorContext, replicator: () => SourceReplicator | string) {
     this.#context = context;
-    this.#follower = follower;
+    this.#replicator = replicator;
     this.#endpoint = new RpcEndpoint(context, MIRROR_CONTACT, context.requestTimeoutMs, (request) =>
       this.#handle(request),
     );
@@ -91,13 +91,13 @@ export class Contact {
   async #handle({ kind }: ContactRequest): Promise<ContactResponse> {
     const { host, clock, staleness } = this.#context;
     if (!host.meta.isServing) throw host.notServing(host.meta);
-    const follower = this.#follower();
-    if (typeof follower === 'string') return { error: follower, instant: null };
-    if (kind === 'instant' && follower.error === null) {
-      return { error: null, instant: { revision: await follower.readTimestamp(), ageMs: 0 } };
+    const replicator = this.#replicator();
+    if (typeof replicator === 'string') return { error: replicator, instant: null };
+    if (kind === 'instant' && replicator.error === null) {
+      return { error: null, instant: { revision: await replicator.readTimestamp(), ageMs: 0 } };
     }
     const { newest } = staleness;
     const instant = newest && { revision: newest.revision, ageMs: clock.monotonicMs() - newest.asOfMs };
-    return { error: follower.error ?? (newest === null ? 'this mirror is connecting to its source' : null), instant };
+    return { error: replicator.error ?? (newest === null ? 'this mirror is connecting to its source' : null), instant };
   }
 }

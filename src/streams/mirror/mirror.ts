@@ -8,7 +8,7 @@ import { every, everyWhenIdle } from '../../replication/cluster/jobs.js';
 import type { Timer } from '../../ports/clock.js';
 import { Contact } from './contact.js';
 import { CopiedSettings } from './copied-settings.js';
-import { Follower } from './follower.js';
+import { SourceReplicator } from './source-replicator.js';
 import { noSource } from './forwarding.js';
 import { SourceLink, type MirrorFrom } from './link.js';
 import { MirrorService } from './mirror-service.js';
@@ -44,7 +44,7 @@ export class Mirror {
   readonly #prefixChanger: PrefixChanger;
   readonly #sourceSearch: TaskRunner;
   #hasLoggedPlainCopy = false;
-  #follower: { readonly term: number; readonly running: Follower } | null = null;
+  #replicator: { readonly term: number; readonly running: SourceReplicator } | null = null;
   #timers: readonly Timer[] = [];
   #isRunning = false;
 
@@ -60,15 +60,15 @@ export class Mirror {
     this.role = role;
     this.link = link;
     this.partitions = partitions;
-    this.#contact = new Contact(context, () => this.#followerHere());
-    this.#switchover = new Switchover(context, () => this.#follower?.running.sendHeartbeat());
+    this.#contact = new Contact(context, () => this.#replicatorHere());
+    this.#switchover = new Switchover(context, () => this.#replicator?.running.sendHeartbeat());
     role.jobHold = this.#sourceCheck = new SourceCheck(context);
     options.standbys.onChanged = () => this.#sourceCheck.reconcile(this.#isRunning);
-    const restartFollower = (): void => {
-      this.#stopFollower();
-      this.#reconcileFollower();
+    const restartReplicator = (): void => {
+      this.#stopReplicator();
+      this.#reconcileReplicator();
     };
-    this.#prefixChanger = new PrefixChanger(context, restartFollower);
+    this.#prefixChanger = new PrefixChanger(context, restartReplicator);
     this.#sourceSearch = new TaskRunner(options, () => searchForOwnSource(role, link));
     this.source = new Source(context, this.#switchover.fences);
     this.service = new MirrorService(context);
@@ -146,9 +146,9 @@ export class Mirror {
     return copy !== null || mark === null ? 'copying' : 'following';
   }
 
-  #followerHere(): Follower | string {
-    this.#reconcileFollower();
-    if (this.#follower !== null) return this.#follower.running;
+  #replicatorHere(): SourceReplicator | string {
+    this.#reconcileReplicator();
+    if (this.#replicator !== null) return this.#replicator.running;
     if (this.role.state.divergence !== null) return this.role.state.divergence;
     if (this.role.isSource) return 'this cluster has just become the source';
     if (this.link === null) return noSource().message;
@@ -159,7 +159,7 @@ export class Mirror {
     const { clock, mirrorView, watches, staleness, logger } = this.#context;
     const { mark, divergence } = this.role.state;
     staleness.setWatermark(mirrorView.position.isOn ? mark : null, divergence !== null);
-    this.#reconcileFollower();
+    this.#reconcileReplicator();
     this.#switchover.reconcile(this.#isRunning);
     this.#sourceCheck.reconcile(this.#isRunning);
     this.#sourceSearch.reconcile(this.#isRunning);
@@ -170,7 +170,7 @@ export class Mirror {
     if (isTicking === this.#timers.length > 0) return;
     for (const timer of this.#timers) timer.cancel();
     const tick = (): void => {
-      this.#reconcileFollower();
+      this.#reconcileReplicator();
       const tooStale = this.service.stalenessRefusal();
       if (tooStale !== null) watches.endAll(tooStale);
     };
@@ -178,21 +178,21 @@ export class Mirror {
     this.#timers = isTicking ? [every(clock, TICK_MS, tick), everyWhenIdle(this.#context, REFRESH_MS, refresh)] : [];
   }
 
-  #stopFollower(): void {
-    this.#follower?.running.stop();
-    this.#follower = null;
+  #stopReplicator(): void {
+    this.#replicator?.running.stop();
+    this.#replicator = null;
   }
 
-  #reconcileFollower(): void {
+  #reconcileReplicator(): void {
     const { meta } = this.#context.host;
     const { role, link } = this;
     const { epoch, divergence, fence, mark, promotion } = role.state;
     const isSwitching = (fence !== undefined && mark === null) || isSealing(promotion);
     const isWanted =
       this.#isRunning && role.isMirror && epoch > 0 && divergence === null && !isSwitching && meta.isServing;
-    if (!isWanted || this.#follower?.term !== meta.raft.term) this.#stopFollower();
-    if (!isWanted || link === null || this.#follower !== null) return;
-    this.#follower = { term: meta.raft.term, running: new Follower(this.#context, link) };
+    if (!isWanted || this.#replicator?.term !== meta.raft.term) this.#stopReplicator();
+    if (!isWanted || link === null || this.#replicator !== null) return;
+    this.#replicator = { term: meta.raft.term, running: new SourceReplicator(this.#context, link) };
   }
 }
 
@@ -211,7 +211,7 @@ const SOURCE_SEARCH_MS = 5000;
  * A mirror diverges if `--mirror-from` leads to an unrelated cluster, but its data is still a copy of its own
  * source. So it keeps looking for that source, and a corrected address costs no new data directory.
  *
- * Null unless the mirror has met an unrelated cluster. The follower then checks the source as after any absence.
+ * Null unless the mirror has met an unrelated cluster. The replicator then checks the source as after any absence.
  */
 function searchForOwnSource(role: Role, link: SourceLink | null): Task | null {
   const { divergence, history } = role.state;

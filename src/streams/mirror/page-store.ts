@@ -106,7 +106,7 @@ export class PageStore {
       else await partitions.apply(generation(), lists);
       this.#stored();
       if (endKey === null) {
-        // An earlier follower may have stored a part of the copy, at indexes that this one does not know.
+        // An earlier replicator may have stored a part of the copy, at indexes that this one does not know.
         const indexes = (await partitions.seal(generation())).map(({ index }) => index);
         await change((state) => ({
           ...prefixesAfterCopy(state),

@@ -1,4 +1,4 @@
-// The follower runs on one node, and the leaders of the partitions may be on any. This file has both
+// The replicator runs on one node, and the leaders of the partitions may be on any. This file has both
 // ends of the request that carries rows to them. It is idempotent, so it is sent until it succeeds.
 
 import { readUint32, writeUint32, copyBytes } from '../../base/bytes.js';

@@ -35,7 +35,7 @@ export async function takePrefixes(role: Role, partitions: Partitions, prefixes:
     });
   const generation = role.state.generation + 1;
   await change(generation - 1, { generation });
-  // Only the partitions know for certain whether rows exist. After the seal they reject rows of earlier followers.
+  // Only the partitions know for certain whether rows exist. After the seal they reject rows of earlier replicators.
   if ((await partitions.seal(generation)).some(({ highest }) => highest > 0)) return;
   await change(generation, { prefixes, prefixChange: undefined });
 }
@@ -70,7 +70,7 @@ export function afterPurge(state: MirrorState): MirrorState {
   return withNewCopy(state, { stage: 'adding', served: kept, kept });
 }
 
-/** The new generation keeps the running follower from moving the watermark. */
+/** The new generation keeps the running replicator from moving the watermark. */
 function withNewCopy(state: MirrorState, prefixChange: PrefixChange): MirrorState {
   const copy = { revision: 0, from: '', isComparing: true };
   return { ...state, prefixChange, copy, generation: state.generation + 1 };

@@ -21,16 +21,16 @@ const RETRY_MS = 1000;
 
 export class PrefixChanger {
   readonly #context: MirrorContext;
-  readonly #restartFollower: () => void;
+  readonly #restartReplicator: () => void;
   readonly #endpoint: RpcEndpoint<PrefixRequest, object>;
   readonly #steps: TaskRunner;
   /** A compaction may outlast a request, so repeated requests share it. */
   #compaction: { readonly id: string; readonly done: Promise<void> } | null = null;
   #isRunning = false;
 
-  constructor(context: MirrorContext, restartFollower: () => void) {
+  constructor(context: MirrorContext, restartReplicator: () => void) {
     this.#context = context;
-    this.#restartFollower = restartFollower;
+    this.#restartReplicator = restartReplicator;
     this.#steps = new TaskRunner(context, () => this.#taskOf(context.role.state));
     this.#endpoint = new RpcEndpoint(context, MIRROR_PREFIXES, context.requestTimeoutMs, async (request) => {
       if (request.kind === 'agree') this.#mustHave(request.prefixes);
@@ -86,7 +86,7 @@ export class PrefixChanger {
       if (state?.generation === generation && others().every((node) => nodes.includes(node))) return next(state);
       throw new CairnError('not_ready', 'the edge has begun a copy, or has got a node meanwhile');
     });
-    if (role.state.generation > generation) this.#restartFollower();
+    if (role.state.generation > generation) this.#restartReplicator();
   }
 
   #mustHave(prefixes: readonly string[]): void {

@@ -37,7 +37,7 @@ export interface Copy {
   /** 0 until the source has named it. */
   readonly revision: Revision;
   /**
-   * As in `StoredWatermark`, for `revision`. A follower that resumes the copy has heard of no read timestamp that old.
+   * As in `StoredWatermark`, for `revision`. A replicator that resumes the copy has heard of no read timestamp that old.
    */
   readonly currentAtMs?: number;
   /** The next key to copy, in base64. */
@@ -70,7 +70,7 @@ export interface MirrorState extends Versioned {
   readonly history: Lineage | null;
   /** The token by which the source can tell whether it still has what was copied (replication/cluster/timelines.ts). */
   readonly timeline?: string | undefined;
-  /** Rises when the steps of earlier followers must no longer take effect (apply-step.ts). */
+  /** Rises when the steps of earlier replicators must no longer take effect (apply-step.ts). */
   readonly generation: number;
   readonly mark: StoredWatermark | null;
   readonly historyFrom: Revision;

@@ -235,7 +235,7 @@ test('the tag changes with the content, and differs between sources at the same 
   assert.equal(new Set(tags).size, 4);
 });
 
-test('nothing is written for equal content, for an empty source, or by a follower that has ended', async () => {
+test('nothing is written for equal content, for an empty source, or by a replicator that has ended', async () => {
   const source = peopled();
   source.addIndex('i', 'n');
   for (const isStandby of [false, true]) {

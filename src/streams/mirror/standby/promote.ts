@@ -26,7 +26,7 @@ interface PromoteOptions extends MirrorContext {
 
 /** The call waits this long for a promotion that has begun. */
 const MAX_WAIT_MS = 15_000;
-/** A follower that has just lost or changed its source connects again within this time. */
+/** A replicator that has just lost or changed its source connects again within this time. */
 const RECONNECT_MS = 3000;
 /** A source that may be lost gets this long to say that it has another successor. */
 const SUCCESSOR_MS = 1000;

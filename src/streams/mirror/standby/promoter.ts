@@ -17,7 +17,7 @@ const MAX_ANCESTORS = 32;
 export class Promoter {
   readonly #context: MirrorContext;
   readonly #undo: Undo;
-  /** Makes the follower on this node send its next heartbeat at once. */
+  /** Makes the replicator on this node send its next heartbeat at once. */
   readonly #sendHeartbeat: () => void;
 
   constructor(context: MirrorContext, sendHeartbeat: () => void) {
@@ -26,7 +26,7 @@ export class Promoter {
     this.#sendHeartbeat = sendHeartbeat;
   }
 
-  /** Asks the source to fence itself. The follower then stores the source's last revision. */
+  /** Asks the source to fence itself. The replicator then stores the source's last revision. */
   async fence(fencing: Fencing): Promise<void> {
     const { link, requestTimeoutMs } = this.#context;
     if (link === null)
@@ -100,7 +100,7 @@ export class Promoter {
   }
 }
 
-/** Stops at the watermark: the new generation ends the follower. `now` is a revision of this cluster. */
+/** Stops at the watermark: the new generation ends the replicator. `now` is a revision of this cluster. */
 export function sealing(
   { generation, mark, divergence }: MirrorState,
   stage: Sealing['stage'],

@@ -32,7 +32,7 @@ interface Attempt {
   readonly id: string;
 }
 
-/** The source is fenced or about to be, and the follower takes its last changes. */
+/** The source is fenced or about to be, and the replicator takes its last changes. */
 export interface Fencing extends Attempt {
   readonly stage: 'fencing';
   /** The lineage of the source. */
@@ -59,7 +59,7 @@ interface Succession extends Attempt {
   readonly inexactPartitions?: readonly number[] | undefined;
 }
 
-/** The follower has stopped. The stage `undoing` restores the values at the watermark, and runs only with `--force`. */
+/** The replicator has stopped. The stage `undoing` restores the values at the watermark, and runs only with `--force`. */
 export interface Sealing extends Succession {
   readonly stage: 'undoing' | 'closing';
   /** As in `Ancestor`. */

@@ -26,7 +26,7 @@ async function loseSource(world: MirrorWorld): Promise<number> {
   return world.b.mark;
 }
 
-/** Stores the value 2, as a follower does before it moves the mark. */
+/** Stores the value 2, as a replicator does before it moves the mark. */
 async function storeRows(world: MirrorWorld, revision: number, keys = ['a/changed', 'a/new']): Promise<void> {
   const rows = new RowList();
   for (const key of keys) rows.add(Buffer.from(key), revision, Buffer.from('\u00002'));

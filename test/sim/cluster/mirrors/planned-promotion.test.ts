@@ -252,7 +252,7 @@ const lateRows: Story = async (world) => {
   assertRefused(answer, 'mirror_refused', /expected generation/);
 };
 
-test('rows of an earlier follower do not reach the new source', async () => {
+test('rows of an earlier replicator do not reach the new source', async () => {
   await staged(PAIR, lateRows);
 });
 

@@ -1,6 +1,6 @@
 // The leader of the mirror's meta group follows the source. A heartbeat each second fetches the source's lineage,
-// settings and time, and page-store.ts stores the source's pages. After a failure the follower reconnects, and resumes
-// from the state in the meta group. Only the current leader can change that state, so a follower that was replaced
+// settings and time, and page-store.ts stores the source's pages. After a failure the replicator reconnects, and resumes
+// from the state in the meta group. Only the current leader can change that state, so a replicator that was replaced
 // without noticing cannot move the watermark.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
@@ -44,7 +44,7 @@ const MIN_AHEAD_CHANGE_MS = 5000;
 const PAUSES_MS = [100, 2000] as const;
 
 /** Follows until it is stopped. */
-export class Follower {
+export class SourceReplicator {
   /** Why the last attempt has failed. Null while the source answers, and before the first attempt has ended. */
   error: string | null = null;
   readonly #context: MirrorContext;
@@ -296,7 +296,7 @@ class Session {
     if (divergence !== null) await this.#diverge(divergence);
   }
 
-  /** Begins a new generation, which rejects late rows of earlier followers. Returns the highest stored revision. */
+  /** Begins a new generation, which rejects late rows of earlier replicators. Returns the highest stored revision. */
   async #highestRevision(): Promise<Revision> {
     await this.#change(({ generation }) => ({ generation: generation + 1 }));
     const sealed = await this.#context.partitions.seal(this.#generation);
