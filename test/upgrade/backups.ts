@@ -70,6 +70,8 @@ export async function restore(nodes: Nodes, address: string): Promise<void> {
  */
 export function assertRestored(found: State, expected: State): void {
   const restored = Object.entries(expected).map(([key, stored]) => {
+    // A restore compacts the etcd keyspace, which changes its state.
+    if (key === 'state{etcd}') return [key, found[key]];
     const value = stored.contentType === 'application/json' ? stored.value.replaceAll('\n', ' ') : stored.value;
     return [key, { ...stored, value, revision: found[key]?.revision }];
   });

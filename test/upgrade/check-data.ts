@@ -5,6 +5,7 @@ import { LockHeldError, SchemaError, type CairnClient } from '../../src/client/i
 import { TIMEOUT_MS } from '../integration/data-directory.js';
 import { assertRestored, restore } from './backups.js';
 import { TODAY } from './builds.js';
+import { checkEtcdKeys, checkLeaseRevocation } from './etcd.js';
 import { checkIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
 import { LATER, newestRevision, readEach, readState } from './stored-state.js';
@@ -20,6 +21,7 @@ export async function checkData(nodes: Nodes, written: Written): Promise<void> {
     await checkUsers(nodes, written.features.users);
     await checkSchemas(nodes, client, written.features);
     await checkLocks(client, written.features);
+    if (written.features.etcdKeys !== undefined) await checkEtcdKeys(nodes, written.features.etcdKeys);
     for (const prefix of written.features.indexed ?? []) await checkIndexes(nodes, prefix);
     for (const write of written.features.answered) assert.deepEqual(await send(nodes, write), write.answer);
   }
@@ -40,13 +42,11 @@ export async function checkBackup(nodes: Nodes, address: string, { state, featur
   await restore(nodes, address);
   const client = nodes.client(TODAY);
   const copied = Object.entries(state).filter(([, { revision }]) => revision <= backupRevision!);
-  const found = await readState(client);
-  // A restore compacts the etcd keyspace, which changes its state.
-  const compacted = features!.etcdKeys && { 'state{etcd}': found['state{etcd}']! };
-  assertRestored(found, { ...Object.fromEntries(copied), ...compacted });
+  assertRestored(await readState(client), Object.fromEntries(copied));
   await checkRestoredUsers(nodes, users);
   for (const prefix of features!.indexed ?? []) await checkIndexes(nodes, prefix);
   assert.deepEqual(withoutVersions(await nodes.ask('http', 'GET', '/schemas')), withoutVersions(features!.schemas));
+  if (features!.etcdKeys !== undefined) await checkLeaseRevocation(nodes, features!.etcdKeys);
 }
 
 function withoutVersions(schemas: unknown): object[] {

@@ -74,10 +74,14 @@ export async function writeEtcdKeys(nodes: Nodes, prefix: string): Promise<EtcdK
   return readEtcdKeys(client);
 }
 
-/** Changes the keys, so it must be the last check of these nodes. */
 export async function checkEtcdKeys(nodes: Nodes, expected: EtcdKeys): Promise<void> {
+  assert.deepEqual(await readEtcdKeys(nodes.client(TODAY)), expected);
+}
+
+/** Revoking the lease must delete exactly its keys. This changes the data, so it is the last check of these nodes. */
+export async function checkLeaseRevocation(nodes: Nodes, expected: EtcdKeys): Promise<void> {
+  await checkEtcdKeys(nodes, expected);
   const client = nodes.client(TODAY);
-  assert.deepEqual(await readEtcdKeys(client), expected);
   await writeEtcd(client, changes({ shared: 'new' }));
   await writeEtcd(client, { revoke: { ID: LEASE }, writable: [ALL_ETCD_KEYS] });
   const remaining = await readEtcdKeys(client);

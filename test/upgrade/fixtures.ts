@@ -12,7 +12,7 @@ import { buildOf, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData } from './check-data.js';
 import { checkEdge, hasEdge } from './edge.js';
 import { keyFlags, segmentText } from './encryption.js';
-import { checkEtcdKeys } from './etcd.js';
+import { checkLeaseRevocation } from './etcd.js';
 import { checkFeed } from './feeds.js';
 import { Nodes, nodesOf } from './nodes.js';
 import { RELEASES, type Release } from './releases.js';
@@ -59,7 +59,7 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
   restored.clockShiftMs = nodes.clockShiftMs;
   await checkBackup(restored, join(nodes.folder, 'backup'), written);
   const { etcdKeys } = written.features;
-  if (etcdKeys !== undefined) for (const each of [nodes, restored]) await checkEtcdKeys(each, etcdKeys);
+  if (etcdKeys !== undefined) await checkLeaseRevocation(nodes, etcdKeys);
 }
 
 /** The first release that has the version writes the fixture, or else today's build. Returns its file. */

@@ -5,7 +5,7 @@ import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { until } from '../integration/data-directory.js';
 import { hasFeature, TODAY, type Build } from './builds.js';
-import { checkKeyspace, untilStandbyIsRefused, upgradeAndEnable, writeOwnKeys } from './etcd.js';
+import { checkKeyspace, checkLeaseRevocation, enableWithLease, untilStandbyIsRefused, upgradeAndEnable, writeEtcdKeys, writeOwnKeys } from './etcd.js';
 import { nodesOf, type Nodes } from './nodes.js';
 
 const NODE = ['n1'];
@@ -22,7 +22,13 @@ export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<vo
   // Only a cluster that has data stays the source with the flags of a standby.
   await oldSite.start(old, NODE);
   await oldSite.client(old).put(`${PREFIX}first`, 1, { ttlSeconds: 3600 });
-  await writeOwnKeys(oldSite, old);
+  const hasEtcd = hasFeature(old, 'etcd');
+  if (hasEtcd) {
+    await enableWithLease(oldSite);
+    await writeEtcdKeys(oldSite, 'table:');
+  } else {
+    await writeOwnKeys(oldSite, old);
+  }
   await oldSite.stop('SIGTERM');
   oldSite.flags = ['--standby', 'old', '--mirror-from', newAddress];
   await oldSite.start(old, NODE);
@@ -54,7 +60,11 @@ export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<vo
     await Promise.all([restart(oldSite, TODAY), restart(oldEdge, TODAY)]);
     await checkFollowing(newSite, [oldSite, oldEdge, newEdge]);
   });
-  if (hasFeature(old, 'etcd')) return;
+  if (hasEtcd) {
+    return await t.test('the etcd keys and their lease have survived the promotions', async () => {
+      await checkLeaseRevocation(newSite, await writeEtcdKeys(newSite, 'log:'));
+    });
+  }
   await t.test('the etcd keyspace needs the upgrade; an old edge follows it, and an old standby waits', async (t) => {
     await promote(oldSite);
     const standby = await nodesOf(t, NODE);

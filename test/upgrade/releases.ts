@@ -10,4 +10,5 @@ export const RELEASES: readonly Release[] = [
   { name: '0.1.0', commit: '9a5227425df8ec3c14f4d58d527f6be03451d9f7', version: null },
   { name: '0.1.1', commit: '21ecdda4beb56967606106175c8ef8ece7fffc37', version: 5 },
   { name: '0.2.0', commit: '1de8ec24c10a406a61d08c4f5f96bf5b487536c0', version: 12 },
+  { name: '0.3.0', commit: '8bdcfaa4acbf8b3f669c165476e11a84c5d5d7d2', version: 14 },
 ];

@@ -7,6 +7,7 @@ import { hasFeature, TODAY, type Build } from './builds.js';
 import { checkData } from './check-data.js';
 import { CheckedLoad } from './checked-load.js';
 import { FIXTURE_KEY_NAME } from './encryption.js';
+import { checkLeaseRevocation } from './etcd.js';
 import { checkFeedsAndZonesBeforeUpgrade, RunningFeeds } from './feeds.js';
 import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
@@ -69,6 +70,8 @@ export async function rollUnderLoad(
   const client = restored.client(TODAY);
   assertRestored(await readState(client), written.state);
   await load.checkValues(client);
+  const etcdKeys = written.features?.etcdKeys;
+  if (etcdKeys !== undefined) for (const each of [nodes, restored]) await checkLeaseRevocation(each, etcdKeys);
 }
 
 async function upgradeCluster(nodes: Nodes, old: Build, load: CheckedLoad): Promise<void> {

@@ -84,7 +84,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   if (users !== null) await writeChanges(nodes, client, 'table:');
   const hasIndexes = hasFeature(build, 'indexes');
   if (hasIndexes) await writeIndexes(nodes, client, 'table:');
-  const hasEtcd = isAlone && hasFeature(build, 'etcd');
+  const hasEtcd = hasFeature(build, 'etcd');
   if (hasEtcd) await enableWithLease(nodes);
   if (hasEtcd) await writeEtcdKeys(nodes, 'table:');
   if (!isAlone) await replaceNode(nodes, build);
