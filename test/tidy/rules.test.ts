@@ -44,8 +44,6 @@ const ARROWS: readonly (readonly [string, string, string])[] = [
   ['an import between siblings', 'src/storage/log/x.ts', `import '../engine/engine.js';`],
   ['platform imported below main', 'src/storage/engine/x.ts', `import '../../platform/node-disk.js';`],
   ['platform imported by the API', 'src/server/api/x.ts', `import '../../platform/node-disk.js';`],
-  ['platform importing the backup', 'src/platform/x.ts', `import '../streams/backup/names.js';`],
-  ['platform importing access control', 'src/platform/x.ts', `import '../database/access/jwt.js';`],
   ['platform importing the groups', 'src/platform/x.ts', `import '../replication/groups/group.js';`],
   ['a worker imported', 'src/main.ts', `import '../workers/lsm-worker.js';`],
   ['a worker that reaches above the engine', 'workers/x.ts', `import '../src/replication/groups/group.js';`],
@@ -65,6 +63,13 @@ for (const [name, file, source] of ARROWS) {
     assert.equal(arrowViolations(withFile(file, source)).length, 1);
   });
 }
+
+test('the arrow rule finds platform importing the streams or the database', () => {
+  for (const layer of ['streams/backup', 'database/access']) {
+    const tree = treeOf({ 'src/platform/x.ts': `import '../${layer}/y.js';`, [`src/${layer}/y.ts`]: '' });
+    assert.equal(arrowViolations(tree).length, 1);
+  }
+});
 
 test('the cycle rule finds a cycle that a type closes, and accepts two ways to one module', () => {
   const files = { 'src/a.ts': `import './b.js';\nimport './c.js';`, 'src/b.ts': `import './c.js';` };
