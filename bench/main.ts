@@ -20,8 +20,8 @@ const USAGE = `npm run bench [-- OPTION...]
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
                     for a GET, a range, a PUT and a batch; other rows run only with --only
   --page            only the figures of docs/benchmarks.md, without the row capacity
-  --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's chart from
-                    files of --json, separated by commas
+  --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's figures and
+                    chart from files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
   --fill-gb N       GB that the row write-amplification writes (5; with --quick 0.05)
   --keys N          keys of the rows large-* (3000000), capacity (30000000) and etcd-kubernetes-* (10000)

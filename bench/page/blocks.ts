@@ -1,9 +1,9 @@
-// Fills the generated blocks of docs/benchmarks.md. A block starts with `<!-- figures: NAME -->` and
+// Fills the generated blocks of docs/benchmarks.md and the README. A block starts with `<!-- figures: NAME -->` and
 // ends with `<!-- end -->`. The text between the blocks is written by hand.
 import { numberText, seriesText, type SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { median, spread } from '../runner/statistics.js';
-import { TABLES, type PageTable } from './contents.js';
+import { HEADLINES, TABLES, type PageTable } from './contents.js';
 
 const BLOCK = /(<!-- figures: (\S+) -->\n).*?(<!-- end -->)/gs;
 const NOT_MEASURED = 'not measured';
@@ -18,12 +18,21 @@ export function fillBlocks(page: string, run: SavedRun, find: Find): string {
 }
 
 function linesOf(block: string, run: SavedRun, find: Find): string[] {
+  if (block === 'headlines') return headlines(find);
   if (block === 'machine') return machineLines(run);
   if (block === 'generator') return generatorLines(find);
   if (block === 'tenths') return tenthsLines(find);
   const table = TABLES[block];
   if (table === undefined) throw new Error(`expected a block of bench/page/contents.ts, found "${block}"`);
   return tableLines(table, find);
+}
+
+function headlines(find: Find): string[] {
+  return HEADLINES.map(([label, name, peer]) => {
+    const figure = find(name);
+    if (figure === undefined || figure.reference === null) return `- ${label}: ${NOT_MEASURED}`;
+    return `- ${label}: **${seriesText(figure.ours)}**, ${numberText(figure.value)} times the rate of ${peer}`;
+  });
 }
 
 function machineLines({ machine, seconds }: SavedRun): string[] {

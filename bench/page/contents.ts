@@ -21,6 +21,13 @@ const PAGE_ROWS = [
   'etcd-kubernetes-3',
 ];
 
+/** The figures at the top of the README. Each is a rate that a table below also has. */
+export const HEADLINES: readonly (readonly [label: string, figure: string, peer: string])[] = [
+  ['Linearizable reads on three nodes', 'three-nodes-http-get', 'etcd'],
+  ['Durable writes on three nodes', 'three-nodes-http-put', 'etcd'],
+  ['Half reads and half updates (YCSB A) on one node with 3 million keys', 'large-ycsb-a-mongodb', 'MongoDB'],
+];
+
 export interface PageTable {
   readonly heading: string;
   /** One column for each store that Cairn is compared with. A table without peers shows remarks instead. */

@@ -6,11 +6,12 @@ import type { SavedRun } from '../runner/report.js';
 import { fillBlocks } from './blocks.js';
 
 const PAGE = path.join(root, 'docs/benchmarks.md');
+const README = path.join(root, 'README.md');
 const CHART = path.join(root, 'docs/images/speed.svg');
 
 /**
- * Writes the tables of the page and the chart from the files of `--json`, and returns warnings. The
- * first file describes the machine. If several files have a figure, the last file wins.
+ * Writes the tables of the page, the README's figures and the chart from the files of `--json`, and returns warnings.
+ * The first file describes the machine. If several files have a figure, the last file wins.
  */
 export function publish(files: readonly string[]): string[] {
   const runs = files.map(readRun);
@@ -26,7 +27,9 @@ export function publish(files: readonly string[]): string[] {
   });
   const image = chart([...figures.values()]);
   if (image === null) throw new Error('expected the figures of a run with --page, found none');
+  const readme = fillBlocks(fs.readFileSync(README, 'utf8'), runs[0]!, (name) => figures.get(name));
   fs.writeFileSync(PAGE, page);
+  fs.writeFileSync(README, readme);
   fs.writeFileSync(CHART, image);
   return [...warnings];
 }

@@ -20,3 +20,13 @@ test('a figure that the run lacks is shown as not measured, and the text around 
   assert.match(page, /^before\n<!-- figures: large-costs -->\n.*GET \| not measured .*\n<!-- end -->\nafter\n$/s);
   assert.doesNotMatch(page, /stale/);
 });
+
+test('a headline has the median rate and its ratio to the other store', () => {
+  const cairn = { name: 'Cairn', unit: '/s', rounds: [2000, 3000, 7000] };
+  const etcd = { name: 'etcd', unit: '/s', rounds: [2000, 2000, 2000] };
+  const figure = ratioFigure('three-nodes-http-get', '', { reach: 1, aim: 2, better: 'higher' }, cairn, etcd);
+  const readme = '<!-- figures: headlines -->\n<!-- end -->';
+  const lines = fillBlocks(readme, run, (name) => (name === figure.name ? figure : undefined)).split('\n');
+  assert.equal(lines[1], '- Linearizable reads on three nodes: **3,000 /s**, 1.50 times the rate of etcd');
+  assert.equal(lines[2], '- Durable writes on three nodes: not measured');
+});

@@ -23,7 +23,7 @@ function filesIn(folder: string): string[] {
 
 const files = filesIn('.');
 const pages = files.filter((file) => file.endsWith('.md'));
-const manual = pages.filter((page) => /^(README\.md|docs\/(guides|operate|reference)\/)/.test(page));
+const manual = pages.filter((page) => /^((docs\/)?README\.md|docs\/(guides|operate|reference)\/)/.test(page));
 
 test('a missing file and a missing heading are found, but nothing in code', (t) => {
   const folder = temporaryDirectory(t);
@@ -49,8 +49,8 @@ test('every page that code, messages and configurations name exists', () => {
   assert.deepEqual(broken, []);
 });
 
-test('the README links to every page of docs/', () => {
-  const linked = new Set(linksOf(root, 'README.md').map(({ file }) => file));
+test('the index links to every page of docs/', () => {
+  const linked = new Set(['docs/README.md', ...linksOf(root, 'docs/README.md').map(({ file }) => file)]);
   assert.deepEqual(
     pages.filter((page) => page.startsWith('docs/') && !linked.has(page)),
     [],

@@ -22,11 +22,8 @@ interface Example {
 
 /** The lines `$ program ...` of the README, in their order, each with the lines below it. */
 function examplesOf(program: string): Example[] {
-  const found = README.matchAll(new RegExp(`^\\$ (${program} .*)\\n((?:[^\\n\`].*\\n)+)`, 'gm'));
-  return Array.from(found, ([, command, output]) => ({
-    command: command!,
-    output: output!.replace(/^id: .*\n/, '').trim(),
-  }));
+  const found = README.matchAll(new RegExp(`^\\$ (${program} .*)\\n((?:(?![$\`]).*\\n)+)`, 'gm'));
+  return Array.from(found, ([, command, output]) => ({ command: command!, output: output!.trim() }));
 }
 
 /** Replaces what differs from run to run. */
@@ -34,7 +31,7 @@ function shapeOf(output: string): string {
   return output.replace(REVISION, 'REVISION').replace(/"(expiresAt|requestId)":"[^"]+"/g, '$1');
 }
 
-/** Returns the output of a shell command. A watch never ends, so it is stopped after its first put. */
+/** Returns the output of a shell command. A watch never ends, so it is stopped one event after its first put. */
 async function outputOf(command: string, environment: Readonly<Record<string, string>>): Promise<string> {
   const child = spawn('sh', ['-c', `exec ${command}`], {
     env: { PATH: process.env['PATH'], ...environment },
@@ -44,7 +41,7 @@ async function outputOf(command: string, environment: Readonly<Record<string, st
   let output = '';
   for await (const text of child.stdout.setEncoding('utf8')) {
     output += text as string;
-    const event = /^event: put\ndata: .*(?=\n)/m.exec(output);
+    const event = /^.*?\nevent: put\n.*?\n\n.*?(?=\n\n)/s.exec(output);
     if (event === null) continue;
     child.kill();
     await closed;
@@ -53,6 +50,15 @@ async function outputOf(command: string, environment: Readonly<Record<string, st
   assert.deepEqual(await closed, [0, null], command);
   return output.trim();
 }
+
+test('the headline figures of the README are those of the benchmarks page', () => {
+  const rows = read('docs/benchmarks.md').split('\n');
+  const headlines = [...README.matchAll(/\*\*(.+)\*\*, ([\d.]+) times/g)];
+  assert.equal(headlines.length, 3);
+  for (const [headline, rate, ratio] of headlines) {
+    assert.ok(rows.some((row) => row.includes(`| ${rate} |`) && row.includes(ratio!)), headline);
+  }
+});
 
 test('the examples of the README print what it shows', async (t) => {
   const node = await startInProcess(temporaryDirectory(t), []);

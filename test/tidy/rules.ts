@@ -241,7 +241,7 @@ export function unevenTests(tree: SourceTree): string[] {
 const TOP_LEVEL = new Set(
   (
     'package.json package-lock.json tsconfig.json Dockerfile README.md CHANGELOG.md CONTRIBUTING.md LICENSE ' +
-    'compose.yaml bin src workers sim proto bench test deploy docs scripts'
+    'SECURITY.md compose.yaml bin src workers sim proto bench test deploy docs scripts'
   ).split(' '),
 );
 const UNTRACKED = new Set(['node_modules', 'dist', 'data']);
